@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
-from functools import lru_cache, partial
+from functools import cache, lru_cache, partial
 from typing import NamedTuple
 
 import structlog
@@ -266,19 +266,22 @@ class ReplicaManager:
     def open(self, engine: Engine, known: Known) -> dict[int, PartitionLog]:
         """Open the logs of all known groups, except postponed replicas."""
         image, directories = self._image(), self.reopener(known)
+        config_of = cache(partial(self._config, image))
         for group, each in sorted(known.items()):
             creation = Creation.decode(each.creation)
             reason = each.offline
             try:
                 if not reason:
                     directories.check_mounted()
-                    self._opened[group] = self._open(group, creation, each, image)
+                    self._opened[group] = self._open(
+                        group, creation, each, config_of(creation.topic)
+                    )
             except CorruptLog as error:
                 reason = str(error)
             except OSError as error:
                 if not lacks_room(error) or not was_never_written(each):
                     raise
-                config = self._config(image, creation.topic)
+                config = config_of(creation.topic)
                 self._postpone(
                     group, PostponedReplica(creation, config, each.hard_state), str(error)
                 )
@@ -318,9 +321,8 @@ class ReplicaManager:
         report(replica, self._settings.directory)
 
     def _open(
-        self, group: int, creation: Creation, recovered: RecoveredGroup, image: MetadataImage
+        self, group: int, creation: Creation, recovered: RecoveredGroup, config: TopicConfig
     ) -> PartitionReplica:
-        config = self._config(image, creation.topic)
         log_config = self._starting_log_config(creation.topic, config)
         partition_log = creation.open_log(self._fs, group, recovered, log_config, self._files)
         return self._add(creation, partition_log, config)

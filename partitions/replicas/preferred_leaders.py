@@ -34,6 +34,9 @@ RETURN_US = 1_000_000
 """Interval of the checks for brokers that have connected."""
 SETTLE_US = 20_000_000
 """They go on for this long after the last partition was returned: elections may follow."""
+SCAN_US = 200
+"""The search for partitions to return pauses this long for each partition of the broker. A start
+takes longer with more of them, so searches at a fixed interval would cost the square."""
 LAG_ENTRIES_MAX = 64
 """A preferred replica at most this many entries behind catches up with the appends in flight."""
 CLIENTS_BACK_US = 10_000_000
@@ -64,6 +67,10 @@ class PreferredLeaders:
         self._returned: dict[ReplicaId, int] = {}
         """When brokers connected that may not have their partitions back yet."""
         self._settled_us = 0
+        self._owed: dict[ReplicaId | None, list[Group]] = {}
+        """As of the last search: the groups that this broker leads, or may lead soon, by their
+        preferred replica."""
+        self._scan_us = 0
         self._first_led: dict[Group, int] = {}
         """When this broker became the first leader of partitions that prefer another."""
         self._returns = Duty(reactor, "preferred leaders", self._check_returned)
@@ -108,7 +115,7 @@ class PreferredLeaders:
     def connected(self, replica: ReplicaId) -> None:
         """Another broker has connected: one of the two has started, or was cut off."""
         self._returns.step(self.campaign)
-        self._returned[replica] = self._reactor.now_us()
+        self._returned[replica] = self._scan_us = self._reactor.now_us()
         if not self._returns.is_due:
             self._returns.after(RETURN_US)
 
@@ -135,7 +142,10 @@ class PreferredLeaders:
 
     def _check_returned(self) -> None:
         """Ends when nothing is owed to these brokers, or when the periodic check takes over."""
-        now_us, owed = self._reactor.now_us(), self._owed() if self._returned else {}
+        now_us = self._reactor.now_us()
+        if self._returned and now_us >= self._scan_us:
+            self._scan(now_us)
+        owed = self._owed
         if not owed.keys().isdisjoint(self._returned):
             self._settled_us = now_us + SETTLE_US
         self._returned = {
@@ -150,6 +160,7 @@ class PreferredLeaders:
             for replica, since_us in self._returned.items()
             if now_us >= since_us + CLIENTS_BACK_US and self._engine.reachability.keeps_up(replica)
             for group in owed.get(replica, ())
+            if not group.closed and not group.offline
         ]
         self._first_led = {
             group: since_us
@@ -161,14 +172,15 @@ class PreferredLeaders:
         more = self._transfer(list(dict.fromkeys([*due, *self._first_led]))) >= MOVES_PER_CHECK_MAX
         if self._returned or self._first_led:
             self._returns.after(MORE_US if more else RETURN_US)
+        else:
+            self._owed = {}
 
-    def _owed(self) -> dict[ReplicaId | None, list[Group]]:
-        """The groups that this broker leads, or may lead soon, by their preferred replica."""
-        owed: dict[ReplicaId | None, list[Group]] = {}
-        for group in self._groups():
+    def _scan(self, now_us: int) -> None:
+        groups, self._owed = list(self._groups()), {}
+        for group in groups:
             if group.node.role is Role.LEADER or group.node.leader is None:
-                owed.setdefault(self._likely_preferred(group), []).append(group)
-        return owed
+                self._owed.setdefault(self._likely_preferred(group), []).append(group)
+        self._scan_us = now_us + SCAN_US * len(groups)
 
     def _successor(self, group: Group) -> ReplicaId | None:
         """The preferred replica, if it is another one and can lead."""

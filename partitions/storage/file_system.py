@@ -35,15 +35,13 @@ _UNREADABLE = _NOT_AS_LEFT | {errno.EIO}
 or sync."""
 
 
-@contextmanager
-def _ours(path: str, what: str, codes: frozenset[int] = _NOT_AS_LEFT) -> Iterator[None]:
-    try:
-        yield
-    except OSError as error:
-        if error.errno in DENIED:
-            raise Inaccessible(f"{path} {what}: {error.strerror}. {cure(error.errno)}") from error
-        if error.errno not in codes:
-            raise
+def _raise_if_ours(
+    error: OSError, path: str, what: str, codes: frozenset[int] = _NOT_AS_LEFT
+) -> None:
+    """Raise the error of one partition in place of `error`, unless that affects all."""
+    if error.errno in DENIED:
+        raise Inaccessible(f"{path} {what}: {error.strerror}. {cure(error.errno)}") from error
+    if error.errno in codes:
         raise CorruptLog(
             f"{path} {what}: {error.strerror}. It was removed or replaced, or its disk is not "
             "mounted or has lost it: this replica must not vote until it is back"
@@ -141,50 +139,80 @@ class PartitionFileSystem:
             self._late.finish(self._fs.open, under)
 
     def open(self, path: str, *, create: bool = False) -> PartitionFile:
-        with _ours(path, "cannot be opened", _UNREADABLE):
+        try:
             file = self._fs.open(path, create=create)
+        except OSError as error:
+            _raise_if_ours(error, path, "cannot be opened", _UNREADABLE)
+            raise
         if self._late is not None:
             file = LateFile(file, path, self._late)
         return PartitionFile(file, path)
 
     def try_open(self, path: str) -> PartitionFile:
-        with _ours(path, "cannot be opened", _UNREADABLE):
+        try:
             return PartitionFile(self._fs.try_open(path), path)
+        except OSError as error:
+            _raise_if_ours(error, path, "cannot be opened", _UNREADABLE)
+            raise
 
     def exists(self, path: str) -> bool:
-        with _ours(path, "cannot be read", _UNREADABLE):
+        try:
             return self._fs.exists(path)
+        except OSError as error:
+            _raise_if_ours(error, path, "cannot be read", _UNREADABLE)
+            raise
 
     def modified_ms(self, path: str) -> int:
-        with _ours(path, "cannot be read", _UNREADABLE):
+        try:
             return self._fs.modified_ms(path)
+        except OSError as error:
+            _raise_if_ours(error, path, "cannot be read", _UNREADABLE)
+            raise
 
     def listdir(self, path: str) -> list[str]:
-        with _ours(path, "cannot be listed", _UNREADABLE):
+        try:
             return self._fs.listdir(path)
+        except OSError as error:
+            _raise_if_ours(error, path, "cannot be listed", _UNREADABLE)
+            raise
 
     def mkdir(self, path: str) -> None:
-        with _ours(path, "cannot be created"):
+        try:
             self._fs.mkdir(path)
+        except OSError as error:
+            _raise_if_ours(error, path, "cannot be created")
+            raise
 
     def rename(self, old: str, new: str) -> None:
         self._truncate_now(old)
         self._truncate_now(new)
-        with _ours(new, "cannot be replaced"):
+        try:
             self._fs.rename(old, new)
+        except OSError as error:
+            _raise_if_ours(error, new, "cannot be replaced")
+            raise
 
     def unlink(self, path: str) -> None:
-        with _ours(path, "cannot be removed"):
+        try:
             self._fs.unlink(path)
+        except OSError as error:
+            _raise_if_ours(error, path, "cannot be removed")
+            raise
         if self._late is not None:
             self._late.forget(path)
 
     def rmtree(self, path: str) -> None:
         self._truncate_now(f"{path}/")
-        with _ours(path, "cannot be removed"):
+        try:
             self._fs.rmtree(path)
+        except OSError as error:
+            _raise_if_ours(error, path, "cannot be removed")
+            raise
 
     def sync_directory(self, path: str) -> None:
         """Sync a directory. A missing directory is not a failed sync."""
-        with _ours(path, "cannot be opened"):
+        try:
             self._fs.sync_directory(path)
+        except OSError as error:
+            _raise_if_ours(error, path, "cannot be opened")
+            raise

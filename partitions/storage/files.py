@@ -120,6 +120,9 @@ class FileCache:
         """The pinned files that do not stay open, by path."""
         self._pinned_open = 0
         self._released: deque[File] = deque()
+        self._directories = 0
+        self._durable_directories: dict[str, int] = {}
+        """By parent: the directories up to this number existed before its last sync began."""
         self.tables = TableCache() if tables is None else tables
 
     @property
@@ -132,6 +135,20 @@ class FileCache:
         """Scan and remove files on the reactor's background lane from now on."""
         self.reactor, self.remover = reactor, Remover(self.fs, reactor, self.settle)
         return self.remover
+
+    def note_directory(self) -> int:
+        """A log's directory exists, and its name may not be durable. Returns a number for
+        `sync_parent`."""
+        self._directories += 1
+        return self._directories
+
+    def sync_parent(self, parent: str, number: int) -> None:
+        """Make the name of a log's directory durable; on any thread. One sync serves all logs that
+        were created or opened before it, which at a start are thousands."""
+        if number > self._durable_directories.get(parent, 0):
+            noted = self._directories
+            self.fs.sync_directory(parent)
+            self._durable_directories[parent] = noted
 
     def get(self, path: str, *, create: bool = False) -> File:
         """The open file at `path`."""

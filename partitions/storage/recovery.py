@@ -180,11 +180,11 @@ def load_log(
     if detail is not None and checkpoint is not None:
         _compare(segments[-1], checkpoint.position, detail)
     runs = _runs(meta, manifest, terms)
-    states = LogStates(config)
     used, recent = _recent_table(files, path, names, segments, runs, meta.position)
-    end = segments[-1].end_offset
+    saved = recent or _nearest(files, names, segments, manifest)
     controls = [entry for segment in segments for entry in segment.controls()]
-    states.restore(states_at(files, path, config, segments, end, recent), controls)
+    states = LogStates(config)
+    states.restore(_states_at_end(config, segments, saved), controls)
     compacted = open_compacted(files, path, manifest.segments if manifest else ())
     start, tier = _log_start(meta, manifest, compacted), manifest.tier if manifest else NO_TIER
     # Files are only changed now: all durable data is verified, the rest can be truncated.
@@ -251,10 +251,8 @@ def _is_as_recorded(active: Segment, detail: Detail) -> bool:
     return detail[1:] == (active.base, active.size, active.side_size)
 
 
-def _read_manifest(files: FileCache, path: str) -> Manifest | None:
+def _read_manifest(files: FileCache, path: str) -> Manifest:
     name = f"{path}/{MANIFEST_NAME}"
-    if not files.fs.exists(name):
-        return None
     file = files.fs.open(name)
     try:
         return decode_manifest(file.pread(file.size(), 0), name)
@@ -440,21 +438,11 @@ def _runs(meta: SnapshotMeta, manifest: Manifest | None, terms: Terms) -> TermRu
     return runs
 
 
-def states_at(
-    files: FileCache,
-    path: str,
-    config: LogConfig,
-    segments: Sequence[Segment],
-    offset: int,
-    recent: StatesSnapshot | None = None,
+def _states_at_end(
+    config: LogConfig, segments: Sequence[Segment], saved: StatesSnapshot | None
 ) -> StatesSnapshot:
-    """The states at `offset`: loaded from the nearest saved ones, and updated from the log.
-
-    `recent` is known to belong to this log. An unreadable file of a segment is skipped: the
-    previous one and the batches have the same data.
-    """
-    states = LogStates(config)
-    saved = recent or _nearest(files, path, segments, offset)
+    """The states that were `saved` in this log, updated from the batches after them."""
+    states, offset = LogStates(config), segments[-1].end_offset
     if saved is not None:
         states.restore(saved)
     begin = saved.offset if saved else -1
@@ -470,15 +458,16 @@ def states_at(
 
 
 def _nearest(
-    files: FileCache, path: str, segments: Sequence[Segment], offset: int
+    files: FileCache, names: Container[str], segments: Sequence[Segment], manifest: Manifest | None
 ) -> StatesSnapshot | None:
+    """The newest states that were saved at a segment's start. An unreadable file is skipped: the
+    previous one and the batches have the same data."""
     for segment in reversed(segments):
-        if segment.base <= offset:
+        if _name(f"{segment.path}.producers") in names:
             saved = _saved_table(files, segment)
             if saved is not None:
                 return saved
-    manifest = _read_manifest(files, path)
-    if manifest is not None and manifest.states.offset <= offset:
+    if manifest is not None and manifest.states.offset <= segments[-1].end_offset:
         return manifest.states
     return None
 
@@ -526,7 +515,7 @@ def _read_recent(
 
 def _saved_table(files: FileCache, segment: Segment) -> StatesSnapshot | None:
     name = f"{segment.path}.producers"
-    if not files.fs.exists(name):
+    if not files.fs.exists(name):  # a link to nothing
         return None
     file = files.fs.open(name)
     try:

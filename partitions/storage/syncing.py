@@ -64,7 +64,8 @@ class _Work(NamedTuple):
 
     files: tuple[File, ...]
     names: bool
-    parent: bool
+    parent: int
+    """The number that `FileCache.note_directory` gave the log; 0 if its name is durable."""
     producers: Callable[[], bytes] | None
     manifest: Callable[[], bytes] | None
     removed: Garbage
@@ -127,7 +128,7 @@ class SyncState:
         self.path = path
         self._dirty: dict[str, File] = {}
         self._names_dirty = False
-        self._parent_dirty = True
+        self._parent_dirty = files.note_directory()
         self._closed = False
         self._installs = self._installed = 0
         """Snapshots that have replaced the log in memory, and on the disk."""
@@ -218,7 +219,7 @@ class SyncState:
             self.files.remover.add(removed)
         work = _Work(
             tuple(self._dirty.values()),
-            self._names_dirty or self._parent_dirty or producers is not None,
+            self._names_dirty or self._parent_dirty > 0 or producers is not None,
             self._parent_dirty,
             producers,
             manifest,
@@ -227,7 +228,7 @@ class SyncState:
             self._catalog,
         )
         self._dirty, self._catalog = {}, None
-        self._names_dirty = self._parent_dirty = False
+        self._names_dirty, self._parent_dirty = False, 0
         return partial(self._run, work)
 
     def _run(self, work: _Work) -> None:
@@ -252,7 +253,7 @@ class SyncState:
         if work.names:
             self.files.fs.sync_directory(self.path)
         if work.parent:
-            self.files.fs.sync_directory(parent_of(self.path))
+            self.files.sync_parent(parent_of(self.path), work.parent)
         if work.catalog is not None and work.installs == self._installs:
             work.catalog()
         # After an install the segments are removed, and so is the entry to record.

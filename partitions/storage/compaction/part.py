@@ -31,7 +31,8 @@ class CompactedPart:
     def __init__(
         self, files: FileCache, path: str, found: Sequence[CompactedFile], generation: int = 0
     ) -> None:
-        """`found`: the files that the manifest lists. `generation`: the last one that was used."""
+        """`found`: the files that the manifest lists; the opening of the log has removed all
+        others. `generation`: the last one that was used."""
         self.files = list(found)
         """Oldest first, without gaps between their offsets."""
         self.stream: SnapshotStream | None = None
@@ -40,8 +41,8 @@ class CompactedPart:
         self._path = path
         self._garbage: list[str] = []
         """Paths of files that are not needed any more."""
-        names = () if generation else files.fs.listdir(path)
-        self.generation = max([generation, *(generation_of(name) or 0 for name in names)])
+        listed = [generation_of(each.segment.name) or 0 for each in found]
+        self.generation = max([generation, *listed])
         """The newest number in the names of files."""
         self._running = -1
         """The generation of the compaction whose result is wanted."""

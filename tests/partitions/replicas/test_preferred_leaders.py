@@ -240,3 +240,25 @@ def test_a_preferred_replica_that_is_still_copied_gets_the_leadership_when_it_vo
             await cluster.sleep(100_000)
 
     cluster.run(work())
+
+
+def test_with_more_partitions_they_are_searched_less_often_and_still_come_back(monkeypatch) -> None:
+    monkeypatch.setattr(preferred_leaders, "SCAN_US", 5_000_000 // PARTITIONS)
+    scans, scan = [], preferred_leaders.PreferredLeaders._scan
+
+    def counted(self, now_us):
+        if self is cluster.brokers[2].broker.manager.preferred:
+            scans.append(now_us)
+        scan(self, now_us)
+
+    cluster = SimCluster(1, 3)
+    cluster.start()
+
+    async def work() -> None:
+        await unbalance(cluster)
+        monkeypatch.setattr(preferred_leaders.PreferredLeaders, "_scan", counted)
+        await cluster.sleep(15_000_000)
+
+    cluster.run(work())
+    assert leaders(cluster) == preferred_nodes(cluster)
+    assert 2 <= len(scans) <= 3

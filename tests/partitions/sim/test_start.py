@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import cProfile
+from collections import Counter
+from pathlib import Path
+
 import pytest
 
 from metadata.cluster.codec import encode_entry
@@ -13,6 +17,8 @@ from tests.partitions.storage.kit import batch
 pytestmark = pytest.mark.sim
 
 SECOND_US = 1_000_000
+ROOT = Path(__file__).parents[3]
+PRODUCT = tuple(f"{ROOT}/{name}/" for name in ("raftlog", "metadata", "partitions"))
 
 
 def settle(cluster, seconds=3):
@@ -94,3 +100,35 @@ def test_a_setting_that_was_never_committed_deletes_nothing_and_does_not_stay():
     cluster.heal()
     settle(cluster, 10)
     assert log.config == usual
+
+
+def cost_of_a_start(partitions):
+    """Python calls of three brokers, and their calls to partitions' files by name, from their start
+    until all idle partitions have leaders and are synced. It is the second start, as most are."""
+    cluster = SimCluster(4, 3, whole_trace=False, settings={"log.cleaner.backoff.ms": "60000"})
+    cluster.start()
+    cluster.run(cluster.client().create_topic("t", partitions, 3))
+    for _ in range(2):
+        settle(cluster, 2)
+        for broker in cluster.running():
+            broker.kill()
+        with cProfile.Profile() as profile:
+            cluster.start()
+            settle(cluster, 4)
+    assert all(cluster.leader("t", number) for number in range(partitions))
+    cost = Counter()
+    for entry in profile.getstats():
+        path = getattr(entry.code, "co_filename", "")
+        if path.startswith(PRODUCT) and "/testing/" not in path:
+            cost["calls"] += entry.callcount
+        if path.endswith("storage/file_system.py") and not entry.code.co_name.startswith("_"):
+            cost[entry.code.co_name] += entry.callcount
+    return cost
+
+
+def test_what_a_start_costs_for_each_idle_replica():
+    few, many = cost_of_a_start(4), cost_of_a_start(44)
+    each = {name: (many[name] - few[name]) / (3 * 40) for name in many}
+    assert each.pop("calls") <= 1200
+    files = {"listdir": 1, "open": 1, "size": 2, "pread": 2, "sync": 1, "sync_directory": 1}
+    assert {name: round(count) for name, count in each.items() if round(count)} == files

@@ -9,11 +9,13 @@ from random import Random
 
 import pytest
 
+from partitions.storage import PartitionLog
 from partitions.storage.file_system import PartitionFileSystem
 from partitions.storage.files import FileCache, FileLimits
 from raftlog.disk import OsFileSystem
 from raftlog.errors import CorruptLog, Inaccessible
 from raftlog.testing.disk import VirtualDisk
+from tests.partitions.storage.kit import CREATION, TINY
 
 Use = Callable[[PartitionFileSystem], object]
 
@@ -113,3 +115,41 @@ def test_pinned_files_come_on_top_of_the_limit() -> None:
         cache.release(file)
     assert cache.get("pinned4") is pinned[4]
     assert cache.get("pinned0") is not pinned[0]
+
+
+def lost_logs(seed):
+    """Of logs that share their files' cache, those that a power loss takes after their sync. The
+    third is created while the directory of all is being synced for the first."""
+    disk = VirtualDisk(Random(seed))
+    disk.mkdir("all")
+    disk.sync_directory("")
+    files, logs, sync_directory = FileCache(disk), [], disk.sync_directory
+
+    def create():
+        logs.append(PartitionLog.create(disk, f"all/{len(logs)}", TINY, CREATION, files=files))
+
+    def create_meanwhile(path):
+        sync_directory(path)
+        if path == "all" and len(logs) == 2:
+            create()
+
+    disk.sync_directory = create_meanwhile
+    create()
+    create()
+    for log in logs:
+        log.sync_job()()
+    disk.crash()
+    return [log.path for log in logs if not disk.exists(log.path)]
+
+
+def count_later_directories(self, parent, number):
+    """The mutant takes a directory for durable that was made after the sync had begun."""
+    if number > self._durable_directories.get(parent, 0):
+        self.fs.sync_directory(parent)
+        self._durable_directories[parent] = self._directories
+
+
+def test_a_shared_sync_of_the_parent_serves_only_the_logs_that_were_there(monkeypatch):
+    assert not any(map(lost_logs, range(20)))
+    monkeypatch.setattr(FileCache, "sync_parent", count_later_directories)
+    assert any(map(lost_logs, range(20)))
