@@ -10,6 +10,7 @@ run more than once.
 - `start`: how soon a new cluster serves.
 - `cluster` and `kafka`: three brokers of ours, and of Apache Kafka.
 - `large`: terabytes, old data on slow disks, and starts with many partitions.
+- `many_brokers`: messages, bytes and calls of each broker in large simulated clusters.
 - `queues`: share groups beside Apache Kafka's, and RabbitMQ's quorum queues.
 - `client`: what runs in the client's process (produce, latency, transactions). Its producer is that
   of `quorate bench` (`cli.bench`).
