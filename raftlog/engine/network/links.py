@@ -306,25 +306,28 @@ class Links:
         if state.role is not Role.LEADER:
             self._reach.called.discard(group.id)
         now = self._reactor.now_us()
-        for peer in self._peers.values():
-            known = peer.follows.terms.get(group.id, state.term)
-            if known != state.term or state.leader != peer.replica:
+        members = members_of(group.node.configuration) if state.role is Role.LEADER else ()
+        for peer in self._peers.values():  # in a large cluster, few have to do with this group
+            known = peer.follows.terms.get(group.id)
+            if known is not None and (known != state.term or state.leader != peer.replica):
                 peer.stopped_following(group, now)
-            peer.stopped_leading(group)
-            if state.role is Role.LEADER:
-                self._consider(peer, group)
+            if group.id in peer.leads.terms or group.id in peer.candidates:
+                peer.stopped_leading(group)
+            if peer.up and peer.replica in members:
+                peer.candidates[group.id] = group
 
     def membership(self, group: Group) -> None:
         """A group's configuration changed: cover new members, and uncover removed ones."""
         self._reach.version += 1
         if group.node.role is not Role.LEADER:
             return
+        members = set(members_of(group.node.configuration))
         for peer in self._peers.values():
-            if peer.replica not in members_of(group.node.configuration):
+            if peer.replica not in members:
                 peer.stopped_leading(group)
                 group.node.cover(peer.replica, False)  # it still has to learn of its removal
-            elif group.id not in peer.leads.terms:
-                self._consider(peer, group)
+            elif peer.up and group.id not in peer.leads.terms:
+                peer.candidates[group.id] = group
 
     def _consider(self, peer: Peer, group: Group) -> None:
         """Offer `group` for covering if the peer is a connected member of it."""
