@@ -12,6 +12,7 @@ from raftlog.engine.opening import Known
 from raftlog.seams import FileSystem
 from raftlog.storage import GroupLog
 from raftlog.types import METADATA_GROUP, Configuration, Entry
+from raftlog.wal.wal import Recovered
 
 
 class MetadataKeeper(StateMachines):
@@ -23,11 +24,13 @@ class MetadataKeeper(StateMachines):
         fs: FileSystem,
         metadata: MetadataReplica,
         founders: Configuration,
+        recovered: Recovered,
         logged: LoggedSettings,
     ) -> None:
         machines = {METADATA_GROUP: metadata}
         super().__init__(fs, machines, founders, directory=STATE_DIRECTORIES.__getitem__)
         self._metadata = metadata
+        self._recovered = recovered
         self._logged = logged
 
     def open(self, engine: Engine, known: Known) -> Mapping[int, GroupLog]:
@@ -35,6 +38,10 @@ class MetadataKeeper(StateMachines):
         self._logged.begin(self._metadata.image)
         for entries in self._metadata.unapplied():
             self._logged.add(entries)
+        if any(each.offline for each in self._recovered.groups.values()):
+            # A replica that returns gets its entries before the replay, so read ahead for it.
+            ends = {group: log.last() for group, log in logs.items() if group in known}
+            self._recovered.replay(ends, lambda group, entries: self._logged.add(entries))
         return logs
 
     def replay(self, group: int, entries: list[Entry]) -> None:

@@ -11,6 +11,7 @@ import pytest
 from metadata.cluster.codec import encode_entry
 from metadata.cluster.records import ConfigSet, ResourceType
 from partitions.testing import SimCluster
+from tests.partitions.replicas.test_returning import denied
 from tests.partitions.sim.test_dynamic_settings import BROKER, TOPIC, succeed
 from tests.partitions.storage.kit import batch
 
@@ -68,6 +69,19 @@ def test_a_replay_makes_the_same_segments(source):
         write(cluster)
     before = bases(cluster, 1)
     assert (len(before) > 2) == (source != "former topic")
+    restart(cluster, 1)
+    assert bases(cluster, 1) == before
+
+
+def test_an_offline_replica_returns_with_the_same_segments():
+    cluster = SimCluster(1, 3)
+    cluster.start()
+    cluster.run(cluster.client().create_topic("t", 1, 3, {"segment.bytes": "1024"}))
+    write(cluster)
+    before = bases(cluster, 1)
+    with denied(log_on(cluster, 1).path):
+        restart(cluster, 1)
+    assert cluster.brokers[1].broker.manager.offline
     restart(cluster, 1)
     assert bases(cluster, 1) == before
 
