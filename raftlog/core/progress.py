@@ -162,12 +162,7 @@ class Progress:
 
     def rests(self, last_index: int, commit: int) -> bool:
         """True when the follower needs no messages of the group itself."""
-        return (
-            self.covered
-            and self.match == last_index
-            and (self.delegated or self.known_commit >= commit)
-            and self.state is ProgressState.REPLICATE
-        )
+        return self.covered and self.settled(last_index, -1 if self.delegated else commit)
 
     def _enter(self, state: ProgressState, next_index: int) -> None:
         self.state = state

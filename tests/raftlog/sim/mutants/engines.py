@@ -35,7 +35,6 @@ def recycles_parts_too_early(patch: MonkeyPatch) -> None:
 def covers_followers_that_are_behind(patch: MonkeyPatch) -> None:
     """The heartbeat between two nodes speaks for a group that still has something to say."""
     patch.setattr(Progress, "settled", lambda self, last, commit: True)
-    patch.setattr(Progress, "rests", lambda self, last, commit: self.covered)
 
 
 @mutant(
