@@ -7,7 +7,7 @@ code (`cli.exits`), and the console into a page with a status.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import ClassVar, Self
+from typing import ClassVar, Final, Self
 
 
 class Failed(Exception):
@@ -70,8 +70,8 @@ class NotFound(Failed):
     kind = "not_found"
 
 
-class NoSuchPartition(NotFound):
-    """An argument names a partition that its topic does not have."""
+class BadReference(NotFound):
+    """A partition or a profile does not exist, which counts as a wrong argument."""
 
 
 class AlreadyExists(Failed):
@@ -119,10 +119,25 @@ class Terminated(Failed):
         super().__init__("ended by SIGTERM")
 
 
+class Incomplete(Failed):
+    """Some items of a command have failed, and the others are reported. The command shows each of
+    the `causes`, and exits with 1 whatever their kinds are."""
+
+    def __init__(self, causes: Sequence[Failed]) -> None:
+        super().__init__("; ".join(each.message for each in causes))
+        self.causes = causes
+
+
+_KINDS: Final = (
+    *(Invalid, LoginFailed, Denied, NotFound, AlreadyExists),
+    *(Unavailable, Unreachable, TimedOut, PreconditionFailed),
+)
+
+
 def common_type(failures: Sequence[Failed]) -> type[Failed]:
     """The type that stands for several failures: `Failed` unless all are of one kind."""
     kinds = {each.kind for each in failures}
-    return next((each for each in Failed.__subclasses__() if {each.kind} == kinds), Failed)
+    return next((each for each in _KINDS if {each.kind} == kinds), Failed)
 
 
 def error_fields(failure: Failed | None) -> dict[str, str | None]:

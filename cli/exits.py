@@ -38,7 +38,7 @@ class ExitCode(IntEnum):
 
 _CODES: Final = (
     (errors.Invalid, ExitCode.USAGE),
-    (errors.NoSuchPartition, ExitCode.USAGE),
+    (errors.BadReference, ExitCode.USAGE),
     (errors.Unreachable, ExitCode.UNREACHABLE),
     (errors.TimedOut, ExitCode.TIMED_OUT),
     (errors.PreconditionFailed, ExitCode.PRECONDITION),

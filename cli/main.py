@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import click
 from click.exceptions import NoArgsIsHelpError
 
-from cli.errors import Failed, Invalid, PreconditionFailed, error_fields
+from cli.errors import Failed, Incomplete, Invalid, PreconditionFailed, error_fields
 from cli.exits import ExitCode, exit_code
 from cli.input.encoding import require_text
 from cli.terminal.output import (
@@ -71,7 +71,7 @@ COMMANDS = {
     ),
     "profile": Entry("cli.commands.profile", "profile", "Keep addresses and logins under names."),
     "log": Entry("cli.commands.log", "log", "Inspect the brokers' files on disk."),
-    "broker": Entry("cli.commands.broker", "broker", "Run, drain, empty or remove a broker."),
+    "broker": Entry("cli.commands.broker", "broker", "List, run, drain and remove brokers."),
     "storage": Entry("cli.commands.storage", "storage", "Prepare a broker's data directory."),
     "container": Entry(
         "cli.commands.container", "container", "Run a broker in a container; found a cluster."
@@ -87,6 +87,18 @@ COMMANDS = {
         "cli.commands.completion", "completion", "Completion for bash, zsh and fish."
     ),
 }
+TASKS = {
+    "Try it": ("dev", "console"),
+    "Topics and records": ("topic", "produce", "consume", "group", "queue", "txn", "schema"),
+    "Operate a cluster": ("cluster", "broker", "config", "quota", "log", "monitoring", "debug"),
+    "Copy and protect data": ("backup", "mirror"),
+    "Security": ("user", "acl", "security"),
+    "Set up servers": ("storage", "container", "registry"),
+    "Key-value store": ("meta",),
+    "Measure and test": ("bench", "jepsen"),
+    "Set up this shell": ("profile", "completion"),
+}
+"""The sections of `quorate --help`. Each command is in one of them."""
 COMPILED = {("broker", "start"), ("meta", "serve"), ("jepsen", "simulate")}
 """The commands that use the compiled modules. Others would only pay for loading them."""
 
@@ -161,9 +173,13 @@ class LazyGroup(click.Group):
         return items + click.Command.shell_complete(self, ctx, incomplete)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """List the commands from the table alone."""
-        with formatter.section("Commands"):
-            formatter.write_dl([(name, entry.summary) for name, entry in COMMANDS.items()])
+        """List the commands by task, from the tables alone."""
+        width = max(map(len, COMMANDS))
+        for task, names in TASKS.items():
+            rows = [(x.ljust(width), COMMANDS[x].summary) for x in names if x in COMMANDS]
+            if rows:
+                with formatter.section(task):
+                    formatter.write_dl(rows)
 
 
 @click.group(
@@ -239,18 +255,21 @@ def _of_input(error: ValueError) -> Failed:
 
 
 def _show(error: Failed | click.ClickException, output: str | None) -> int:
-    """Print the failure for people, and with `--output json` also for programs, as the last line of
-    stderr. stdout has results only."""
+    """Print the failure for people, and with `--output json` also for programs. Both go to stderr,
+    because stdout has results only."""
     if isinstance(error, Failed):
-        show_failure(error)
-        failure, code = error, int(exit_code(error))
+        failures = error.causes if isinstance(error, Incomplete) else [error]
+        code = int(exit_code(error))
+        for failure in failures:
+            show_failure(failure)
     else:
         is_usage = isinstance(error, click.UsageError)
         if is_usage and not isinstance(error, NoArgsIsHelpError):
             error.message = printable(error.message)  # type: ignore[misc]
         error.show()
-        failure, code = (Invalid if is_usage else Failed)(error.format_message()), error.exit_code
-    if output == "json":
+        failures = [(Invalid if is_usage else Failed)(error.format_message())]
+        code = error.exit_code
+    for failure in failures if output == "json" else ():
         note_json(error_fields(failure))
     return code
 

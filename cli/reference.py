@@ -18,6 +18,40 @@ current. `quorate COMMAND --help` shows the same texts.
 Every command that prints results supports `--output json`; stdout is JSON or empty then, and errors
 are on stderr. [Connecting](../use/connecting.md) says which cluster a command uses. `quorate
 jepsen` has [exit codes of its own](../jepsen/jepsen.md).
+
+Commands are `quorate NOUN VERB`, with the verbs `list`, `describe`, `create`, `alter` and `delete`
+where these fit; `quorate meta` has those of etcdctl. Whatever deletes or moves something has
+`--dry-run`, which changes nothing and shows what would happen. It needs the right to describe the
+thing, and in general does not prove the right to change it. A data directory is `--data-dir`.
+Spellings of earlier releases, such as `acl add`, `--data` and `--validate-only`, keep working.
+
+## Failures
+
+With `--output json`, a command that fails ends its stderr with a line of JSON for each failure:
+`{"error": "no such topic: orders; ...", "error_kind": "not_found"}`. Rows that report the outcome
+of one item have `error_kind` too; where the result says why, as that of `log dirs` does, stderr
+does not repeat it. If a row lacks a detail, its field `unknown` has the kind by the detail's name,
+and the command does not fail for it. The texts may change; the kinds do not:
+
+| `error_kind` | Exit code | |
+|---|---|---|
+| `denied` | 1 | you lack a right; the thing may or may not exist |
+| `not_found` | 1; 2 for a partition or a profile | the thing does not exist |
+| `already_exists` | 1 | the thing to create exists |
+| `login_failed` | 1 | the server wants another login, or other settings of TLS |
+| `unavailable` | 1 | the cluster responds, but a leader or a broker is missing now |
+| `invalid` | 2 | the arguments are wrong |
+| `unreachable` | 3 | there is no connection |
+| `timed_out` | 4 | there was no response in time; a change may have been made |
+| `precondition` | 5 | something on this machine is in the way |
+| `terminated` | 143 | SIGTERM |
+| `failed` | 1 | anything else, or several kinds at once |
+
+A command that has done a part of its work exits with 1, whatever the kinds are. Lists have only
+what you may describe, because brokers leave out the rest: ask for a thing by name to learn whether
+it exists.
+
+## Exit codes
 """
 
 _ENDS = {

@@ -15,6 +15,7 @@ from cli.client_settings import profiles, registries
 from cli.input import destination
 from cli.input.addresses import DEFAULT_BOOTSTRAP, DEFAULT_META, AddressList, AddressText
 from cli.input.encoding import not_text
+from cli.input.former_spellings import also_spelled
 from cli.input.paths import UserPath
 from cli.input.values import Seconds
 from cli.meta_credentials import Credentials, credential_options
@@ -41,22 +42,6 @@ class Number(click.FloatRange):
         if isnan(number):
             self.fail(f"{value!r} is not a number", param, ctx)
         return number
-
-
-class Respelled(click.Option):
-    """An option that also has the other spellings of Kafka's tools, which the help leaves out."""
-
-    def __init__(self, *args: Any, also: Sequence[str], **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
-        self._also = also
-
-    def add_to_parser(self, parser: Any, ctx: click.Context) -> None:
-        """Let the parser know all spellings."""
-        shown, self.opts = self.opts, [*self.opts, *self._also]
-        try:
-            super().add_to_parser(parser, ctx)
-        finally:
-            self.opts = shown
 
 
 class Setting(click.ParamType[tuple[str, str]]):
@@ -131,6 +116,24 @@ def output_option(command: Command) -> Command:
         callback=remember,
         help="Format of the result: for people, or for programs.",
     )(command)
+
+
+def dry_run_option(text: str) -> Callable[[Command], Command]:
+    """Add `--dry-run`, passed on as `dry_run`, with this help. Every command that deletes or moves
+    something has it."""
+
+    def announce(ctx: click.Context, parameter: click.Parameter, dry_run: bool) -> bool:
+        if dry_run and not ctx.resilient_parsing:
+            note("quorate: this is a dry run: nothing is changed")
+        return dry_run
+
+    return click.option("--dry-run", is_flag=True, callback=announce, help=text)
+
+
+def check_only_option(command: Command) -> Command:
+    """Add `--dry-run` to a command whose request the brokers can check without applying it."""
+    former = also_spelled("dry_run", "--validate-only", is_flag=True)
+    return dry_run_option("Only check the change, without applying it.")(former(command))
 
 
 def wait_option(text: str, default_s: float = 600.0) -> Callable[[Command], Command]:
@@ -210,7 +213,7 @@ def registry_target_options(command: Command) -> Command:
             note(f"quorate: warning: {warning}")
         return Target((), given.pop("timeout_s"), tuple(found.settings.items()), found.registry)
 
-    return passed_as("target", target, [registry_option, *_target_options()[1:]], command)
+    return passed_as("target", target, [registry_option, *_client_options()], command)
 
 
 def members_options(command: Command) -> Command:
@@ -298,35 +301,44 @@ def _target_options() -> list[Callable[[Any], Any]]:
             "--bootstrap-server",
             "-b",
             "bootstrap",
-            cls=Respelled,
-            also=("--bootstrap-servers", "--broker-list"),
             metavar="HOST:PORT,...",
             default=DEFAULT_BOOTSTRAP,
             show_default=True,
             envvar=variables.BOOTSTRAP_VARIABLE,
             help="Addresses of the cluster; one that responds is enough. [env: QUORATE_BOOTSTRAP]",
         ),
+        also_spelled("bootstrap", "--bootstrap-servers", "--broker-list"),
+        *_client_options(),
+    ]
+
+
+def _client_options() -> list[Callable[[Any], Any]]:
+    return [
         _timeout_option(),
         _profile_option(),
         click.option(
             "--client-config",
             "--command-config",
             "client_config",
-            cls=Respelled,
-            also=("--producer.config", "--consumer.config", "--admin.config"),
             type=UserPath(dir_okay=False),
             envvar=variables.CLIENT_CONFIG_VARIABLE,
             help="A file with the settings of a Java or librdkafka client. Put passwords there: "
             "other users can read the arguments of commands. [env: QUORATE_CLIENT_CONFIG]",
         ),
+        also_spelled("client_config", "--producer.config", "--consumer.config", "--admin.config"),
         click.option(
             "--client-setting",
             "-X",
             "client_settings",
-            cls=Respelled,
-            also=("--command-property", "--producer-property", "--consumer-property"),
             type=Setting(),
             multiple=True,
             help="A client's setting, such as security.protocol=SSL. May be repeated.",
+        ),
+        also_spelled(
+            "client_settings",
+            "--command-property",
+            "--producer-property",
+            "--consumer-property",
+            multiple=True,
         ),
     ]

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from typing import Final, NamedTuple
 
 from cli.bench.plan import Plan
-from cli.errors import Failed
+from cli.errors import Denied
 from cli.kafka.connecting import complete, doing, failure, told
 from cli.kafka.topic_partitions import no_topic
 from cli.terminal.output import note
@@ -47,7 +47,7 @@ def topic_for(client: Client, plan: Plan) -> Iterator[Topic]:
                 may_exist = error.unknown
                 if error.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED:
                     advice = f"allow topics that begin with {PREFIX}, or give --topic and --write"
-                    raise Failed(f"creating topic {name}: {told(error)}; {advice}") from None
+                    raise Denied(f"creating topic {name}: {told(error)}", advice) from None
                 raise
         yield complete(_described(client, name, is_new=True))
     finally:

@@ -12,7 +12,7 @@ import re
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from cli.errors import Failed, Invalid
+from cli.errors import BadReference, Failed, Invalid
 from metadata.input import files
 from metadata.input.files import InvalidFile
 
@@ -69,7 +69,7 @@ def existing(name: str) -> Path:
     path = path_of(name)
     if not os.path.exists(path):
         known = f"there are: {', '.join(names())}" if names() else "see `quorate profile --help`"
-        raise Invalid(f"there is no profile {name}; {known}")
+        raise BadReference(f"there is no profile {name}", known)
     return path
 
 

@@ -7,9 +7,17 @@ from typing import Any, Final, NamedTuple
 
 import click
 
-from cli.errors import Failed, Invalid
+from cli.errors import Invalid, NotFound
 from cli.input.completion import complete_groups, complete_topics
-from cli.shared_options import Command, Target, output_option, passed_as, target_options
+from cli.input.former_spellings import former_name
+from cli.shared_options import (
+    Command,
+    Target,
+    dry_run_option,
+    output_option,
+    passed_as,
+    target_options,
+)
 from cli.terminal.output import emit_rows, note
 from metadata.cluster.access_rules import (
     MATCH,
@@ -149,21 +157,21 @@ _OPTIONS: Final = (
 )
 
 
-@acl.command(epilog="Example: quorate acl add billing --consume orders --group billing")
+@acl.command(epilog="Example: quorate acl create billing --consume orders --group billing")
 @click.argument("principal")
 @rule_options
 @output_option
 @target_options
-def add(principal: str, output: str, target: Target, **rule: Any) -> None:
+def create(principal: str, output: str, target: Target, **rule: Any) -> None:
     """Allow or deny something to PRINCIPAL: a user, or `everybody`.
 
     The names are literal, and `*` means all. Rules apply at once on all brokers.
 
     \b
-    quorate acl add alice --produce orders
-    quorate acl add reports --consume sales. --group reports. --prefix
-    quorate acl add ops --operation all --cluster
-    quorate acl add everybody --deny --produce orders --host 10.0.0.9
+    quorate acl create alice --produce orders
+    quorate acl create reports --consume sales. --group reports. --prefix
+    quorate acl create ops --operation all --cluster
+    quorate acl create everybody --deny --produce orders --host 10.0.0.9
     """
     from cli.kafka.connecting import run
     from cli.security import access_rules
@@ -177,22 +185,26 @@ def add(principal: str, output: str, target: Target, **rule: Any) -> None:
         note("quorate: consumers with a group.id also need --group")
 
 
-@acl.command(epilog="Example: quorate acl remove alice --produce orders")
+@acl.command(epilog="Example: quorate acl delete alice --produce orders")
 @click.argument("principal")
 @rule_options
+@dry_run_option("Only show the rules.")
 @output_option
 @target_options
-def remove(principal: str, output: str, target: Target, **rule: Any) -> None:
-    """Remove the rules that `add` makes with the same options; without any, all of PRINCIPAL."""
+def delete(principal: str, dry_run: bool, output: str, target: Target, **rule: Any) -> None:
+    """Delete the rules that `create` makes with the same options, or else all of PRINCIPAL."""
     from cli.kafka.connecting import run
     from cli.security import access_rules
 
     rules = _rules(principal, **rule) if rule["rights"] else []
     wanted = [AclFilter(*each) for each in rules] or [AclFilter(principal=_principal(principal))]
-    removed = run(target, access_rules.remove, principal, wanted)
+    if dry_run:
+        removed = run(target, access_rules.matching, wanted)
+    else:
+        removed = run(target, access_rules.remove, principal, wanted)
     _show(output, removed)
     if not removed:
-        raise Failed(f"{principal} has no such rule; `quorate acl list` shows all")
+        raise NotFound(f"{principal} has no such rule; `quorate acl list` shows all")
 
 
 @acl.command("list", epilog="Example: quorate acl list --topic orders")
@@ -248,3 +260,9 @@ def _show(output: str, rules: Sequence[Acl]) -> None:
 
     rows = [described(rule) for rule in rules]
     emit_rows(output, sorted(rows, key=lambda row: [*row.values()]), COLUMNS)
+
+
+former_name(acl, "add", now="create")
+
+
+former_name(acl, "remove", now="delete")

@@ -17,11 +17,11 @@ from cli.bench.plan import Plan, Span, random_values, values_in
 from cli.errors import Failed, Invalid
 from cli.input import destination
 from cli.input.completion import complete_topics
+from cli.input.former_spellings import also_spelled
 from cli.input.paths import InputFile, UserPath
 from cli.input.values import Amount, Seconds
 from cli.shared_options import (
     Number,
-    Respelled,
     Setting,
     Target,
     complete_profiles,
@@ -85,11 +85,10 @@ def _refuse_props(ctx: click.Context, parameter: click.Parameter, given: tuple[s
 )
 @click.option(
     "--num-records",
-    cls=Respelled,
-    also=("--messages",),
     type=click.IntRange(1, RECORDS_MAX),
     help="Length of each measurement, in records.",
 )
+@also_spelled("num_records", "--messages")
 @click.option(
     "--warmup",
     type=Seconds(min=0, max=3600),

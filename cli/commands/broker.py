@@ -1,4 +1,4 @@
-"""`quorate broker`: run a broker in this process, or drain one."""
+"""`quorate broker`: list brokers, run one in this process, or drain one."""
 
 from __future__ import annotations
 
@@ -18,12 +18,13 @@ from cli.logs import FORMATS, configure
 from cli.shared_options import (
     Setting,
     Target,
+    dry_run_option,
     output_option,
     target_options,
     wait_option,
 )
 from cli.stacks import write_on_request
-from cli.terminal.output import emit_record, note
+from cli.terminal.output import emit_record, emit_rows, note
 from cli.variables import LOG_FORMAT_VARIABLE
 
 log_format_option = click.option(
@@ -44,7 +45,7 @@ workers_option = click.option(
 
 @click.group()
 def broker() -> None:
-    """Run a broker; move leaderships or partitions away from a broker; remove it."""
+    """List and run brokers; move leaderships or partitions away from a broker; remove it."""
 
 
 broker.add_command(can_stop)
@@ -52,6 +53,22 @@ broker.add_command(decommission)
 broker.add_command(refill)
 broker.add_command(remove)
 broker.add_command(replace)
+
+
+@broker.command("list", epilog="Example: quorate broker list")
+@output_option
+@target_options
+def list_brokers(output: str, target: Target) -> None:
+    """List the registered brokers, also those that are down.
+
+    The state is what the controller has recorded; `quorate cluster status` asks each broker. The
+    role is `-` without a controller, and without the right DESCRIBE on the cluster.
+    """
+    from cli.kafka.brokers import listed
+    from cli.kafka.connecting import run
+
+    columns = {"id": "BROKER", "address": "ADDRESS", "rack": "RACK", "state": "STATE"}
+    emit_rows(output, run(target, listed), columns | {"role": "ROLE"})
 
 
 @broker.command(epilog="Example: quorate broker start --config broker.toml")
@@ -121,9 +138,12 @@ def start(
 @click.argument("broker", type=click.IntRange(0), metavar="ID", shell_complete=complete_brokers)
 @click.option("--undo", is_flag=True, help="End the draining: the broker may lead again.")
 @wait_option("How long to wait for its leaderships to move.", 60.0)
+@dry_run_option("Only show what the broker leads.")
 @output_option
 @target_options
-def drain(broker: int, undo: bool, wait_s: float, output: str, target: Target) -> None:
+def drain(
+    broker: int, undo: bool, wait_s: float, dry_run: bool, output: str, target: Target
+) -> None:
     """Move all leaderships away from a running broker, until --undo.
 
     The broker remains a follower. New partitions are placed on other brokers while there are
@@ -139,16 +159,22 @@ def drain(broker: int, undo: bool, wait_s: float, output: str, target: Target) -
     from cli.kafka.connecting import run
 
     if undo:
-        run(target, draining.set_draining, broker, on=False)
-        emit_record(output, {"broker": broker, "draining": False})
+        run(target, draining.set_draining, broker, on=False, dry_run=dry_run)
+        emit_record(output, {"broker": broker, "draining": None if dry_run else False})
         note(
             "quorate: its preferred leaderships move back with the next check "
             "(leader.imbalance.check.interval.seconds)"
         )
         return
-    leads = run(target, draining.drain, broker, wait_s)
-    record = {"broker": broker, "draining": True, "controller": leads.controller}
+    leads = run(target, draining.drain, broker, wait_s, dry_run=dry_run)
+    record = {
+        "broker": broker,
+        "draining": None if dry_run else True,
+        "controller": leads.controller,
+    }
     emit_record(output, {**record, "leads": list(leads.partitions)})
+    if dry_run:
+        return
     if leads.stuck:
         raise Failed(
             f"broker {broker} still leads {leads}, because no other broker has a replica. "

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
-from cli.errors import Failed, Invalid
+from cli.errors import Failed, Invalid, NotFound
 from cli.input.completion import (
     complete_assignments,
     complete_brokers,
@@ -17,8 +17,16 @@ from cli.input.completion import (
     complete_settings,
     complete_topics,
 )
+from cli.input.former_spellings import former_name
 from cli.input.paths import InputFile
-from cli.shared_options import Setting, Target, output_option, passed_as, target_options
+from cli.shared_options import (
+    Setting,
+    Target,
+    check_only_option,
+    output_option,
+    passed_as,
+    target_options,
+)
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows
 from metadata.input.text import printable
 
@@ -114,14 +122,14 @@ def list_configs(
     emit_rows(output, rows, COLUMNS)
 
 
-@config.command(epilog="Example: quorate config get --broker 1 message.max.bytes")
+@config.command("describe", epilog="Example: quorate config describe --broker 1 message.max.bytes")
 @owner_options
 @click.argument(
     "names", nargs=-1, required=True, metavar="SETTING...", shell_complete=complete_settings
 )
 @output_option
 @target_options
-def get(
+def describe_settings(
     owner: Owner,
     names: tuple[str, ...],
     output: str,
@@ -146,7 +154,7 @@ def get(
     missing = [name for name in names if name not in found]
     if missing:
         hint = _hint(missing[0], found, owner == ALL_BROKERS)
-        raise Failed(f"{owner} has no {missing[0]}{hint}")
+        raise NotFound(f"{owner} has no {missing[0]}{hint}")
 
 
 def _hint(name: str, known: dict[str, Any], cluster: bool) -> str:
@@ -176,7 +184,7 @@ def _hint(name: str, known: dict[str, Any], cluster: bool) -> str:
 @click.option(
     "--subtract", type=Setting(), multiple=True, help="Remove items from a list: name=item,item"
 )
-@click.option("--validate-only", is_flag=True, help="Only check the change, without applying it.")
+@check_only_option
 @output_option
 @target_options
 def set_configs(
@@ -184,7 +192,7 @@ def set_configs(
     settings: tuple[tuple[str, str], ...],
     append: tuple[tuple[str, str], ...],
     subtract: tuple[tuple[str, str], ...],
-    validate_only: bool,
+    dry_run: bool,
     output: str,
     target: Target,
 ) -> None:
@@ -196,7 +204,7 @@ def set_configs(
         for operation, given in (("set", settings), ("append", append), ("subtract", subtract))
         for name, value in given
     ]
-    alter_and_report(owner, changes, target, output, validate_only)
+    alter_and_report(owner, changes, target, output, dry_run)
 
 
 @config.command(epilog="Example: quorate config unset --cluster log.retention.ms")
@@ -204,13 +212,13 @@ def set_configs(
 @click.argument(
     "names", nargs=-1, required=True, metavar="SETTING...", shell_complete=complete_settings
 )
-@click.option("--validate-only", is_flag=True, help="Only check the change, without applying it.")
+@check_only_option
 @output_option
 @target_options
 def unset(
     owner: Owner,
     names: tuple[str, ...],
-    validate_only: bool,
+    dry_run: bool,
     output: str,
     target: Target,
 ) -> None:
@@ -218,11 +226,11 @@ def unset(
     from cli.kafka.configs import Change
 
     changes = [Change("unset", name) for name in names]
-    alter_and_report(owner, changes, target, output, validate_only)
+    alter_and_report(owner, changes, target, output, dry_run)
 
 
 def alter_and_report(
-    owner: Owner, changes: list[Change], target: Target, output: str, validate_only: bool
+    owner: Owner, changes: list[Change], target: Target, output: str, dry_run: bool
 ) -> None:
     """Change settings and print the outcome of each."""
     from cli.kafka.configs import alter, plain_value
@@ -234,14 +242,14 @@ def alter_and_report(
         c if c.value is None else c._replace(value=plain_value(owner.kind, c.name, c.value))
         for c in changes
     ]
-    run(target, alter, owner, changes, validate_only=validate_only)
+    run(target, alter, owner, changes, validate_only=dry_run)
     rows = [
         {
             "owner": str(owner),
             "name": change.name,
             "change": change.operation,
             "value": change.value,
-            "outcome": "would be done" if validate_only else "done",
+            "outcome": "would be done" if dry_run else "done",
         }
         for change in changes
     ]
@@ -310,3 +318,6 @@ def _tell(row: dict[str, Any]) -> None:
         echo(f"- {printable(problem.removeprefix(f'{file}: ').removeprefix(f'{file}, '))}")
     for warning in row["warnings"]:
         echo(f"- warning: {printable(warning)}")
+
+
+former_name(config, "get", now="describe")

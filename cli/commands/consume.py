@@ -277,7 +277,7 @@ def consume_group(
         found = clients.metadata(client, target, interrupts.check)
         try:
             there.also(Address(str(each.host), each.port) for each in found.brokers.values())
-            places_of(found, Selection(reader.topics))  # fails if a topic does not exist
+            clients.require_topics(found, reader.topics, target)
             source = reader.batches(client, lambda event: is_record(event, None, target))
             source = reader.settled(watched(source, interrupts, there, sys.stdout.buffer))
             source = until_idle(source, idle_ms, reader.has_joined)
@@ -317,7 +317,7 @@ def consume_partitions(
         found = clients.metadata(client, target, interrupts.check)
         try:
             there.also(Address(str(each.host), each.port) for each in found.brokers.values())
-            places = places_of(found, wanted)
+            places = places_of(found, wanted, target)
             interrupts.check()
             source = until_idle(selected(client, places, wanted, checked, target), idle_ms)
             told = wanted.ends or count is not None
@@ -423,8 +423,9 @@ def watched(
         there.look()
 
 
-def places_of(cluster: ClusterMetadata, wanted: Selection) -> list[Place]:
+def places_of(cluster: ClusterMetadata, wanted: Selection, target: Target) -> list[Place]:
     """The partitions to read; fails when a topic or one of them does not exist."""
+    clients.require_topics(cluster, wanted.topics, target)
     counts = {name: len(topic.partitions) for name, topic in cluster.topics.items()}
     return [*existing_in(counts, [PartitionSelection(t, wanted.partitions) for t in wanted.topics])]
 

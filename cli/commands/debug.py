@@ -66,7 +66,7 @@ def debug() -> None:
     "directories",
     multiple=True,
     type=UserPath(),
-    help="A broker's data directory on this machine, or the --data directory of `quorate dev`. "
+    help="A broker's data directory on this machine, or the --data-dir of `quorate dev`. "
     "May be repeated.",
 )
 @click.option(

@@ -17,6 +17,7 @@ import click
 from cli import parent_exit
 from cli.errors import Failed, Invalid, PreconditionFailed
 from cli.input import destination
+from cli.input.former_spellings import also_spelled
 from cli.input.paths import UserPath
 from cli.input.values import Seconds
 from cli.servers.web import extras
@@ -36,7 +37,7 @@ PORT = click.IntRange(0, 65535)
 
 @click.command(
     epilog="Example: quorate dev    or, kept for next time: "
-    "quorate dev --data ./cluster --port 19092"
+    "quorate dev --data-dir ./cluster --port 19092"
 )
 @click.option(
     "--nodes",
@@ -53,10 +54,12 @@ PORT = click.IntRange(0, 65535)
     "higher, admin ports (HTTP: /metrics, /readyz) 200. 0: any free ports. [default: 9092]",
 )
 @click.option(
-    "--data",
+    "--data-dir",
+    "data",
     type=UserPath(file_okay=False),
     help="Directory to keep the cluster in, for the next start. [default: a temporary directory]",
 )
+@also_spelled("data", "--data")
 @click.option(
     "--secure",
     is_flag=True,
@@ -212,13 +215,13 @@ def data_directory(data: Path | None) -> Iterator[Path]:
     place = str(data.resolve() if data else gettempdir())
     if not is_utf8(place):
         raise Invalid(
-            f"{place} is not UTF-8, which a broker's log.dirs must be; give another --data"
+            f"{place} is not UTF-8, which a broker's log.dirs must be; give another --data-dir"
         )
     if data is not None:
         try:
             data.mkdir(parents=True, exist_ok=True)
         except OSError as error:
-            raise PreconditionFailed(f"cannot use --data {data}: {error.strerror}") from error
+            raise PreconditionFailed(f"cannot use --data-dir {data}: {error.strerror}") from error
         temporary.keep(data)
         yield data.resolve()
         return

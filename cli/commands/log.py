@@ -70,15 +70,15 @@ def dirs(
     """
     from cli.kafka.connecting import run
     from cli.kafka.log_dirs import collect, without_copies
-    from cli.kafka.topic_partitions import no_topic
+    from cli.kafka.topic_partitions import why_unlisted
 
     rows = run(target, collect, topics)
     if output == "json":
         emit_json(rows)
     else:
         _emit_tables(rows, partitions)
-    for name in without_copies(rows, topics):
-        raise no_topic(name)
+    if absent := without_copies(rows, topics):
+        raise run(target, why_unlisted, *absent)
     if any(row["reason"] or row["offline"] for row in rows):
         ctx.exit(ExitCode.FAILED)
 

@@ -11,12 +11,13 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.errors import Failed, Invalid, Terminated
+from cli.errors import Failed, Incomplete, Invalid, NotFound, Terminated, TimedOut
 from cli.input.completion import complete_topics
 from cli.input.names import name_argument
 from cli.input.paths import InputFile
 from cli.input.values import Amount, Seconds, Separator
 from cli.kafka import clients
+from cli.kafka.error_codes import type_of
 from cli.kafka.topic_partitions import no_partition
 from cli.records.parsing import (
     Headers,
@@ -77,6 +78,7 @@ class Tally:
     sent_bytes: int = 0
     failed: int = 0
     reasons: dict[str, int] = field(default_factory=dict)
+    kinds: set[type[Failed]] = field(default_factory=set)
 
     def delivered(self, error: KafkaError | None, message: Message) -> None:
         """librdkafka's delivery report; only failures are reported (delivery.report.only.error)."""
@@ -87,6 +89,7 @@ class Tally:
         """One record was not acknowledged."""
         self.failed += 1
         reason = clients.told(error)
+        self.kinds.add(TimedOut if "TIMED_OUT" in error.name() else type_of(error.code()))
         if reason in self.reasons or len(self.reasons) < DISTINCT_ERRORS_MAX:
             self.reasons[reason] = self.reasons.get(reason, 0) + 1
 
@@ -141,6 +144,12 @@ def schema_options(command: Command) -> Command:
     type=InputFile(stdin=True),
     default="-",
     help="File to read; `-` is standard input.",
+)
+@click.option(
+    "--key",
+    "-k",
+    type=click.UNPROCESSED,
+    help="The key of all records, except of those to which --key-separator gives one.",
 )
 @click.option(
     "--key-separator",
@@ -234,6 +243,7 @@ def schema_options(command: Command) -> Command:
 def produce(
     topic: str,
     source: Path,
+    key: str | None,
     key_separator: bytes | None,
     form: str,
     headers: tuple[tuple[str, str], ...],
@@ -259,9 +269,9 @@ def produce(
     acks = "all" if acks == "-1" else acks
     if idempotent and acks != "all":
         raise Invalid("--idempotent needs --acks all")
-    if "key" in chosen and form == "text" and not key_separator:
-        raise Invalid("--key-schema needs --key-separator or --input json")
-    how = Text(key_separator or None, key_encoding, value_encoding, _encoded(null))
+    if "key" in chosen and form == "text" and not key_separator and key is None:
+        raise Invalid("--key-schema needs --key, --key-separator or --input json")
+    how = Text(key_separator or None, key_encoding, value_encoding, _encoded(null), _encoded(key))
     lines = reader(source, form, how, _encoders(topic, chosen, target))
     for option, names in _SETTINGS_OF_OPTIONS.items():
         target = target.without(*names) if is_given(option) else target
@@ -348,20 +358,22 @@ def send_all(
         raise
     _report(tally, left, started, output)
     if tally.failed or left:
-        late = left or any("TIMED_OUT" in reason for reason in tally.reasons)
-        raise Failed(
-            f"{tally.failed + left} of {tally.sent} records were not acknowledged"
-            f"{'; see `quorate cluster status`' if late else ''}"
-        )
+        kinds = tally.kinds | ({TimedOut} if left else set())
+        kind = kinds.pop() if len(kinds) == 1 else Failed
+        advice = "see `quorate cluster status`" if left or TimedOut in tally.kinds else ""
+        count = f"{tally.failed + left} of {tally.sent} records"
+        raise Incomplete([kind(f"{count} were not acknowledged", advice)])
 
 
 def require_topic(client: Producer, topic: str, partition: int, target: Target) -> None:
     """Fails without topic or partition: librdkafka would wait for them to appear."""
-    found = clients.metadata(client, target).topics.get(topic)
-    if found is None:
-        raise Failed(
-            f"no such topic: {topic}; create it with {hint('quorate topic create', topic)}"
-        )
+    cluster = clients.metadata(client, target)
+    try:
+        clients.require_topics(cluster, [topic], target)
+    except NotFound as error:
+        advice = f"create it with {hint('quorate topic create', topic)}"
+        raise NotFound(error.reason, advice) from None
+    found = cluster.topics[topic]
     if partition >= 0 and partition not in found.partitions:
         raise no_partition(topic, partition, len(found.partitions))
 
@@ -432,7 +444,7 @@ def _refused(tally: Tally, error: KafkaError) -> Failed:
         advice = "; -X message.max.bytes=10MB and the topic's max.message.bytes allow larger ones"
     elif error.code() == error._UNKNOWN_PARTITION:
         advice = "; the topic lacks the partition of this line: choose one with --partition"
-    return Failed(f"stopped at record {tally.sent}: {clients.told(error)}{advice}")
+    return type_of(error.code())(f"stopped at record {tally.sent}: {clients.told(error)}{advice}")
 
 
 def _encoded(text: str | None) -> bytes | None:

@@ -12,15 +12,17 @@ import click
 from cli.client_settings import profiles
 from cli.client_settings.client_files import ADDRESSES, is_path, read_client_file
 from cli.client_settings.profiles import Profile
-from cli.errors import Failed, Invalid
+from cli.errors import AlreadyExists, Invalid, NotFound
 from cli.input.addresses import KAFKA_PORT, META_PORT, parse_addresses
 from cli.input.destination import merged, typed_settings
+from cli.input.former_spellings import former_name
 from cli.input.passwords import read_password
 from cli.input.paths import InputFile
 from cli.shared_options import (
     Command,
     Setting,
     complete_profiles,
+    dry_run_option,
     output_option,
 )
 from cli.terminal.output import emit_record, emit_rows, note
@@ -126,7 +128,7 @@ def content_options(command: Command) -> Command:
 def create(name: str, is_used: bool, output: str, **given: Any) -> None:
     """Create a profile. Nothing connects to the cluster."""
     if os.path.exists(profiles.path_of(name)):
-        raise Failed(f"there is a profile {name}: `quorate profile set` changes it")
+        raise AlreadyExists(f"there is a profile {name}: `quorate profile alter` changes it")
     made = _changed(Profile(name, {}, {}), given)
     profiles.save(made)
     if is_used:
@@ -134,12 +136,12 @@ def create(name: str, is_used: bool, output: str, **given: Any) -> None:
     emit_rows(output, [_row(made)], COLUMNS)
 
 
-@profile.command("set", epilog="Example: quorate profile set prod --user admin < password.txt")
+@profile.command("alter", epilog="Example: quorate profile alter prod --user admin < password.txt")
 @click.argument("name", shell_complete=complete_profiles)
 @content_options
 @click.option("--unset", multiple=True, metavar="SETTING", help="Remove it. May be repeated.")
 @output_option
-def set_(name: str, unset: tuple[str, ...], output: str, **given: Any) -> None:
+def alter(name: str, unset: tuple[str, ...], output: str, **given: Any) -> None:
     """Change a profile; the rest of it stays."""
     found = profiles.load(name)
     for setting in unset:
@@ -167,14 +169,14 @@ def list_(output: str) -> None:
     emit_rows(output, [_row(profiles.load(name)) for name in profiles.names()], COLUMNS)
 
 
-@profile.command(epilog="Example: quorate profile show prod")
+@profile.command(epilog="Example: quorate profile describe prod")
 @click.argument("name", required=False, shell_complete=complete_profiles)
 @output_option
-def show(name: str | None, output: str) -> None:
+def describe(name: str | None, output: str) -> None:
     """Show a profile, by default the one that commands use, without its secrets."""
     name = name or os.environ.get(PROFILE_VARIABLE) or profiles.current()
     if name is None or name == profiles.NONE:
-        raise Failed("no profile is in use: `quorate profile list` lists them")
+        raise NotFound("no profile is in use: `quorate profile list` lists them")
     found = profiles.load(name)
     shown = {
         setting: HIDDEN if any(word in setting.lower() for word in _SECRETS) else _shown(value)
@@ -191,11 +193,15 @@ def show(name: str | None, output: str) -> None:
 
 @profile.command(epilog="Example: quorate profile delete prod")
 @click.argument("name", shell_complete=complete_profiles)
+@dry_run_option("Only check that it exists.")
 @output_option
-def delete(name: str, output: str) -> None:
+def delete(name: str, dry_run: bool, output: str) -> None:
     """Delete a profile with its secrets. The cluster is not changed."""
-    profiles.delete(name)
-    emit_record(output, {"name": name, "outcome": "deleted"})
+    if dry_run:
+        profiles.existing(name)
+    else:
+        profiles.delete(name)
+    emit_record(output, {"name": name, "outcome": "would be deleted" if dry_run else "deleted"})
 
 
 def _shown(value: str) -> str:
@@ -259,3 +265,9 @@ def _row(found: Profile) -> dict[str, Any]:
         "user": found.settings.get("sasl.username"),
         "meta": found.meta.get(META_VARIABLE),
     }
+
+
+former_name(profile, "show", now="describe")
+
+
+former_name(profile, "set", now="alter")

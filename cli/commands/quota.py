@@ -8,8 +8,17 @@ from typing import Any, Final
 import click
 
 from cli.errors import Invalid
+from cli.input.former_spellings import former_name
 from cli.security.quotas import KINDS, Entity, alter, describe, parse, shown
-from cli.shared_options import Command, Setting, Target, output_option, passed_as, target_options
+from cli.shared_options import (
+    Command,
+    Setting,
+    Target,
+    check_only_option,
+    output_option,
+    passed_as,
+    target_options,
+)
 from cli.terminal.output import emit_rows
 
 DEFAULT: Final = "(default)"
@@ -82,13 +91,13 @@ def list_quotas(entity: Entity, output: str, target: Target) -> None:
 )
 @entity_options
 @click.argument("quotas", nargs=-1, required=True, type=Setting(), metavar="QUOTA=LIMIT...")
-@click.option("--validate-only", is_flag=True, help="Only check the change, without applying it.")
+@check_only_option
 @output_option
 @target_options
 def set_quotas(
     entity: Entity,
     quotas: tuple[tuple[str, str], ...],
-    validate_only: bool,
+    dry_run: bool,
     output: str,
     target: Target,
 ) -> None:
@@ -97,20 +106,20 @@ def set_quotas(
     `quorate quota --help` explains each of them.
     """
     changes = {name: parse(name, text) for name, text in quotas}
-    _alter(entity, changes, output, target, validate_only)
+    _alter(entity, changes, output, target, dry_run)
 
 
-@quota.command(epilog="Example: quorate quota remove --client-id-default producer_byte_rate")
+@quota.command(epilog="Example: quorate quota delete --client-id-default producer_byte_rate")
 @entity_options
 @click.argument("names", nargs=-1, required=True, metavar="QUOTA...")
-@click.option("--validate-only", is_flag=True, help="Only check the change, without applying it.")
+@check_only_option
 @output_option
 @target_options
-def remove(
-    entity: Entity, names: tuple[str, ...], validate_only: bool, output: str, target: Target
+def delete(
+    entity: Entity, names: tuple[str, ...], dry_run: bool, output: str, target: Target
 ) -> None:
-    """Remove quotas. The next most specific one applies then, or none."""
-    _alter(entity, dict.fromkeys(names), output, target, validate_only)
+    """Delete quotas. The next most specific one applies then, or none."""
+    _alter(entity, dict.fromkeys(names), output, target, dry_run)
 
 
 def _shown(name: str | None) -> str | None:
@@ -122,7 +131,7 @@ def _alter(
     changes: Mapping[str, float | None],
     output: str,
     target: Target,
-    validate_only: bool,
+    dry_run: bool,
 ) -> None:
     from cli.kafka.connecting import run
 
@@ -130,16 +139,19 @@ def _alter(
         raise Invalid(
             "whose quota? Give --user, --client-id, --ip, or one of the defaults: see --help"
         )
-    run(target, alter, entity, changes, validate_only)
+    run(target, alter, entity, changes, dry_run)
     rows = [
         {
             **{kind: _shown(name) if output == "table" else name for kind, name in owner.items()},
             "quota": name,
             "value": value,
             "text": None if value is None else shown(name, value),
-            "outcome": "would be done" if validate_only else "done",
+            "outcome": "would be done" if dry_run else "done",
         }
         for owner in [entity._asdict()]
         for name, value in changes.items()
     ]
     emit_rows(output, rows, {**COLUMNS, "text": "LIMIT", "outcome": "OUTCOME"})
+
+
+former_name(quota, "remove", now="delete")

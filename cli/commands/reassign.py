@@ -3,23 +3,25 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 
-from cli.errors import Failed, Invalid, TimedOut
+from cli.errors import Failed, Invalid, NotFound, TimedOut
 from cli.input.completion import complete_brokers, complete_topics
 from cli.input.names import name_argument
 from cli.input.paths import InputFile
 from cli.shared_options import (
     Target,
+    dry_run_option,
     output_option,
     partitions_option,
     target_options,
     wait_option,
 )
-from cli.terminal.output import emit_json, emit_record, emit_rows
+from cli.terminal.output import emit_json, emit_record, emit_rows, note
 
 if TYPE_CHECKING:
     from cli.kafka.reassignments import Layout
@@ -79,6 +81,7 @@ until_moved = wait_option(
 @click.option("--execute", is_flag=True, help="Move them. This is the default.")
 @partitions_option("Only this partition.")
 @until_moved
+@dry_run_option("Only show the partitions that would move.")
 @output_option
 @target_options
 def reassign(
@@ -92,6 +95,7 @@ def reassign(
     execute: bool,
     partitions: tuple[int, ...],
     wait_s: float,
+    dry_run: bool,
     output: str,
     target: Target,
 ) -> None:
@@ -108,16 +112,19 @@ def reassign(
     from cli.kafka.reassignments.files import read_plan, to_document
 
     moves = not (cancel or listing or export or verify)
-    if file is not None and (name is not None or brokers is not None or partitions):
-        raise Invalid("the file names topics, partitions and brokers")
     if cancel + listing + export + verify + execute > 1 or (verify and file is None):
         raise Invalid(_ACTIONS)
     if file is None and not export and moves is (brokers is None):
         raise Invalid(_ACTIONS)
-    if name is None and file is None and (cancel or brokers is not None):
-        raise Invalid("the name of a topic is needed")
+    _check_names(
+        name,
+        file,
+        has_plan=brokers is not None or bool(partitions),
+        needs_name=cancel or brokers is not None,
+    )
     nodes, plan = _nodes(brokers), None if file is None else read_plan(file)
     there = run(target, reassignments.layout)
+    _require_topics([name] if name is not None else [x for x, _ in plan or ()], there, target)
     if plan is None:
         places = _places(name, partitions, there)
         plan = {p: _turned(nodes, p[1]) if nodes else [*there.replicas[p]] for p in places}
@@ -129,10 +136,43 @@ def reassign(
         emit_rows(output, run(target, reassignments.list_moving, set(plan)), COLUMNS)
     elif verify:
         _verify(plan, there, output)
+    elif dry_run and moves:
+        _require_existing(plan, there, with_brokers=True)
+        _show_moves(plan, there, output)
+    elif dry_run:
+        emit_rows(output, run(target, reassignments.list_moving, set(plan)), COLUMNS)
     else:
         chosen = [place for place in plan if moves or file is None or place in there.leaving]
         run(target, reassignments.reassign, {p: plan[p] if moves else None for p in chosen})
         _finish(set(plan), target, wait_s, output)
+
+
+def _check_names(name: str | None, file: Path | None, *, has_plan: bool, needs_name: bool) -> None:
+    if file is not None and (name is not None or has_plan):
+        raise Invalid("the file names topics, partitions and brokers")
+    if name is None and file is None and needs_name:
+        raise Invalid("the name of a topic is needed")
+
+
+def _require_topics(names: list[str], there: Layout, target: Target) -> None:
+    from cli.kafka.connecting import run
+    from cli.kafka.topic_partitions import require_listed
+
+    listed = {topic for topic, _ in there.replicas}
+    if not listed.issuperset(names):
+        run(target, require_listed, names, listed)
+
+
+def _show_moves(
+    plan: Mapping[Place, Sequence[int]], there: Layout, output: str, *, unchanged: bool = False
+) -> None:
+    """The result of a dry run. `unchanged`: also the partitions that keep their brokers."""
+    rows = [
+        {"topic": place[0], "partition": place[1], "before": before, "after": [*nodes]}
+        for place, nodes in sorted(plan.items())
+        if (before := [*there.replicas[place]]) != [*nodes] or unchanged
+    ]
+    emit_rows(output, rows, {key: key.upper() for key in ("topic", "partition", "before", "after")})
 
 
 def _places(name: str | None, partitions: tuple[int, ...], there: Layout) -> list[Place]:
@@ -141,10 +181,8 @@ def _places(name: str | None, partitions: tuple[int, ...], there: Layout) -> lis
         return sorted(there.replicas)
     places = [place for place in sorted(there.replicas) if place[0] == name]
     wanted = [place for place in places if not partitions or place[1] in partitions]
-    if not places:
-        raise Failed(f"there is no topic {name}")
     if not wanted or len(wanted) < len(set(partitions)):
-        raise Failed(f"topic {name} has {len(places)} partitions, not those")
+        raise NotFound(f"topic {name} has {len(places)} partitions, not those")
     return wanted
 
 
@@ -154,7 +192,7 @@ def _require_existing(plan: dict[Place, list[int]], there: Layout, *, with_broke
 
     for (topic, number), nodes in plan.items():
         if (topic, number) not in there.replicas:
-            raise Failed(f"there is no partition {number} of topic {topic!r}")
+            raise NotFound(f"there is no partition {number} of topic {topic!r}")
         for node in nodes if with_brokers else ():
             if node not in there.nodes:
                 raise no_broker(node, there.nodes)
@@ -204,9 +242,10 @@ def _finish(places: set[Place], target: Target, wait_s: float, output: str) -> N
 @click.command(epilog="Example: quorate broker decommission 4")
 @click.argument("broker", type=click.IntRange(0), metavar="ID", shell_complete=complete_brokers)
 @until_moved
+@dry_run_option("Only show the partitions that would move.")
 @output_option
 @target_options
-def decommission(broker: int, wait_s: float, output: str, target: Target) -> None:
+def decommission(broker: int, wait_s: float, dry_run: bool, output: str, target: Target) -> None:
     """Move partitions and vote of a broker to others.
 
     Then it can be stopped, and removed with `quorate broker remove`. It may also be lost already.
@@ -222,6 +261,9 @@ def decommission(broker: int, wait_s: float, output: str, target: Target) -> Non
     there = run(target, reassignments.layout_with, broker)
     seen = run(target, balance.ask_all)
     plan = balance.without(broker, there, seen)
+    if dry_run:
+        _show_moves(plan, there, output)
+        return
     live = reassignments.locations(there, without=broker)
     candidates = [node for node in live if node not in seen or not seen[node].is_draining]
     run(target, voters.hand_over, broker, live, candidates)
@@ -243,9 +285,12 @@ def decommission(broker: int, wait_s: float, output: str, target: Target) -> Non
     shell_complete=complete_brokers,
 )
 @until_moved
+@dry_run_option("Only show the partitions that would move.")
 @output_option
 @target_options
-def replace(broker: int, successor: int, wait_s: float, output: str, target: Target) -> None:
+def replace(
+    broker: int, successor: int, wait_s: float, dry_run: bool, output: str, target: Target
+) -> None:
     """Replace a broker whose machine is lost by a new one.
 
     The new broker gets all partitions, and the vote in the metadata quorum if there was one. Then
@@ -259,6 +304,9 @@ def replace(broker: int, successor: int, wait_s: float, output: str, target: Tar
 
     there = run(target, reassignments.layout_with, broker)
     plan = reassignments.replacing(broker, successor, there)
+    if dry_run:
+        _show_moves(plan, there, output)
+        return
     live = reassignments.locations(there, without=broker)
     run(target, voters.hand_over, broker, live, [successor])
     run(target, reassignments.reassign, plan)
@@ -270,9 +318,10 @@ def replace(broker: int, successor: int, wait_s: float, output: str, target: Tar
 @click.command(epilog="Example: quorate broker refill 3")
 @click.argument("broker", type=click.IntRange(0), metavar="ID", shell_complete=complete_brokers)
 @until_moved
+@dry_run_option("Only show the partitions that the broker is to have.")
 @output_option
 @target_options
-def refill(broker: int, wait_s: float, output: str, target: Target) -> None:
+def refill(broker: int, wait_s: float, dry_run: bool, output: str, target: Target) -> None:
     """Copy lost partitions to a broker again.
 
     They were lost with its data directory, or their files are damaged and the replicas offline.
@@ -287,17 +336,23 @@ def refill(broker: int, wait_s: float, output: str, target: Target) -> None:
     from cli.kafka.connecting import run
 
     there = run(target, reassignments.layout_with, broker)
-    run(target, reassignments.remove_offline, broker, there.replicas, wait_s)
     plan = {place: nodes for place, nodes in there.replicas.items() if broker in nodes}
+    if dry_run:
+        _show_moves(plan, there, output, unchanged=True)
+        for topic, number in sorted(run(target, reassignments.offline_on, broker)):
+            note(f"quorate: the files of the offline replica {topic}-{number} would be deleted")
+        return
+    run(target, reassignments.remove_offline, broker, there.replicas, wait_s)
     run(target, reassignments.reassign, plan)
     _finish(set(plan), target, wait_s, output)
 
 
 @click.command(epilog="Example: quorate broker remove 4")
 @click.argument("broker", type=click.IntRange(0), metavar="ID", shell_complete=complete_brokers)
+@dry_run_option("Only check that it is stopped, and has neither partitions nor a vote.")
 @output_option
 @target_options
-def remove(broker: int, output: str, target: Target) -> None:
+def remove(broker: int, dry_run: bool, output: str, target: Target) -> None:
     """Remove a stopped broker from the cluster for good.
 
     It must not have partitions or a vote: see `quorate broker decommission`.
@@ -305,5 +360,5 @@ def remove(broker: int, output: str, target: Target) -> None:
     from cli.kafka import reassignments
     from cli.kafka.connecting import run
 
-    run(target, reassignments.unregister, broker)
-    emit_record(output, {"broker": broker, "removed": True})
+    run(target, reassignments.check_removal if dry_run else reassignments.unregister, broker)
+    emit_record(output, {"broker": broker, "removed": not dry_run})

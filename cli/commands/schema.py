@@ -24,6 +24,7 @@ from cli.shared_options import (
     Command,
     Setting,
     Target,
+    dry_run_option,
     output_option,
     passed_as,
     registry_target_options,
@@ -422,13 +423,24 @@ def compatibility(subject: str | None, level: str | None, output: str, target: T
     is_flag=True,
     help="Also forget the schemas: records that were written with them cannot be decoded any more.",
 )
+@dry_run_option("Only show the versions.")
 @output_option
 @registry_target_options
-def delete(subject: str, version: int | None, permanent: bool, output: str, target: Target) -> None:
+def delete(
+    subject: str, version: int | None, permanent: bool, dry_run: bool, output: str, target: Target
+) -> None:
     """Delete a subject, or one version. Without --permanent, its schemas are still found by id."""
     client = _client(target)
     note(f"registry: {client.registry}")
     version = client.version(subject).version if version == 0 else version
+    if dry_run:
+        versions = client.versions(subject, deleted=permanent)
+        if version is not None:
+            client.version(subject, version, deleted=permanent)  # fails if there is none
+            versions = [version]
+        outcome = "would be deleted permanently" if permanent else "would be deleted"
+        emit_record(output, {"subject": subject, "versions": versions, "outcome": outcome})
+        return
     try:
         versions = client.delete(subject, version, permanent=False)
     except Refused as error:

@@ -11,6 +11,7 @@ import click
 from cli.broker_settings import load
 from cli.commands.broker import workers_option
 from cli.errors import Invalid
+from cli.input.former_spellings import also_spelled, former_name
 from cli.input.passwords import read_password
 from cli.input.paths import InputFile, UserPath
 from cli.offline.first_users import FORM, first_users
@@ -54,15 +55,17 @@ def random_id(output: str) -> None:
 
 @storage.command(
     "format",
-    epilog="Example: quorate storage format --data /var/lib/quorate --node-id 1 --cluster-id ID "
-    "--voter 1@broker1:9192:DIR1 --voter 2@broker2:9192:DIR2 --voter 3@broker3:9192:DIR3",
+    epilog="Example: quorate storage format --data-dir /var/lib/quorate --node-id 1 "
+    "--cluster-id ID --voter 1@broker1:9192:DIR1 --voter 2@broker2:9192:DIR2 "
+    "--voter 3@broker3:9192:DIR3",
 )
 @click.option(
     "--config",
     type=InputFile(),
     help="The broker's settings file; node.id, log.dirs and controller.quorum.voters are read.",
 )
-@click.option("--data", type=UserPath(file_okay=False), help="The data directory.")
+@click.option("--data-dir", "data", type=UserPath(file_okay=False), help="The data directory.")
+@also_spelled("data", "--data")
 @click.option("--node-id", type=click.IntRange(0, 2**31 - 1))
 @click.option("--cluster-id", required=True, help="The cluster's id, the same for all brokers.")
 @click.option(
@@ -128,7 +131,7 @@ def format_(
     be an initial voter.
     """
     if config is None and (data is None or node_id is None):
-        raise Invalid("give --config, or both --data and --node-id")
+        raise Invalid("give --config, or both --data-dir and --node-id")
     if standalone and (config is None or voter_texts or directory_id):
         raise Invalid("--standalone needs --config, and no voters or ids")
     voters, joins = parse_voters(",".join(voter_texts)) if voter_texts else (), False
@@ -158,10 +161,10 @@ def format_(
         emit_rows(output, made, {key: key.replace("_", " ").upper() for key in SHOWN})
 
 
-@storage.command(epilog="Example: quorate storage show /var/lib/quorate")
+@storage.command(epilog="Example: quorate storage describe /var/lib/quorate")
 @click.argument("data", type=UserPath(exists=True, file_okay=False))
 @output_option
-def show(data: Path, output: str) -> None:
+def describe(data: Path, output: str) -> None:
     """Show a directory's meta.properties."""
     emit_record(output, describe_directory(data))
 
@@ -239,3 +242,6 @@ def own_directory(given: str | None, node: int, voters: tuple[Voter, ...]) -> by
             f"--directory-id contradicts --voter, which has {named[node].hex()} for node {node}"
         )
     return directory
+
+
+former_name(storage, "show", now="describe")

@@ -10,13 +10,22 @@ from typing import Any, TypeVar
 
 import click
 
-from cli.errors import Failed, Invalid, TimedOut
-from cli.exits import ExitCode
+from cli.errors import (
+    BadReference,
+    Denied,
+    Failed,
+    Incomplete,
+    Invalid,
+    NotFound,
+    TimedOut,
+    Unavailable,
+)
 from cli.input.completion import complete_topics, complete_transactional_ids
 from cli.input.values import Seconds
 from cli.kafka.cluster_description import brokers
-from cli.kafka.connecting import doing, run, silent, told
-from cli.shared_options import Target, output_option, target_options
+from cli.kafka.connecting import doing, retold, run, silent, told
+from cli.kafka.error_codes import type_of
+from cli.shared_options import Target, dry_run_option, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 from metadata.input.text import hint, printable
 from partitions.client import (
@@ -84,16 +93,14 @@ def txn() -> None:
 )
 @output_option
 @target_options
-@click.pass_context
 def list_transactions(
-    ctx: click.Context,
     states: tuple[str, ...],
     longer_than_s: float | None,
     hanging: bool,
     output: str,
     target: Target,
 ) -> None:
-    """List transactional ids with their state.
+    """List the transactional ids that you may describe, with their state.
 
     Each broker lists the ids that it coordinates. OPEN S is the age of an open transaction in
     seconds. PrepareCommit and PrepareAbort mean that the transaction is decided, but some of its
@@ -105,15 +112,13 @@ def list_transactions(
         failures = run(target, _list_hanging, longer_than_s, output)
     else:
         failures = run(target, _list, states, longer_than_s, output)
-    for failure in failures:
-        note(f"quorate: the list is not complete: {failure}")
     if failures:
-        ctx.exit(ExitCode.FAILED)
+        raise Incomplete([retold(x, f"the list is not complete: {x}") for x in failures])
 
 
 async def _list(
     client: Client, states: tuple[str, ...], longer_than_s: float | None, output: str
-) -> list[str]:
+) -> list[Failed]:
     client.retry = NO_RETRY  # what does not respond is named at once
     addresses = await brokers(client)
     answers = await transactions.list_transactions(client, addresses, set(states))
@@ -127,7 +132,7 @@ async def _list(
     return silent(addresses, answers)
 
 
-async def _list_hanging(client: Client, longer_than_s: float | None, output: str) -> list[str]:
+async def _list_hanging(client: Client, longer_than_s: float | None, output: str) -> list[Failed]:
     client.retry = NO_RETRY
     hanging = await _find_hanging(client)
     if longer_than_s is None:
@@ -149,7 +154,7 @@ async def _find_hanging(client: Client, partitions: list[TopicPartition] | None 
     except ClientError as error:
         if error.code is not ErrorCode.COORDINATOR_NOT_AVAILABLE:
             raise
-        raise Failed(error.reason) from error  # it was not waited for, so it is no timeout
+        raise Unavailable(error.reason) from error  # it was not waited for, so it is no timeout
 
 
 async def _max_timeout_s(client: Client, node: int) -> float:
@@ -160,16 +165,16 @@ async def _max_timeout_s(client: Client, node: int) -> float:
     return int(found[name][MAX_TIMEOUT].value or 0) / 1000
 
 
-def _unsearched(client: Client, failures: Mapping[TopicPartition, ClientError]) -> list[str]:
+def _unsearched(client: Client, failures: Mapping[TopicPartition, ClientError]) -> list[Failed]:
     """A broker that does not respond is named once."""
     nodes = {address: node for node, address in client.routes.brokers.items()}
-    reasons = [
+    reasons = {
         f"broker {nodes[error.address]} at {error.address}: {told(error)}"
         if error.address in nodes
-        else f"{topic} {number}: {told(error)}"
+        else f"{topic} {number}: {told(error)}": error
         for (topic, number), error in sorted(failures.items())
-    ]
-    return list(dict.fromkeys(reasons))
+    }
+    return [retold(error, reason) for reason, error in reasons.items()]
 
 
 def _seconds_since(time_ms: int) -> int:
@@ -202,8 +207,7 @@ def _document(found: Transaction) -> dict[str, Any]:
 )
 @output_option
 @target_options
-@click.pass_context
-def describe(ctx: click.Context, names: tuple[str, ...], output: str, target: Target) -> None:
+def describe(names: tuple[str, ...], output: str, target: Target) -> None:
     """Show the state of transactional ids, and where consumers wait for them.
 
     START OFFSET is the first record of the open transaction in a partition: consumers with
@@ -217,14 +221,9 @@ def describe(ctx: click.Context, names: tuple[str, ...], output: str, target: Ta
     else:
         for document in documents:
             _emit(document)
-    if failures and len(names) == 1:
-        raise failures[0]
-    notes = [each.message for each in failures]
-    notes += [f"a start offset is unknown: {reason}" for reason in unknown]
-    for text in notes:
-        note(f"quorate: {text}")
-    if notes:
-        ctx.exit(ExitCode.FAILED)
+    failures += [retold(each, f"a start offset is unknown: {each}") for each in unknown]
+    if failures:
+        raise Incomplete(failures)
 
 
 def _emit(document: dict[str, Any]) -> None:
@@ -237,7 +236,7 @@ def _emit(document: dict[str, Any]) -> None:
 
 async def _describe(
     client: Client, names: list[str]
-) -> tuple[list[dict[str, Any]], list[Failed], list[str]]:
+) -> tuple[list[dict[str, Any]], list[Failed], list[Failed]]:
     """A document for each id, the ids without one, and the partitions that did not respond."""
     client.retry = NO_RETRY
     answers = await _find(client, names)
@@ -261,12 +260,18 @@ async def _find(client: Client, names: list[str]) -> list[Transaction | Failed]:
     for name, said in (await transactions.describe(client, addresses, names)).items():
         if isinstance(said, Transaction):
             found.append(said)
+        elif any(type_of(error.code) is Denied for error in said.values()):
+            text = f"you may not describe the transactional id {name!r}, nor know whether it exists"
+            found.append(Denied(f"{text} [TRANSACTIONAL_ID_AUTHORIZATION_FAILED]"))
         elif said:
-            reasons = ", ".join(silent(addresses, said))
-            found.append(Failed(f"the coordinator of {name!r} does not respond: {reasons}"))
+            causes = silent(addresses, said)
+            reasons = ", ".join(map(str, causes))
+            found.append(
+                retold(causes[0], f"the coordinator of {name!r} does not respond: {reasons}")
+            )
         else:
-            text = f"there is no transactional id {name!r}; `quorate txn list` lists them"
-            found.append(Failed(text))
+            text = f"there is no transactional id {name!r}"
+            found.append(NotFound(text, "`quorate txn list` lists them"))
     return found
 
 
@@ -288,6 +293,7 @@ async def _find(client: Client, names: list[str]) -> list[Transaction | Failed]:
     help="A transactional id whose open transaction is to be aborted. This excludes its producer.",
 )
 @click.option("--yes", is_flag=True, help="Do not ask.")
+@dry_run_option("Only look for the transaction.")
 @output_option
 @target_options
 def abort(
@@ -296,6 +302,7 @@ def abort(
     start_offset: int | None,
     name: str | None,
     yes: bool,
+    dry_run: bool,
     output: str,
     target: Target,
 ) -> None:
@@ -311,9 +318,10 @@ def abort(
     one.
     """
     if name is not None and (topic, partition, start_offset) == (None, None, None):
-        row = run(target, _abort_id, name, yes)
+        row = run(target, _abort_id, name, yes=yes, dry_run=dry_run)
     elif name is None and topic and partition is not None and start_offset is not None:
-        row = run(target, _abort_hanging, TopicPartition(topic, partition), start_offset, yes)
+        place = TopicPartition(topic, partition)
+        row = run(target, _abort_hanging, place, start_offset, yes=yes, dry_run=dry_run)
     else:
         raise Invalid(
             "give TOPIC, PARTITION and --start-offset, or --id; `quorate txn list --hanging` and "
@@ -322,11 +330,11 @@ def abort(
     emit_rows(output, [row], {key: key.upper().replace("_", " ") for key in row})
 
 
-async def _abort_id(client: Client, name: str, yes: bool) -> dict[str, Any]:
+async def _abort_id(client: Client, name: str, *, yes: bool, dry_run: bool) -> dict[str, Any]:
     async def find() -> Transaction:
         (found,) = await _find(client, [name])
         if isinstance(found, Failed):
-            raise found
+            raise Incomplete([found])
         if found.state != transactions.ONGOING:
             raise Failed(
                 f"{name!r} has no transaction to abort: its state is {found.state}; "
@@ -334,6 +342,9 @@ async def _abort_id(client: Client, name: str, yes: bool) -> dict[str, Any]:
             )
         return found._replace(partitions=())  # it may get more meanwhile
 
+    if dry_run:
+        await find()
+        return {"transactional_id": name, "outcome": "would be aborted"}
     found = await _confirmed(
         find,
         lambda found: (
@@ -357,7 +368,7 @@ async def _abort_id(client: Client, name: str, yes: bool) -> dict[str, Any]:
 
 
 async def _abort_hanging(
-    client: Client, place: TopicPartition, start_offset: int, yes: bool
+    client: Client, place: TopicPartition, start_offset: int, *, yes: bool, dry_run: bool
 ) -> dict[str, Any]:
     client.retry = NO_RETRY
 
@@ -366,18 +377,22 @@ async def _abort_hanging(
         if error := hanging.failures.get(place):
             if error.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
                 text = f"there is no partition {place.partition} of {place.topic}"
-                raise Invalid(f"{text}; `quorate topic list` lists the topics")
+                raise BadReference(text, "`quorate topic list` lists the topics")
             (reason,) = _unsearched(client, hanging.failures)
-            raise Failed(f"nothing was aborted: {reason}; see `quorate cluster status`")
+            advice = "" if isinstance(reason, Denied) else "; see `quorate cluster status`"
+            raise Incomplete([retold(reason, f"nothing was aborted: {reason}{advice}")])
         for each in hanging.found:
             if each.start_offset == start_offset:
                 return each
         known = sorted({x.transactional_id for x in hanging.coordinated if place in x.partitions})
-        raise Failed(
+        raise NotFound(
             f"no transaction that hangs begins at offset {start_offset} of {place[0]} {place[1]}"
             + (f"; coordinators know those of {', '.join(known)}: see --id" if known else "")
         )
 
+    if dry_run:
+        await find()
+        return place._asdict() | {"start_offset": start_offset, "outcome": "would be aborted"}
     found = await _confirmed(
         find,
         lambda found: (

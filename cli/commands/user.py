@@ -7,9 +7,9 @@ from typing import Any
 
 import click
 
-from cli.errors import Failed
+from cli.errors import AlreadyExists, NotFound
 from cli.input.passwords import read_password
-from cli.shared_options import Target, output_option, target_options
+from cli.shared_options import Target, dry_run_option, output_option, target_options
 from cli.terminal.output import emit_record, emit_rows
 from metadata.cluster.scram_credentials import (
     ITERATIONS_MAX,
@@ -84,7 +84,9 @@ def create(
 ) -> None:
     """Create a user who logs in with a password."""
     if name in _credentials(target):
-        raise Failed(f"there is a user {name!r} already: {hint('quorate user passwd', name)}")
+        raise AlreadyExists(
+            f"there is a user {name!r} already: {hint('quorate user passwd', name)}"
+        )
     password = _password(generate)
     wanted = dict.fromkeys(mechanisms or TITLES, iterations)
     _set(target, name, wanted, password)
@@ -110,9 +112,10 @@ def passwd(name: str, generate: bool, output: str, target: Target) -> None:
 
 @user.command(epilog="Example: quorate user delete alice")
 @click.argument("name")
+@dry_run_option("Only check that the user exists.")
 @output_option
 @target_options
-def delete(name: str, output: str, target: Target) -> None:
+def delete(name: str, dry_run: bool, output: str, target: Target) -> None:
     """Delete a user. Its clients are disconnected after a moment.
 
     Access rules and quotas of the user stay.
@@ -120,8 +123,10 @@ def delete(name: str, output: str, target: Target) -> None:
     from cli.kafka.connecting import run
     from cli.security.users import remove
 
-    run(target, remove, name, _existing(target, name))
-    emit_record(output, {"user": name, "outcome": "deleted"})
+    mechanisms = _existing(target, name)
+    if not dry_run:
+        run(target, remove, name, mechanisms)
+    emit_record(output, {"user": name, "outcome": "would be deleted" if dry_run else "deleted"})
 
 
 def _credentials(target: Target) -> dict[str, dict[str, int]]:
@@ -134,7 +139,7 @@ def _credentials(target: Target) -> dict[str, dict[str, int]]:
 def _existing(target: Target, name: str) -> dict[str, int]:
     found = _credentials(target).get(name)
     if found is None:
-        raise Failed(f"there is no user {name!r}; `quorate user list` lists them")
+        raise NotFound(f"there is no user {name!r}; `quorate user list` lists them")
     return found
 
 

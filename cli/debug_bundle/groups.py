@@ -29,8 +29,8 @@ async def collect(
         miss(NAME, failure(error).message)
         return []
     rows = [each._asdict() for each in listed]
-    for failure_text in failures:
-        miss(NAME, f"groups of a broker are missing: {failure_text}")
+    for cause in failures:
+        miss(NAME, f"groups of a broker are missing: {cause}")
     documents, undescribed = [], 0
     for number, row in enumerate(rows):
         if number >= GROUPS_MAX or client.network.now_s() > deadline_s:

@@ -87,7 +87,7 @@ def about_lost(plan: Plan, refused: Collection[int]) -> list[str]:
     return [
         "a lost data directory is not created again: its broker would vote as if it still had "
         f"the lost data. Put it back if it was moved; {fate}. To start a new cluster, use "
-        "another --data directory"
+        "another --data-dir"
     ]
 
 
@@ -97,7 +97,7 @@ def _make(broker: BrokerPlan, identity: Properties, users: tuple[FirstUser, ...]
     if broker.data.exists() and not broker.data.is_dir():
         raise Failed(
             f"{broker.data} should be its data directory, but is a file: put the directory back "
-            "if it was moved, or start a new cluster in another --data directory"
+            "if it was moved, or start a new cluster in another --data-dir"
         )
     if is_lost(broker):
         raise Failed(f"its data directory {broker.data} was formatted before and is gone or empty")

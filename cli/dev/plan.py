@@ -265,7 +265,7 @@ def load(path: Path) -> Plan:
         return plan if document["format"] == FORMAT else _from_format_1(plan)
     except (OSError, ValueError, KeyError, TypeError, OverflowError, RecursionError) as error:
         raise PreconditionFailed(
-            f"{path} is not a plan this version can read ({error}); use another --data directory"
+            f"{path} is not a plan this version can read ({error}); use another --data-dir"
         ) from error
 
 
@@ -322,4 +322,4 @@ def _check_kept(plan: Plan, path: Path, nodes: int | None, port: int | None, sec
         wrong = f"--secure, but the cluster in {path.parent} was made without it"
     else:
         return
-    raise PreconditionFailed(f"{wrong}; leave the option out, or use another --data directory")
+    raise PreconditionFailed(f"{wrong}; leave the option out, or use another --data-dir")

@@ -12,8 +12,8 @@ from raftlog import system
 from raftlog.addresses import Address
 
 _FOR_BROKERS = (
-    '--port 0 picks free ones (`make quorum ARGS="--port 0"`; a directory kept with --data stays '
-    "with its ports)"
+    '--port 0 picks free ones (`make quorum ARGS="--port 0"`; a directory kept with --data-dir '
+    "stays with its ports)"
 )
 
 

@@ -52,7 +52,7 @@ def prepare(plan: Plan) -> tuple[FirstUser, ...]:
         if any(broker.formatted for broker in plan.brokers):
             raise PreconditionFailed(
                 f"{place} is gone, which had the certificates and passwords of this cluster: put "
-                "it back, or use another --data directory"
+                "it back, or use another --data-dir"
             )
         _make(plan, place)
     passwords = {user: client_settings(plan, user)["sasl.password"] for user in USERS}

@@ -2,7 +2,7 @@
 
 A run holds a lock on a file in its directory. When the process is killed the kernel releases the
 lock, and the next run removes directories whose file is unlocked. A directory that is kept on
-purpose, for its logs or as --data, has no such file.
+purpose, for its logs or as --data-dir, has no such file.
 """
 
 from __future__ import annotations

@@ -9,14 +9,15 @@ from __future__ import annotations
 import logging
 import math
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from cli.errors import Failed, Invalid, TimedOut, Unreachable
+from cli.errors import Failed, Invalid, LoginFailed, TimedOut, Unreachable
 from cli.kafka import connecting
 from cli.kafka.connecting import ADVERTISED, ADVICE, WHY_SILENT, timeout_advice
 from cli.kafka.error_codes import code_name, type_of
+from cli.kafka.topic_partitions import why_unlisted
 from cli.target import Target
 from cli.terminal.progress import run_in_background, waiting
 from metadata.input.units import unit_of
@@ -160,6 +161,21 @@ def metadata(
             f"one {WHY_SILENT}"
         ) from error
     return found
+
+
+def require_topics(found: ClusterMetadata, names: Iterable[str], target: Target) -> None:
+    """Raise why some of these topics are not in librdkafka's list of all."""
+    unlisted = [name for name in dict.fromkeys(names) if name not in found.topics]
+    if not unlisted:
+        return
+    try:
+        why = connecting.run(target, why_unlisted, *unlisted)
+    except (Invalid, LoginFailed) as error:  # librdkafka supports more settings than our client
+        raise Failed(
+            f"topic {', '.join(unlisted)} is not listed: it does not exist, or you may not "
+            "describe it"
+        ) from error
+    raise why
 
 
 def fail(error: KafkaError, target: Target, doing: str) -> NoReturn:

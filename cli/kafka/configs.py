@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple
 
-from cli.errors import Failed
+from cli.errors import Failed, NotFound
 from cli.kafka.cluster_description import brokers
 from cli.kafka.connecting import doing
 from partitions import wire
@@ -136,7 +136,7 @@ def _row(entry: wire.describe_configs.DescribeConfigsResourceResult) -> dict[str
 def no_broker(broker: int, there: Iterable[int]) -> Failed:
     """The error for an unknown broker id."""
     ids = ", ".join(map(str, sorted(there)))
-    return Failed(f"there is no broker {broker}; the brokers of this cluster are {ids}")
+    return NotFound(f"there is no broker {broker}; the brokers of this cluster are {ids}")
 
 
 async def _address(client: Client, broker: Owner) -> Address:

@@ -157,10 +157,10 @@ async def ask_each(
     return await client.gather({k: ask(client, at, limit_s, work) for k, at in addresses.items()})
 
 
-def silent(addresses: Mapping[int, Address], answers: Mapping[int, object]) -> list[str]:
+def silent(addresses: Mapping[int, Address], answers: Mapping[int, object]) -> list[Failed]:
     """The brokers that did not answer, with addresses and reasons."""
     return [
-        f"broker {node} at {addresses[node]}: {told(answer)}"
+        retold(answer, f"broker {node} at {addresses[node]}: {told(answer)}")
         for node, answer in sorted(answers.items())
         if isinstance(answer, ClientError)
     ]
@@ -204,6 +204,11 @@ def failure(error: ClientError, doing: str = "", *, down: type[Failed] = Unreach
         advice = "it may still be applied"
     text = f"{told(error)} ({error.address})" if error.address else told(error)
     return kind(f"{doing}: {text}" if doing else text, advice)
+
+
+def retold(error: ClientError | Failed, reason: str) -> Failed:
+    """A failure of the same kind as `error`, in other words."""
+    return common_type([failure(error) if isinstance(error, ClientError) else error])(reason)
 
 
 def timeout_advice(*, unknown: bool) -> str:

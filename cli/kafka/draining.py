@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
-from cli.errors import Failed
+from cli.errors import Unavailable
 from cli.kafka import quorum
 from cli.kafka.cluster_description import brokers, metadata
 from cli.kafka.configs import BROKER, Change, Owner, alter, no_broker
+from cli.kafka.log_dirs import require_all_topics_visible
 from cli.terminal.output import note
 from partitions.client import Client, ClientError, Network
+from partitions.errors import ErrorCode
 
 LOOK_S = 0.2
 
@@ -41,25 +43,34 @@ class Leaderships(NamedTuple):
         return f"{text} and the metadata quorum" if self.controller else text
 
 
-async def set_draining(client: Client, broker: int, *, on: bool = True) -> None:
+async def set_draining(
+    client: Client, broker: int, *, on: bool = True, dry_run: bool = False
+) -> None:
     """Tell a broker to give up its leaderships, and the others to give it nothing new."""
     name = "broker.drain.enable"
     change = Change("set", name, "true") if on else Change("unset", name)
-    await alter(client, Owner(BROKER, str(broker)), [change])
+    await alter(client, Owner(BROKER, str(broker)), [change], validate_only=dry_run)
 
 
-async def drain(client: Client, broker: int, wait_s: float) -> Leaderships:
-    """Drain a running broker; returns what it still leads after at most `wait_s`."""
+async def drain(
+    client: Client, broker: int, wait_s: float, *, dry_run: bool = False
+) -> Leaderships:
+    """Drain a running broker; returns what it still leads after at most `wait_s`, or with `dry_run`
+    what it leads now."""
     up = await client.brokers()
     if broker not in up:
         there = await brokers(client)
         if broker not in there:
             raise no_broker(broker, there)
         running = ", ".join(map(str, sorted(up)))
-        raise Failed(
+        raise Unavailable(
             f"broker {broker} is not running, so it leads nothing; running brokers: {running}"
         )
-    await set_draining(client, broker)
+    await set_draining(client, broker, dry_run=dry_run)
+    listed = {topic.name or "" for topic in (await client.metadata()).topics}
+    await require_all_topics_visible(client, listed)
+    if dry_run:
+        return await look(client, broker)
     return await wait_until_drained(client.network, broker, lambda: look(client, broker), wait_s)
 
 
@@ -83,7 +94,9 @@ async def _leads_quorum(client: Client, broker: int) -> bool:
     """True also if the leader is unknown: the leadership may be moving."""
     try:
         return bool((await quorum.describe(client))["leader"] == broker)
-    except ClientError:
+    except ClientError as error:
+        if error.code is ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+            raise
         return True
 
 

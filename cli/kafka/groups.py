@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from cli.errors import Failed, NotFound, TimedOut
+from cli.errors import Failed, NotFound, TimedOut, common_type
 from cli.kafka.broker_metrics import admin_ports, samples
-from cli.kafka.connecting import doing, silent, told
-from cli.kafka.error_codes import code_name
+from cli.kafka.connecting import doing, failure, silent, told
+from cli.kafka.error_codes import code_name, type_of
 from cli.kafka.topic_partitions import PartitionSelection, existing, offsets_failure
 from cli.target import step_s
 from metadata.input.text import hint
 from partitions import wire
-from partitions.client import Client, ClientError, Leader, TopicPartition, by_topic
+from partitions.client import NO_RETRY, Client, ClientError, Leader, TopicPartition, by_topic
 from partitions.client.groups import descriptions, resets
 from partitions.client.groups.descriptions import Group, Kind, Listed, Member, sources_of
-from partitions.client.groups.progress import Progress, positions, progress
+from partitions.client.groups.progress import Progress, positions, progress, progress_of_all
 from partitions.client.groups.resets import Goal, Move
 from partitions.client.sockets import Sockets
 from partitions.errors import ErrorCode
@@ -37,17 +37,33 @@ class NoSuchGroup(NotFound):
     """There is no group of that name, of any kind."""
 
 
-async def listing(client: Client) -> tuple[list[Listed], list[str]]:
+async def listing(client: Client) -> tuple[list[Listed], list[Failed]]:
     """All groups by name, and the brokers that did not answer, with the reasons."""
     found, failures = await descriptions.list_groups(client)
     return found, silent(client.routes.brokers, failures)
 
 
+async def lags(client: Client, listed: Sequence[Listed]) -> dict[str, int | Failed | None]:
+    """The total lag of each group, or why it is unknown; None if it has no offsets. Nothing is
+    asked twice, so that a missing leader does not hold up a list."""
+    client.retry = NO_RETRY
+    kinds = {each.group: Kind.SHARE if each.type == Kind.SHARE else Kind.CLASSIC for each in listed}
+    found: dict[str, int | Failed | None] = {}
+    for name, own in (await progress_of_all(client, kinds)).items():
+        if isinstance(own, ClientError):
+            found[name] = failure(own)
+        elif own.failures:
+            found[name] = offsets_failure(*next(iter(own.failures.items())))
+        else:
+            found[name] = own.lag
+    return found
+
+
 async def describe(client: Client, name: str, *, with_locks: bool = True) -> Document:
     """The whole of one group of any kind; fails when it does not exist.
 
-    `failures` has the partitions whose end offset is unknown, with the reasons. `with_locks`: ask
-    the admin ports for a share group's locked records, which blocks.
+    `failures` has the partitions whose end offset is unknown, with the reasons, and `error_kind` is
+    their kind. `with_locks`: ask the admin ports for a share group's locked records, which blocks.
     """
     with doing(f"describing group {name!r}", COORDINATOR, down=TimedOut):
         group = await descriptions.describe(client, name)
@@ -70,8 +86,13 @@ async def describe(client: Client, name: str, *, with_locks: bool = True) -> Doc
 
 
 def _progress(found: Progress, offsets: list[Document]) -> Document:
-    failures = [offsets_failure(*each).message for each in found.failures.items()]
-    return {"lag": found.lag, "offsets": offsets, "failures": failures}
+    failures = [offsets_failure(*each) for each in found.failures.items()]
+    return {
+        "lag": found.lag,
+        "offsets": offsets,
+        "failures": [each.message for each in failures],
+        "error_kind": common_type(failures).kind if failures else None,
+    }
 
 
 def _offset_rows(group: Group, found: Progress) -> list[Document]:
@@ -157,7 +178,8 @@ async def _of_streams(
     changelogs = {t.name for part in group.subtopologies for t in part.state_changelog_topics}
     topics = (await client.metadata(sorted(sources | changelogs))).topics
     sizes = {topic.name: len(topic.partitions) for topic in topics}
-    missing = {topic for topic in sources | changelogs if not sizes.get(topic)}
+    hidden = {x.name for x in topics if x.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED}
+    missing = {name for name in sources | changelogs if not sizes.get(name) and name not in hidden}
     read = [TopicPartition(topic, n) for topic in sources for n in range(sizes.get(topic, 0))]
     found = await progress(client, group, read)
     return {
@@ -240,9 +262,13 @@ async def reset(
         for at, code in codes.items()
         if code
     }
+    kinds = {at: type_of(code).kind for at, code in codes.items() if code}
     about = {"new_group": group is None and not current, "group": name}
     return [
-        at._asdict() | move._asdict() | {"error": errors.get(at)} | about
+        at._asdict()
+        | move._asdict()
+        | {"error": errors.get(at), "error_kind": kinds.get(at)}
+        | about
         for at, move in moves.items()
     ]
 
@@ -253,8 +279,8 @@ def _active(group: Group) -> Failed:
     users = "the instances of the application" if group.kind is Kind.STREAMS else "its consumers"
     return Failed(
         f"group {group.name!r} is {group.state}{members}: its offsets can be reset only while it "
-        f"has no members. Stop {users} first; "
-        f"{hint('quorate group describe', group.name, options='--members')} shows them"
+        f"has no members. Stop {users} first",
+        f"{hint('quorate group describe', group.name, options='--members')} shows them",
     )
 
 
@@ -265,9 +291,9 @@ def _all_topics(
     sources = group.source_topics if group is not None and group.kind is Kind.STREAMS else None
     found = [each for each in current if sources is None or each.topic in sources]
     if not found:
-        raise Failed(
-            f"group {name!r} has committed nothing: name a topic with --topic, or see "
-            "`quorate group list`"
+        raise NotFound(
+            f"group {name!r} has committed nothing in the topics that you may describe",
+            "name a topic with --topic, or see `quorate group list`",
         )
     return found
 
@@ -275,11 +301,11 @@ def _all_topics(
 def _required(at: TopicPartition, move: Move | ClientError | None) -> Move:
     if move is None:
         raise Failed(
-            f"{at.topic} {at.partition}: there is no committed offset to shift; leave the "
-            "partition out, or use --to-offset"
+            f"{at.topic} {at.partition}: there is no committed offset to shift",
+            "leave the partition out, or use --to-offset",
         )
     if isinstance(move, Move):
         return move
     if move.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-        raise Failed(f"{at.topic} has no partition {at.partition} any more")
+        raise NotFound(f"{at.topic} has no partition {at.partition} any more")
     raise offsets_failure(at, move)

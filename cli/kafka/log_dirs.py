@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from typing import Any
 
+from cli.errors import Denied
 from cli.kafka.cluster_description import brokers
-from cli.kafka.connecting import ask_each, told
-from cli.kafka.error_codes import code_name
+from cli.kafka.connecting import ask_each, failure, told
+from cli.kafka.error_codes import code_name, type_of
 from cli.kafka.survey import ASK_S
+from cli.kafka.topic_partitions import why_unlisted
 from cli.target import step_s
 from metadata.cluster.decisions.balance import Place
 from partitions import wire
@@ -24,6 +26,21 @@ async def collect(client: Client, topics: Iterable[str]) -> list[dict[str, Any]]
     wanted, addresses = set(topics), await brokers(client)
     answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), ask)
     return [row(node, addresses[node], answers[node], wanted) for node in sorted(answers)]
+
+
+async def require_all_topics_visible(client: Client, listed: Container[str]) -> None:
+    """Raise Denied if the running brokers hold topics that the user may not describe. Work on all
+    partitions of a broker would leave them out, and look complete."""
+    addresses = await client.brokers()
+    answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), ask)
+    held = {topic for answer in answers.values() for topic, _ in sizes(answer)}
+    if unlisted := sorted(topic for topic in held if topic not in listed):
+        why = await why_unlisted(client, *unlisted)
+        if isinstance(why, Denied):  # others are just being created or deleted
+            raise Denied(
+                f"the brokers have topics that you may not describe, such as {unlisted[0]}",
+                "this takes the right DESCRIBE on all topics",
+            )
 
 
 def without_copies(rows: Iterable[Mapping[str, Any]], topics: Iterable[str]) -> list[str]:
@@ -68,10 +85,16 @@ def row(
     silent = {"id": node, "address": str(address), "directory": None, "replicas": None}
     silent |= {"bytes": None, "total_bytes": None, "free_bytes": None, "offline": None}
     if isinstance(answer, ClientError):
-        return {**silent, "partitions": [], "reason": f"unreachable, {told(answer)}"}
+        return {
+            **silent,
+            "partitions": [],
+            "reason": f"unreachable, {told(answer)}",
+            "error_kind": failure(answer).kind,
+        }
     if answer.error_code or not answer.results:
-        reason = code_name(answer.error_code or ErrorCode.UNKNOWN_SERVER_ERROR)
-        return {**silent, "partitions": [], "reason": reason}
+        code = answer.error_code or ErrorCode.UNKNOWN_SERVER_ERROR
+        why = {"reason": code_name(code), "error_kind": type_of(code).kind}
+        return {**silent, "partitions": [], **why}
     results = answer.results  # a broker of Apache Kafka may have several directories
     code = next((each.error_code for each in results if each.error_code), 0)
     partitions: list[dict[str, Any]] = [
@@ -97,6 +120,7 @@ def row(
         "offline": sum(each["offline"] for each in partitions),
         "partitions": partitions,
         "reason": code_name(code) if code else None,
+        "error_kind": type_of(code).kind if code else None,
     }
 
 

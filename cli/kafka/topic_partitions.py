@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
-from cli.errors import Failed, NoSuchPartition, NotFound, TimedOut, Unavailable
+from cli.errors import BadReference, Denied, Failed, NotFound, TimedOut, Unavailable
 from cli.kafka.connecting import failure
 from cli.terminal.progress import waiting
 from partitions.client import Client, ClientError, TopicPartition
@@ -24,20 +24,19 @@ class PartitionSelection(NamedTuple):
     """If it is empty, all partitions of the topic are meant."""
 
 
-async def existing(client: Client, wanted: Iterable[PartitionSelection]) -> list[TopicPartition]:
+async def existing(client: Client, wanted: Sequence[PartitionSelection]) -> list[TopicPartition]:
     """All given partitions; fails for a topic or a partition that does not exist."""
-    topics = (await client.metadata()).topics
-    return existing_in({each.name or "": len(each.partitions) for each in topics}, wanted)
+    counts = {x.name or "": len(x.partitions) for x in (await client.metadata()).topics}
+    await require_listed(client, [each.topic for each in wanted], counts)
+    return existing_in(counts, wanted)
 
 
 def existing_in(
     counts: Mapping[str, int], wanted: Iterable[PartitionSelection]
 ) -> list[TopicPartition]:
-    """The same, from the numbers of partitions of all topics."""
+    """The same, from the numbers of partitions of these topics."""
     found: set[TopicPartition] = set()
     for topic, partitions in wanted:
-        if topic not in counts:
-            raise no_topic(topic)
         for number in partitions:
             if number >= counts[topic]:
                 raise no_partition(topic, number, counts[topic])
@@ -45,14 +44,37 @@ def existing_in(
     return sorted(found)
 
 
-def no_topic(*names: str) -> Failed:
-    """The failure for topics that do not exist."""
+async def require_listed(client: Client, names: Iterable[str], listed: Container[str]) -> None:
+    """Raise why some of these topics are not among the `listed` ones."""
+    if unlisted := [name for name in dict.fromkeys(names) if name not in listed]:
+        raise await why_unlisted(client, *unlisted)
+
+
+async def why_unlisted(client: Client, *names: str) -> Failed:
+    """Brokers list only the topics that the user may describe. Asked by name, they say whether the
+    right or the topic is missing."""
+    topics = (await client.metadata(names)).topics
+    denied = [x.name or "" for x in topics if x.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED]
+    if denied:
+        return Denied(
+            f"you may not describe the topic {', '.join(denied)}, nor know whether it exists "
+            "[TOPIC_AUTHORIZATION_FAILED]",
+            "that takes the right DESCRIBE on it",
+        )
+    new = {x.name for x in topics if x.partitions or x.error_code == ErrorCode.LEADER_NOT_AVAILABLE}
+    if missing := [name for name in names if name not in new]:
+        return no_topic(*missing)
+    return Unavailable(f"topic {names[0]} is just being created", "try again")
+
+
+def no_topic(*names: str) -> NotFound:
+    """The failure for topics of which a broker has said that they do not exist."""
     return NotFound(f"no such topic: {', '.join(names)}", "`quorate topic list` lists the topics")
 
 
 def no_partition(topic: str, partition: int, count: int) -> Failed:
     """The failure for a partition that the topic does not have."""
-    return NoSuchPartition(f"topic {topic} has no partition {partition}; it has {count}")
+    return BadReference(f"topic {topic} has no partition {partition}; it has {count}")
 
 
 class Positions(NamedTuple):

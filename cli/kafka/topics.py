@@ -3,13 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import Any
 
-from cli.kafka.connecting import doing
-from cli.kafka.topic_partitions import PartitionSelection, existing, no_topic, positions
+from cli.errors import Failed, Unavailable
+from cli.kafka import configs, log_dirs
+from cli.kafka.connecting import ask, doing, failure
+from cli.kafka.survey import ASK_S
+from cli.kafka.topic_partitions import (
+    PartitionSelection,
+    existing,
+    positions,
+    require_listed,
+)
+from cli.target import step_s
+from metadata.cluster.access_rules import Operation
 from partitions import wire
-from partitions.client import Client, ClientError, TopicPartition, topics
-from partitions.client.offsets import EARLIEST, LATEST
+from partitions.client import ALL_ERRORS, ANY, Address, Client, ClientError, TopicPartition, topics
+from partitions.client.offsets import EARLIEST, LATEST, list_offsets
+from partitions.errors import ErrorCode
 
 
 async def described(client: Client) -> dict[str, Sequence[wire.metadata.MetadataResponsePartition]]:
@@ -18,10 +30,9 @@ async def described(client: Client) -> dict[str, Sequence[wire.metadata.Metadata
 
 
 async def partition_rows(client: Client, names: Sequence[str]) -> list[dict[str, Any]]:
-    """One row per partition of the named topics; the error names those that do not exist."""
+    """One row per partition of the named topics; fails for those that are not listed."""
     found = await described(client)
-    if missing := [name for name in names if name not in found]:
-        raise no_topic(*missing)
+    await require_listed(client, names, found)
     return [
         {
             "topic": name,
@@ -35,17 +46,67 @@ async def partition_rows(client: Client, names: Sequence[str]) -> list[dict[str,
     ]
 
 
-async def add_offsets(client: Client, rows: list[dict[str, Any]]) -> list[str]:
+async def add_offsets(client: Client, rows: list[dict[str, Any]]) -> list[Failed]:
     """Add offsets, None where a leader does not respond; returns the reasons. Silent leaders are
     asked only once."""
-    failures: dict[TopicPartition, str] = {}
+    failures: dict[TopicPartition, Failed] = {}
     wanted = [TopicPartition(row["topic"], row["partition"]) for row in rows]
     for key, time in (("first_offset", EARLIEST), ("next_offset", LATEST)):
         found = await positions(client, {place: time for place in wanted if place not in failures})
         for row, place in zip(rows, wanted, strict=True):
             row[key] = found.offsets.get(place)
-        failures |= {place: failure.message for place, failure in found.failures.items()}
-    return [text for _, text in sorted(failures.items())]
+        failures |= found.failures
+    return [failures[place] for place in sorted(failures)]
+
+
+async def add_sizes(client: Client, rows: list[dict[str, Any]]) -> None:
+    """Add `bytes`, the size on the leader's disk. Where that is None, `unknown` has the kind of
+    the failure."""
+    led: dict[int, list[TopicPartition]] = {}
+    for row in rows:
+        if row["leader"] in client.routes.brokers:
+            led.setdefault(row["leader"], []).append(TopicPartition(row["topic"], row["partition"]))
+    limit_s = step_s(ASK_S, client.timeout_s)
+    answers = await client.gather(
+        {
+            node: ask(client, client.routes.brokers[node], limit_s, partial(_sizes, places=own))
+            for node, own in led.items()
+        }
+    )
+    for row in rows:
+        said = answers.get(row["leader"], {})
+        row["bytes"] = (
+            said.get((row["topic"], row["partition"])) if isinstance(said, dict) else None
+        )
+        if row["bytes"] is None:
+            kind = failure(said).kind if isinstance(said, ClientError) else Unavailable.kind
+            row.setdefault("unknown", {})["bytes"] = kind
+
+
+async def _sizes(
+    client: Client, leader: Address, places: Sequence[TopicPartition]
+) -> dict[tuple[str, int], int]:
+    answer = await log_dirs.ask(client, leader, places)
+    if answer.error_code:
+        raise ClientError.of(answer.error_code)
+    return log_dirs.sizes(answer)
+
+
+async def add_settings(client: Client, rows: list[dict[str, Any]]) -> None:
+    """Add `settings`, those that the topic itself sets. Where that is None, `unknown` has the kind
+    of the failure."""
+    names = dict.fromkeys(row["topic"] for row in rows)
+    answers = await client.gather(
+        {name: configs.given(client, configs.TOPIC, [name], ANY) for name in names}
+    )
+    for row in rows:
+        said = answers[row["topic"]]
+        if isinstance(said, ClientError):
+            row["settings"] = None
+            row.setdefault("unknown", {})["settings"] = failure(said).kind
+        else:
+            own = [each for each in said.get(row["topic"], ()) if each["source"] == "topic"]
+            row["settings"] = dict(sorted((each["name"], each["value"]) for each in own))
 
 
 async def create(
@@ -53,14 +114,14 @@ async def create(
     names: Sequence[str],
     partitions: int,
     replication_factor: int,
-    configs: Mapping[str, str],
+    settings: Mapping[str, str],
     *,
     exist_ok: bool,
 ) -> dict[str, ClientError | None]:
     """The error of each topic, if it has one."""
     with doing(f"creating {_named(names)}"):
         return await topics.create_all(
-            client, names, partitions, replication_factor, configs, idempotent=exist_ok
+            client, names, partitions, replication_factor, settings, idempotent=exist_ok
         )
 
 
@@ -70,6 +131,26 @@ async def delete(
     """The error of each topic, if it has one."""
     with doing(f"deleting {_named(names)}"):
         return await topics.delete_all(client, names, idempotent=missing_ok)
+
+
+async def preview_deletion(client: Client, names: Sequence[str]) -> dict[str, ClientError | None]:
+    """The errors that `delete` would return, as far as the metadata tell them."""
+    request = wire.metadata.MetadataRequest(
+        topics=[wire.metadata.MetadataRequestTopic(name=name) for name in dict.fromkeys(names)],
+        allow_auto_topic_creation=False,
+        include_topic_authorized_operations=True,
+    )
+    response = await client.request(ANY, request, accept=ALL_ERRORS)
+    if response.error_code:
+        raise ClientError.of(response.error_code)
+    found: dict[str, ClientError | None] = dict.fromkeys(names)
+    for topic in response.topics:
+        code, rights = topic.error_code, topic.topic_authorized_operations
+        if not code and rights >= 0 and not rights >> Operation.DELETE & 1:
+            code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+        if code and code != ErrorCode.LEADER_NOT_AVAILABLE:
+            found[topic.name or ""] = ClientError.of(code)
+    return found
 
 
 def _named(names: Sequence[str]) -> str:
@@ -89,3 +170,24 @@ async def trim(
     offsets = dict.fromkeys(await existing(client, [wanted]), LATEST if before is None else before)
     with doing(f"trimming {wanted.topic}", takes="the leaders of its partitions"):
         return await topics.trim(client, offsets)
+
+
+async def preview_trim(
+    client: Client, wanted: PartitionSelection, before: int | None
+) -> dict[TopicPartition, int | ClientError]:
+    """The first offsets that `trim` would leave."""
+    places = await existing(client, [wanted])
+    firsts = await list_offsets(client, dict.fromkeys(places, EARLIEST))
+    ends = await list_offsets(client, dict.fromkeys(places, LATEST))
+    found: dict[TopicPartition, int | ClientError] = {}
+    for place in places:
+        first, end = firsts[place], ends[place]
+        if isinstance(first, ClientError):
+            found[place] = first
+        elif isinstance(end, ClientError):
+            found[place] = end
+        elif before is not None and before > end.offset:
+            found[place] = ClientError.of(ErrorCode.OFFSET_OUT_OF_RANGE)
+        else:
+            found[place] = end.offset if before is None else max(before, first.offset)
+    return found

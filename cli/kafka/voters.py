@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from cli.errors import Failed, TimedOut
+from cli.errors import Failed, NotFound, TimedOut
 from cli.kafka import health
 from cli.kafka.quorum import describe, store, voters
 from cli.kafka.survey import require_view, survey
@@ -24,7 +24,7 @@ async def change(client: Client, broker: int, *, vote: bool) -> None:
     members = (await describe(client))["members"]
     found = next((each for each in members if each["id"] == broker), None)
     if found is None:
-        raise Failed(f"broker {broker} is not in the metadata quorum, and not registered")
+        raise NotFound(f"broker {broker} is not in the metadata quorum, and not registered")
     directory = bytes.fromhex(found["directory"])
     add = wire.add_raft_voter.AddRaftVoterRequest(
         cluster_id=None, voter_id=broker, voter_directory_id=directory, timeout=TIMEOUT_MS
@@ -34,6 +34,16 @@ async def change(client: Client, broker: int, *, vote: bool) -> None:
     )
     request: wire.Request[wire.Response] = add if vote else remove
     await client.request(CONTROLLER, request)
+
+
+async def check_removal(client: Client, broker: int) -> list[int]:
+    """The voters that would be left. Raises why the controller would not take the broker's vote."""
+    present = voters(await describe(client))
+    if broker not in present:
+        raise NotFound(f"broker {broker} has no vote")
+    if len(present) == 1:
+        raise Failed(f"broker {broker} is the only voter: give another broker a vote first")
+    return sorted(present - {broker})
 
 
 async def hand_over(

@@ -54,14 +54,16 @@ class Text(NamedTuple):
     value_encoding: str = "text"
     null: bytes | None = None
     """Text that stands for a null key or value."""
+    key: bytes | None = None
+    """The key of a line that has none."""
 
 
 def text_records(source: Source, how: Text) -> Iterator[Outgoing]:
     """A record per line, without its line end. InvalidFile for a line that is not one."""
-    separator, key_encoding, value_encoding, null = how
+    separator, key_encoding, value_encoding, null, usual_key = how
     decode_key, decode_value = _DECODERS[key_encoding], _DECODERS[value_encoding]
     for number, line in enumerate(lines(source, RECORDS, binary=True), 1):
-        key: bytes | None = None
+        key = usual_key
         value: bytes | None = line
         if separator is not None and separator in line:
             key, _, value = line.partition(separator)
@@ -78,7 +80,8 @@ def text_records(source: Source, how: Text) -> Iterator[Outgoing]:
 def schema_records(source: Source, how: Text, schemas: Schemas) -> Iterator[Outgoing]:
     """As `text_records`, with JSON for what has a schema. Blank lines are no values of one."""
     for number, (key, value, *_) in enumerate(text_records(source, how), 1):
-        if key is None and value is not None and not value.strip() and "value" in schemas:
+        is_blank = (key is None or how.key is not None) and value is not None and not value.strip()
+        if is_blank and "value" in schemas:
             continue
         try:
             yield Outgoing(

@@ -14,7 +14,7 @@ from http import HTTPStatus
 from typing import Final, NamedTuple
 from uuid import UUID
 
-from cli.errors import Failed, Invalid, PreconditionFailed
+from cli.errors import Failed, Invalid, NotFound, PreconditionFailed
 from cli.schemas.client import NO_SUBJECT, Entry, Refused, RegistryClient
 from partitions.registry import formats, names
 from partitions.registry.formats import InvalidData, InvalidSchema, MissingLibrary, Schema
@@ -187,7 +187,7 @@ def _chosen(client: RegistryClient, own_subject: str, choice: str) -> Entry:
     except Refused as error:
         if error.code != NO_SUBJECT:
             raise
-        raise Failed(
+        raise NotFound(
             f"no such subject: {subject}. A schema is chosen as latest, SUBJECT, SUBJECT:VERSION "
             "or id:NUMBER; `quorate schema register` adds one"
         ) from None

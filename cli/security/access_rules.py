@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from enum import IntEnum
 from typing import Final
 
-from cli.errors import Failed
+from cli.errors import Denied, Failed
 from cli.kafka.connecting import doing
 from metadata.cluster.access_rules import (
     AclFilter,
@@ -29,12 +29,8 @@ _NOT_LISTED: Final[dict[int, str]] = {
 }
 
 
-class NotListed(Failed):
-    """The cluster has no rules, or the client may not see them."""
-
-    def __init__(self, code: int) -> None:
-        super().__init__(_NOT_LISTED[code])
-        self.is_off = code == ErrorCode.SECURITY_DISABLED
+class RulesAreOff(Failed):
+    """The cluster has no authorizer."""
 
 
 async def listed(client: Client, wanted: AclFilter) -> list[Acl]:
@@ -50,9 +46,14 @@ async def listed(client: Client, wanted: AclFilter) -> list[Acl]:
     )
     with doing("listing the rules", takes="a broker that serves clients"):
         response = await client.request(ANY, request, accept=_NOT_LISTED)
-    if response.error_code:
-        raise NotListed(response.error_code)
+    if code := response.error_code:
+        raise (RulesAreOff if code == ErrorCode.SECURITY_DISABLED else Denied)(_NOT_LISTED[code])
     return [_rule(resource, each) for resource in response.resources for each in resource.acls]
+
+
+async def matching(client: Client, wanted: Iterable[AclFilter]) -> list[Acl]:
+    """The rules that any of the filters selects."""
+    return list(dict.fromkeys([rule for each in wanted for rule in await listed(client, each)]))
 
 
 async def add(client: Client, rules: list[Acl]) -> None:

@@ -312,12 +312,12 @@ class Store(AuthMethods):
 
     async def update_member(self, address: str, new_address: str) -> None:
         """Give a member another address, running or not. Then open its directory at that one."""
-        moved = _member_at(await self.members(), address)
+        moved = member_at(await self.members(), address)
         await self._write(UpdateMember(moved.node, normal(new_address)))
 
     async def _remove(self, address: str, replace: bool) -> None:
         members = await self.members()
-        gone = _member_at(members, address)
+        gone = member_at(members, address)
         check_removal(members, gone)
         await self._write(RemoveMember(gone.node, replace))
         deadline = trio.current_time() + self._timeout_s
@@ -403,7 +403,7 @@ class Store(AuthMethods):
         """The parts of a snapshot. Unless `stale`, it includes all writes acknowledged before."""
 
 
-def _member_at(members: Sequence[MemberStatus], address: str) -> MemberStatus:
+def member_at(members: Sequence[MemberStatus], address: str) -> MemberStatus:
     """An earlier release may have listed a member at a text that is no address."""
     listed = {member.address: member for member in members}
     as_given = arguments.text("an address", address).replace("[", "").replace("]", "")

@@ -20,7 +20,7 @@ class Meaning(NamedTuple):
 
 _CLIENT = "Nothing: clients handle it."
 _BUG_OF_CLIENT = "Report it to the client's authors."
-_DENIED = "Add an access rule for the client with `quorate acl add`."
+_DENIED = "Add an access rule for the client with `quorate acl create`."
 _AGAIN = "Nothing: clients rejoin."
 
 MEANINGS: dict[E, Meaning] = {

@@ -21,6 +21,15 @@ ARGUMENTS = {
 }
 """For commands whose example in the help names other machines, or files that do not exist."""
 
+FORMER_NAMES = {
+    "acl": {"add": "create", "remove": "delete"},
+    "config": {"get": "describe"},
+    "profile": {"set": "alter", "show": "describe"},
+    "queue": {"stats": "list"},
+    "quota": {"remove": "delete"},
+    "storage": {"show": "describe"},
+}
+
 
 class Command(NamedTuple):
     name: str
@@ -50,7 +59,7 @@ def _below(group: click.Group, words: tuple[str, ...]) -> Iterator[Command]:
         command = group.get_command(context, name)
         if isinstance(command, click.Group):
             yield from _below(command, (*words, name))
-        else:
+        elif name not in FORMER_NAMES.get(" ".join(words), ()):
             yield Command(" ".join((*words, name)), command)
 
 

@@ -1,4 +1,4 @@
-"""Access rules with real clients: what `quorate acl add` allows is what they need."""
+"""Access rules with real clients: what `quorate acl create` allows is what they need."""
 
 from __future__ import annotations
 

@@ -55,7 +55,7 @@ def test_getting_started(site):
         page.repeat("/readyz")
         member.interrupt()
         cluster.interrupt()
-        (cluster,) = page.start("--data ./cluster")
+        (cluster,) = page.start("--data-dir ./cluster")
         cluster.interrupt()
         page.start("--secure")
 

@@ -16,7 +16,7 @@ from cli.commands.cluster.recover import recover
 from cli.errors import Failed, Invalid
 from cli.exits import ExitCode, exit_code
 from cli.input.completion import complete_brokers
-from cli.shared_options import Target, output_option, target_options, wait_option
+from cli.shared_options import Target, dry_run_option, output_option, target_options, wait_option
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 
 SOME_PLACES = 20
@@ -138,16 +138,21 @@ def add(broker: int, output: str, target: Target) -> None:
 @voters.command(epilog="Example: quorate cluster voters remove 1")
 @click.argument("broker", type=click.IntRange(0), metavar="ID", shell_complete=complete_brokers)
 @wait_option("How long to wait until the brokers' store can do without it.", 600.0)
+@dry_run_option("Only check that it has a vote, and not the only one.")
 @output_option
 @target_options
-def remove(broker: int, wait_s: float, output: str, target: Target) -> None:
+def remove(broker: int, wait_s: float, dry_run: bool, output: str, target: Target) -> None:
     """Take the vote of a broker, which may be running, or lost for good.
 
     Exits with 4 if the brokers' store still needs it after --wait: keep it running then.
     """
     from cli.kafka.connecting import run
-    from cli.kafka.voters import change, wait_for_store
+    from cli.kafka.voters import change, check_removal, wait_for_store
 
+    if dry_run:
+        left = run(target, check_removal, broker)
+        emit_record(output, {"broker": broker, "votes": True, "voters_afterwards": left})
+        return
     run(target, change, broker, vote=False)
     run(target, wait_for_store, broker, wait_s)
     emit_record(output, {"broker": broker, "votes": False})

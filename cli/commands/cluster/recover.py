@@ -14,7 +14,7 @@ import click
 
 from cli.errors import Failed, Invalid, PreconditionFailed
 from cli.input.paths import InputFile, UserPath
-from cli.shared_options import output_option
+from cli.shared_options import dry_run_option, output_option
 
 if TYPE_CHECKING:
     from cli.offline.recovery import GroupSelection
@@ -99,6 +99,7 @@ class DataDirectory:
     help="Apply the recovery. RECORDS THAT ONLY THE LOST COPIES HAD ARE LOST, ACKNOWLEDGED OR "
     "NOT. Without this option nothing is changed.",
 )
+@dry_run_option("Change nothing, even with --force-unclean-recovery.")
 @output_option
 def recover(
     config: Path | None,
@@ -110,6 +111,7 @@ def recover(
     accept_worse_copy: bool,
     leader: Path | None,
     forced: bool,
+    dry_run: bool,
     output: str,
     accept_missing_objects: bool = False,
 ) -> None:
@@ -127,6 +129,7 @@ def recover(
     """
     from cli.offline import recovery
 
+    forced = forced and not dry_run
     place = place_of(config, data_dir)
     choice = recovery.GroupSelection(
         metadata, partitions, topics, accept_worse_copy, forced, accept_missing_objects

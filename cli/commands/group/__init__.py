@@ -13,10 +13,10 @@ import click
 from cli.commands.group.changes import delete, delete_offsets
 from cli.commands.group.reset import reset_offsets
 from cli.commands.group.selection import groups_argument, selected
-from cli.errors import Failed
+from cli.errors import Failed, Incomplete
 from cli.exits import ExitCode
 from cli.kafka import groups
-from cli.kafka.connecting import run
+from cli.kafka.connecting import retold, run
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 from partitions.client import Client
@@ -94,29 +94,34 @@ group.add_command(delete_offsets)
 )
 @output_option
 @target_options
-@click.pass_context
 def list_groups(
-    ctx: click.Context,
     states: tuple[str, ...],
     types: tuple[str, ...],
     output: str,
     target: Target,
 ) -> None:
-    """List groups with their state and type: the protocol of their members.
+    """List the groups that you may describe, with their state, type and total lag.
 
-    Each broker lists the groups that it coordinates. Exits with 1 when one did not respond.
+    The type is the protocol of their members. The lag is `-` without offsets, or if a leader does
+    not tell its end. Each broker lists the groups that it coordinates: exits with 1 when one did
+    not respond.
     """
     found, failures = run(target, groups.listing)
-    rows = [
-        each._asdict()
+    shown = [
+        each
         for each in found
         if (not states or each.state in states) and (not types or each.type in types)
     ]
-    emit_rows(output, rows, {"group": "GROUP", "state": "STATE", "type": "TYPE"})
-    for failure in failures:
-        note(f"quorate: groups of a broker are missing: {failure}")
+    lags = run(target, groups.lags, shown) if shown else {}
+    rows = []
+    for each in shown:
+        row = each._asdict() | {"lag": lags[each.group]}
+        if isinstance(why := row["lag"], Failed):
+            row |= {"lag": None, "unknown": {"lag": why.kind}}
+        rows.append(row)
+    emit_rows(output, rows, {"group": "GROUP", "state": "STATE", "type": "TYPE", "lag": "LAG"})
     if failures:
-        ctx.exit(ExitCode.FAILED)
+        raise Incomplete([retold(x, f"groups of a broker are missing: {x}") for x in failures])
 
 
 @group.command(epilog="Example: quorate group describe billing --members")
@@ -156,12 +161,10 @@ def describe(
         for document in found:
             _emit(document, members)
     notes = [text for document in found for text in document["failures"]]
-    if not is_one:
-        notes += [failure.message for failure in failures]
     for text in notes:
         note(f"quorate: {text}")
-    if failures and is_one:
-        raise failures[0]
+    if failures:
+        raise failures[0] if is_one else Incomplete(failures)
     if notes:
         ctx.exit(ExitCode.FAILED)
 
@@ -180,6 +183,7 @@ async def _described(
 
 def _emit(document: dict[str, Any], members: bool) -> None:
     record = {key: value for key, value in document.items() if not isinstance(value, list)}
+    del record["error_kind"]
     emit_record("table", {**record, "members": len(document["members"])})
     echo()
     if not members:

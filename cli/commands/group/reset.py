@@ -11,7 +11,7 @@ import click
 
 from cli.commands.group.files import read_csv, to_csv
 from cli.commands.group.selection import groups_argument, require_one_choice, selected
-from cli.errors import Failed, Invalid, TimedOut
+from cli.errors import Denied, Failed, Incomplete, Invalid, TimedOut, common_type
 from cli.input.completion import complete_topics
 from cli.input.partitions import PartitionSelectionType
 from cli.input.paths import InputFile
@@ -168,7 +168,7 @@ async def _reset_all(
     several: bool,
 ) -> None:
     rows: list[dict[str, Any]] = []
-    failed = 0
+    failures: list[Failed] = []
     for group, goal in plans.items():
         try:
             if output == "csv" and several:
@@ -179,8 +179,7 @@ async def _reset_all(
         except Failed as failure:
             if not several:
                 raise
-            failed += 1
-            note(f"quorate: {failure.message}")
+            failures.append(failure)
     _emit(rows, output, several)
     for group in dict.fromkeys(
         row["group"] for row in rows if row["new_group"] and not row["error"]
@@ -189,13 +188,16 @@ async def _reset_all(
         note(f"group {group!r} {made}")
     refused = [row["group"] for row in rows if row["error"]]
     if refused and not several:
-        raise Failed(
+        kind = Denied if {row["error_kind"] for row in rows} <= {None, Denied.kind} else Failed
+        raise kind(
             f"resetting offsets of group {refused[0]!r}: {len(refused)} of {len(rows)} failed"
         )
     if not execute:
         note("nothing was changed; repeat this with --execute to apply it")
-    if failed or refused:
-        raise Failed(f"{failed + len(set(refused))} of {len(plans)} groups failed")
+    if failures or refused:
+        count = len(failures) + len(set(refused))
+        kind = Failed if refused else common_type(failures)
+        raise Incomplete([*failures, kind(f"{count} of {len(plans)} groups failed")])
 
 
 def _emit(rows: list[dict[str, Any]], output: str, several: bool) -> None:

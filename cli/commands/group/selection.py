@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import click
 
-from cli.errors import Failed, Invalid
+from cli.errors import Incomplete, Invalid
 from cli.input.completion import complete_groups
 from cli.input.names import name_argument
+from cli.kafka.connecting import retold
 from cli.kafka.groups import listing
 from cli.shared_options import Command
 from partitions.client import Client
@@ -33,5 +34,6 @@ async def selected(client: Client, names: tuple[str, ...], all_groups: bool) -> 
         return list(dict.fromkeys(names))
     found, failures = await listing(client)
     if failures:
-        raise Failed(f"--all-groups: the groups of a broker are missing: {failures[0]}")
+        reason = f"--all-groups: the groups of a broker are missing: {failures[0]}"
+        raise Incomplete([retold(failures[0], reason)])
     return [each.group for each in found]

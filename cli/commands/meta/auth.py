@@ -9,9 +9,10 @@ import click
 
 from cli.commands.meta.connecting import ask
 from cli.commands.meta.keys import encoded
+from cli.errors import NotFound
 from cli.input.passwords import read_password
 from cli.records.rendering import json_value
-from cli.shared_options import Members, members_options, output_option
+from cli.shared_options import Members, dry_run_option, members_options, output_option
 from cli.terminal.output import emit_record, emit_rows
 from metadata.input.text import printable
 
@@ -83,8 +84,13 @@ def add_user(name: str, no_password: bool, output: str, members: Members) -> Non
 
 @_command(user, "delete", "alice")
 @click.argument("name")
-def delete_user(name: str, output: str, members: Members) -> None:
+@dry_run_option("Only show its roles.")
+def delete_user(name: str, dry_run: bool, output: str, members: Members) -> None:
     """Delete a user, which ends its logins."""
+    if dry_run:
+        roles = ask(members, lambda store: store.roles(name))
+        emit_record(output, {"would_delete": name, "roles": roles})
+        return
     ask(members, lambda store: store.remove_user(name))
     emit_record(output, {"deleted": name})
 
@@ -110,8 +116,14 @@ def grant_role(name: str, role: str, output: str, members: Members) -> None:
 @_command(user, "revoke-role", "alice jobs")
 @click.argument("name")
 @click.argument("role")
-def revoke_role(name: str, role: str, output: str, members: Members) -> None:
+@dry_run_option("Only check that the user has the role.")
+def revoke_role(name: str, role: str, dry_run: bool, output: str, members: Members) -> None:
     """Take a role from a user."""
+    if dry_run:
+        if role not in ask(members, lambda store: store.roles(name)):
+            raise NotFound(f"user {name!r} does not have the role {role!r}")
+        emit_record(output, {"user": name, "would_revoke": role})
+        return
     ask(members, lambda store: store.revoke_role(name, role))
     emit_record(output, {"user": name, "revoked": role})
 
@@ -152,8 +164,13 @@ def add_role(name: str, output: str, members: Members) -> None:
 
 @_command(role, "delete", "jobs")
 @click.argument("name")
-def delete_role(name: str, output: str, members: Members) -> None:
+@dry_run_option("Only count its permissions.")
+def delete_role(name: str, dry_run: bool, output: str, members: Members) -> None:
     """Delete a role, also from its users."""
+    if dry_run:
+        permissions = ask(members, lambda store: store.permissions(name))
+        emit_record(output, {"would_delete": name, "permissions": len(permissions)})
+        return
     ask(members, lambda store: store.remove_role(name))
     emit_record(output, {"deleted": name})
 
@@ -197,9 +214,20 @@ def grant_permission(
 @_command(role, "revoke-permission", "jobs --prefix jobs/")
 @click.argument("name")
 @_range_options
-def revoke_permission(name: str, output: str, members: Members, **given: Any) -> None:
+@dry_run_option("Only check that the role has this permission.")
+def revoke_permission(
+    name: str, dry_run: bool, output: str, members: Members, **given: Any
+) -> None:
     """Take from a role the permission that was granted for exactly these keys."""
+    from metadata.store.values import span
+
     where = _range(**given)
+    if dry_run:
+        keys = span(*map(where.get, ("key", "prefix", "start", "end")))
+        if keys not in [each[1:] for each in ask(members, lambda store: store.permissions(name))]:
+            raise NotFound(f"role {name!r} has no permission for exactly these keys")
+        emit_record(output, {"would_change": name})
+        return
     ask(members, lambda store: store.revoke_permission(name, **where))
     emit_record(output, {"changed": name})
 

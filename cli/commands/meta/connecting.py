@@ -5,7 +5,16 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, TypeVar
 
-from cli.errors import Failed, Invalid, LoginFailed, TimedOut, Unreachable
+from cli.errors import (
+    AlreadyExists,
+    Denied,
+    Failed,
+    Invalid,
+    LoginFailed,
+    NotFound,
+    TimedOut,
+    Unreachable,
+)
 from cli.logs import configure
 from cli.shared_options import Members
 from cli.terminal.output import note
@@ -67,14 +76,29 @@ async def _connected(members: Members, work: Callable[[Store], Awaitable[T]]) ->
 def failure(error: StoreError) -> Failed:
     """A store's error as one of ours."""
     from metadata.store import errors
+    from metadata.store.auth.changes import Reason
 
     if isinstance(error, errors.LoginRequired):
         return LoginFailed(f"{error}: give --user")
+    if isinstance(error, errors.AuthRefused):
+        reasons: dict[int, type[Failed]] = {
+            Reason.USER_NOT_FOUND: NotFound,
+            Reason.ROLE_NOT_FOUND: NotFound,
+            Reason.ROLE_NOT_GRANTED: NotFound,
+            Reason.PERMISSION_NOT_GRANTED: NotFound,
+            Reason.USER_EXISTS: AlreadyExists,
+            Reason.ROLE_EXISTS: AlreadyExists,
+        }
+        return reasons.get(error.number, Failed)(str(error))
     kinds: list[tuple[type[Exception], type[Failed]]] = [
         (errors.Unavailable, TimedOut),
         (errors.OutcomeUnknown, TimedOut),
         (errors.InvalidRequest, Invalid),
         (errors.TooLarge, Invalid),
         (errors.LoginFailed, LoginFailed),
+        (errors.PermissionDenied, Denied),
+        (errors.KeyNotFound, NotFound),
+        (errors.LeaseNotFound, NotFound),
+        (errors.NotAMember, NotFound),
     ]
     return next((ours for its, ours in kinds if isinstance(error, its)), Failed)(str(error))

@@ -14,7 +14,7 @@ import click
 
 from cli.commands.meta.connecting import ask, use
 from cli.commands.meta.keys import document
-from cli.errors import Failed, PreconditionFailed
+from cli.errors import NotFound, PreconditionFailed
 from cli.input.values import Amount
 from cli.shared_options import Members, members_options, output_option
 from cli.terminal.output import echo, emit_json, emit_record, note
@@ -114,7 +114,7 @@ def show_leader(name: str, output: str, members: Members) -> None:
     """Print the leader's value."""
     found = ask(members, lambda store: store.leader(name))
     if found is None:
-        raise Failed(f"{name} has no leader")
+        raise NotFound(f"{name} has no leader")
     if output == "json":
         emit_json(document(found))
     else:

@@ -4,21 +4,22 @@ from __future__ import annotations
 
 import os
 import sys
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import click
 
 from cli.commands.meta.connecting import ask
 from cli.commands.meta.lease import LEASE
-from cli.errors import Failed, Invalid
+from cli.errors import Invalid, NotFound
 from cli.input.values import Seconds
 from cli.records.rendering import json_value
-from cli.shared_options import Members, members_options, output_option
+from cli.shared_options import Members, dry_run_option, members_options, output_option
 from cli.terminal.output import emit_bytes, emit_json, emit_record, emit_rows
 from metadata.input.text import printable
 
 if TYPE_CHECKING:
-    from metadata import KeyValue
+    from metadata import KeyValue, Store
 
 revision_option = click.option(
     "--revision",
@@ -46,7 +47,7 @@ def get(key: str, revision: int, max_age: float, output: str, members: Members) 
     name = os.fsencode(key)
     found = ask(members, lambda store: store.get(name, revision=revision, max_age=max_age))
     if found is None:
-        raise Failed(f"no such key: {key}")
+        raise NotFound(f"no such key: {key}")
     if output == "json":
         emit_json(document(found))
         return
@@ -77,26 +78,43 @@ def put(key: str, value: str, lease: int | None, output: str, members: Members) 
     type=click.UNPROCESSED,
     help="Delete all keys with this prefix; '' deletes every key.",
 )
+@dry_run_option("Only count the keys.")
 @output_option
 @members_options
-def delete(key: str | None, prefix: str | None, output: str, members: Members) -> None:
+def delete(
+    key: str | None, prefix: str | None, dry_run: bool, output: str, members: Members
+) -> None:
     """Delete a key, or all with a prefix, and print the number of deleted keys."""
     if (key is None) == (prefix is None):
         raise Invalid("give a key or --prefix")
+    if dry_run:
+        emit_record(output, {"would_delete": ask(members, partial(_count, key, prefix))})
+        return
     count = ask(members, lambda store: store.delete(encoded(key), prefix=encoded(prefix)))
     emit_record(output, {"deleted": count})
 
 
+async def _count(key: str | None, prefix: str | None, store: Store) -> int:
+    if key is not None:
+        return int(await store.get(os.fsencode(key)) is not None)
+    return await store.count(prefix=encoded(prefix))
+
+
 @click.command(epilog="Example: quorate meta compact 5000")
 @click.argument("revision", type=click.IntRange(min=1))
+@dry_run_option("Only check that the history has this revision.")
 @output_option
 @members_options
-def compact(revision: int, output: str, members: Members) -> None:
+def compact(revision: int, dry_run: bool, output: str, members: Members) -> None:
     """Delete the history before REVISION, which frees space in a full store.
 
     Old history is also compacted automatically: after 10,000 revisions, or as set by `serve
     --history`.
     """
+    if dry_run:
+        ask(members, lambda store: store.count(revision=revision))
+        emit_record(output, {"would_compact": revision})
+        return
     ask(members, lambda store: store.compact(revision))
     emit_record(output, {"compacted": revision})
 

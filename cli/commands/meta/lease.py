@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.commands.meta.connecting import ask, use
+from cli.errors import NotFound
 from cli.input.values import Amount
-from cli.shared_options import Members, members_options, output_option
+from cli.shared_options import Members, dry_run_option, members_options, output_option
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows
 from metadata.input.units import SECONDS
 
@@ -43,10 +44,17 @@ def grant(seconds: int, output: str, members: Members) -> None:
 
 @lease.command(epilog="Example: quorate meta lease revoke 1958226479328403")
 @click.argument("lease", type=LEASE)
+@dry_run_option("Only count its keys.")
 @output_option
 @members_options
-def revoke(lease: int, output: str, members: Members) -> None:
+def revoke(lease: int, dry_run: bool, output: str, members: Members) -> None:
     """Revoke a lease, which deletes its keys."""
+    if dry_run:
+        keys = {each.id: each.keys for each in ask(members, lambda store: store.leases())}
+        if lease not in keys:
+            raise NotFound(f"there is no lease {lease}")
+        emit_record(output, {"would_revoke": str(lease), "keys": keys[lease]})
+        return
     ask(members, lambda store: store.revoke(lease))
     emit_record(output, {"revoked": str(lease)})
 

@@ -2,14 +2,24 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
 from cli.commands.meta.connecting import ask
-from cli.shared_options import Address, AddressText, Members, members_options, output_option
+from cli.shared_options import (
+    Address,
+    AddressText,
+    Members,
+    dry_run_option,
+    members_options,
+    output_option,
+)
 from cli.terminal.output import emit_record, emit_rows
 from raftlog.addresses import is_misspelt
+
+if TYPE_CHECKING:
+    from metadata import Store
 
 _COLUMNS = {
     "member": "MEMBER",
@@ -65,20 +75,28 @@ def add(member: Address, output: str, members: Members) -> None:
 
 @member.command(epilog="Example: quorate meta member remove 10.0.0.4:7001")
 @listed_argument
+@dry_run_option("Only check that it is a member, and that the others have a majority.")
 @output_option
 @members_options
-def remove(member: Address, output: str, members: Members) -> None:
+def remove(member: Address, dry_run: bool, output: str, members: Members) -> None:
     """Remove a member. If it is running, it stops."""
+    if dry_run:
+        _preview("remove", member, output, members)
+        return
     ask(members, lambda store: store.remove_member(str(member)))
     emit_record(output, {"removed": str(member)})
 
 
 @member.command(epilog="Example: quorate meta member replace 10.0.0.3:7001")
 @address_argument
+@dry_run_option("Only check that it is a member, and that the others have a majority.")
 @output_option
 @members_options
-def replace(member: Address, output: str, members: Members) -> None:
+def replace(member: Address, dry_run: bool, output: str, members: Members) -> None:
     """Replace a member whose directory is lost by a new one at the same address."""
+    if dry_run:
+        _preview("replace", member, output, members)
+        return
     ask(members, lambda store: store.replace_member(str(member)))
     emit_record(output, {"replaced": str(member)})
 
@@ -86,9 +104,29 @@ def replace(member: Address, output: str, members: Members) -> None:
 @member.command(epilog="Example: quorate meta member update 10.0.0.3:7001 10.0.1.3:7001")
 @listed_argument
 @click.argument("new_address", type=AddressText(), metavar="NEW_HOST:PORT")
+@dry_run_option("Only check that it is a member.")
 @output_option
 @members_options
-def update(member: Address, new_address: Address, output: str, members: Members) -> None:
+def update(
+    member: Address, new_address: Address, dry_run: bool, output: str, members: Members
+) -> None:
     """Give a member another address. Then start it at that one, with its directory."""
+    if dry_run:
+        _preview("update", member, output, members)
+        return
     ask(members, lambda store: store.update_member(str(member), str(new_address)))
     emit_record(output, {"updated": str(member), "address": str(new_address)})
+
+
+def _preview(verb: str, member: Address, output: str, members: Members) -> None:
+    from metadata.host.store import member_at
+    from metadata.store.membership import check_removal
+
+    async def check(store: Store) -> None:
+        listed = await store.members()
+        found = member_at(listed, str(member))
+        if verb != "update":
+            check_removal(listed, found)
+
+    ask(members, check)
+    emit_record(output, {f"would_{verb}": str(member)})

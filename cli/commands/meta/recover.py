@@ -10,21 +10,24 @@ import click
 
 from cli.commands.cluster.recover import locked, machine_errors, place_of
 from cli.errors import Invalid
+from cli.input.former_spellings import also_spelled
 from cli.input.paths import InputFile, UserPath
-from cli.shared_options import output_option
+from cli.shared_options import dry_run_option, output_option
 
 
-@click.command(epilog="Example: quorate meta recover --directory /var/lib/store")
+@click.command(epilog="Example: quorate meta recover --data-dir /var/lib/store")
 @click.option(
-    "--directory",
+    "--data-dir",
     "-d",
+    "directory",
     type=UserPath(exists=True, file_okay=False),
     help="The data directory of the stopped member or broker.",
 )
+@also_spelled("directory", "--directory")
 @click.option(
     "--config",
     type=InputFile(),
-    help="The settings file of a stopped broker, instead of --directory.",
+    help="The settings file of a stopped broker, instead of --data-dir.",
 )
 @click.option(
     "--compare",
@@ -52,6 +55,7 @@ from cli.shared_options import output_option
     help="Apply the recovery. WRITES THAT ONLY THE LOST MEMBERS HAD ARE LOST, ACKNOWLEDGED OR "
     "NOT. Without this option nothing is changed.",
 )
+@dry_run_option("Change nothing, even with --force-unclean-recovery.")
 @output_option
 def recover(
     directory: Path | None,
@@ -60,6 +64,7 @@ def recover(
     accept_worse_copy: bool,
     empty: bool,
     forced: bool,
+    dry_run: bool,
     output: str,
 ) -> None:
     """Make a new store of one survivor, after a majority of the members is lost for good.
@@ -73,7 +78,8 @@ def recover(
     from cli.offline.store_recovery import Choice, recover_store
 
     if (config is None) == (directory is None):
-        raise Invalid("give either --directory or --config")
+        raise Invalid("give either --data-dir or --config")
+    forced = forced and not dry_run
     place, choice = place_of(config, directory), Choice(reports, accept_worse_copy, empty, forced)
     with machine_errors(place.data), locked(place.data):
         wall_ms, digits = int(time.time() * 1000), secrets.token_bytes(8)

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import click
 
 from cli.errors import Failed, PreconditionFailed
+from cli.input.former_spellings import also_spelled
 from cli.input.paths import UserPath
 from cli.input.values import Mebibytes
 from cli.logs import FORMATS, configure
@@ -111,16 +112,18 @@ def _ports_tls(given: dict[str, Any]) -> PortsTls:
 
 
 @click.command(
-    epilog="Example: quorate meta serve --directory /var/lib/store --address 10.0.0.1:7001 "
+    epilog="Example: quorate meta serve --data-dir /var/lib/store --address 10.0.0.1:7001 "
     "--peer 10.0.0.2:7001 --peer 10.0.0.3:7001"
 )
 @click.option(
-    "--directory",
+    "--data-dir",
     "-d",
+    "directory",
     type=UserPath(file_okay=False),
     required=True,
     help="The member's data directory; no other process may use it.",
 )
+@also_spelled("directory", "--directory")
 @click.option(
     "--address",
     "-a",

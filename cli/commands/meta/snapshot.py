@@ -10,6 +10,7 @@ import click
 
 from cli.commands.meta.connecting import use
 from cli.errors import Failed, PreconditionFailed
+from cli.input.former_spellings import also_spelled
 from cli.input.paths import InputFile, UserPath
 from cli.logs import configure
 from cli.shared_options import (
@@ -34,18 +35,20 @@ def snapshot() -> None:
 @snapshot.command(epilog="Example: quorate meta snapshot save store.snapshot")
 @click.argument("file", type=UserPath(dir_okay=False))
 @click.option(
-    "--directory",
+    "--data-dir",
     "-d",
+    "directory",
     type=UserPath(exists=True, file_okay=False),
     help="Read the data directory of a stopped member or broker, instead of a running store.",
 )
+@also_spelled("directory", "--directory")
 @output_option
 @members_options
 def save(file: Path, directory: Path | None, output: str, members: Members) -> None:
     """Save a consistent copy of keys, history and leases. Writes are not blocked.
 
     The file appears once it is complete, and replaces an older one. Without a majority of the
-    members, and from --directory, it has what one member has, and is marked as stale.
+    members, and from --data-dir, it has what one member has, and is marked as stale.
     """
     try:
         if directory is None:
@@ -79,17 +82,19 @@ def _save_directory(directory: Path, file: Path) -> Saved:
 
 
 @snapshot.command(
-    epilog="Example: quorate meta snapshot restore store.snapshot --directory /var/lib/store "
+    epilog="Example: quorate meta snapshot restore store.snapshot --data-dir /var/lib/store "
     "--address 10.0.0.1:7001"
 )
 @click.argument("file", type=InputFile())
 @click.option(
-    "--directory",
+    "--data-dir",
     "-d",
+    "directory",
     required=True,
     type=UserPath(),
     help="Data directory of the first member; new, or empty.",
 )
+@also_spelled("directory", "--directory")
 @click.option(
     "--address",
     "-a",

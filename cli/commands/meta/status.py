@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.commands.meta.connecting import connected
-from cli.errors import Failed
+from cli.commands.meta.connecting import connected, failure
+from cli.errors import Failed, error_fields
 from cli.exits import ExitCode
 from cli.shared_options import Address, Members, members_options, output_option
 from cli.target import step_s
@@ -92,8 +92,8 @@ async def _ask(member: Members) -> dict[str, Any]:
     error = None
     try:
         await connected(member, look)
-    except Failed as failure:
-        error = failure.message
-    except StoreError as failure:
-        error = str(failure)
-    return {**row, "error": error}
+    except Failed as failed:
+        error = failed
+    except StoreError as refused:
+        error = failure(refused)
+    return row | error_fields(error)

@@ -16,8 +16,9 @@ from cli.commands.produce import Tally, reader, send_all
 from cli.commands.queue.dead_letters import dead_letters
 from cli.commands.queue.queues import SENT_S, sender
 from cli.commands.queue.work import work
-from cli.errors import Failed
+from cli.errors import AlreadyExists
 from cli.input.completion import complete_topics
+from cli.input.former_spellings import former_name
 from cli.input.paths import InputFile
 from cli.input.values import Seconds, Separator
 from cli.kafka import configs
@@ -105,11 +106,13 @@ async def _create(
     letters = PREFIX + name
     there = set() if if_not_exists else await require_queue(client)
     if name in there and letters in there:
-        raise Failed(
+        raise AlreadyExists(
             f"there is a queue {name} already; with --if-not-exists its settings are changed"
         )
     if name in there:
-        raise Failed(f"there is a topic {name} already; with --if-not-exists it becomes a queue")
+        raise AlreadyExists(
+            f"there is a topic {name} already; with --if-not-exists it becomes a queue"
+        )
     # Before the topic: workers must not begin with the default settings.
     await _set(client, configs.Owner(configs.GROUP, name), settings)
     # Dead letters stay until they are sent again or trimmed.
@@ -185,12 +188,12 @@ def send(
     send_all(sender(name, target), name, -1, common, lines, Tally(), SENT_S, output)
 
 
-@queue.command(epilog="Example: quorate queue stats thumbnails --output json")
+@queue.command("list", epilog="Example: quorate queue list thumbnails --output json")
 @click.argument("names", nargs=-1, metavar="[NAME]...", shell_complete=complete_topics)
 @output_option
 @target_options
-def stats(names: tuple[str, ...], output: str, target: Target) -> None:
-    """Show how many messages are open, done and dead, and the number of workers.
+def list_queues(names: tuple[str, ...], output: str, target: Target) -> None:
+    """List queues, with their open, done and dead messages, and their workers.
 
     Of the open ones, workers have locked some now, and others wait: the brokers' admin.listener
     tells how many, `-` if it cannot be reached. Rejected messages are done, too.
@@ -215,3 +218,6 @@ async def _rows(client: Client, names: tuple[str, ...]) -> list[dict[str, Any]]:
         with doing(f"asking for the progress of group {name!r}", COORDINATOR):
             rows.append(await stats_of(client, name, has_letters=PREFIX + name in there))
     return rows
+
+
+former_name(queue, "stats", now="list")

@@ -22,7 +22,7 @@ from cli.kafka.queues.letters import Origin, origin, own_headers
 from cli.records.parsing import Outgoing
 from cli.records.ranges import Selection, ranges_of
 from cli.records.rendering import HeaderReader, exact_headers, headers_of, json_lines
-from cli.shared_options import Target, output_option, target_options
+from cli.shared_options import Target, dry_run_option, output_option, target_options
 from cli.terminal.output import for_terminal, note
 from metadata.input.text import printable
 from partitions.client import Client, TopicPartition, results, topics
@@ -38,9 +38,10 @@ if TYPE_CHECKING:
 )
 @click.argument("name", shell_complete=complete_topics)
 @click.option("--replay", is_flag=True, help="Send them to the queue again, and delete them here.")
+@dry_run_option("With --replay: only print what would be sent again.")
 @output_option
 @target_options
-def dead_letters(name: str, replay: bool, output: str, target: Target) -> None:
+def dead_letters(name: str, replay: bool, dry_run: bool, output: str, target: Target) -> None:
     """Print the messages that are not delivered again, and whether they were rejected.
 
     Offset and partition are those in the worker's log, which has the exit code. Control characters
@@ -48,7 +49,7 @@ def dead_letters(name: str, replay: bool, output: str, target: Target) -> None:
     """
     run(target, require_queue, name)
     letters = PREFIX + name
-    if replay:
+    if replay and not dry_run:
         send_again(name, letters, output, target)
         return
     headers = exact_headers(target)
@@ -73,7 +74,7 @@ def send_again(queue: str, letters: str, output: str, target: Target) -> None:
     source = clients.consumer(target, **settings)
     try:
         wanted = Selection((letters,), until_end=True)
-        places = places_of(clients.metadata(source, target), wanted)
+        places = places_of(clients.metadata(source, target), wanted, target)
         ranges = ranges_of(source, places, wanted, target)
         copied = {TopicPartition(*place): each.stop for place, each in ranges.items() if each}
         reviver = Reviver(queue, exact_headers(target))

@@ -7,6 +7,8 @@ compaction, `restore` brings a topic back from object storage. `quorate topic re
 
 from __future__ import annotations
 
+import fnmatch
+import re
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
@@ -17,14 +19,15 @@ from cli.commands.topic.changes import add_partitions, alter, trim
 from cli.commands.topic.compact import compact
 from cli.commands.topic.restore import restore
 from cli.commands.topic.resume import resume
-from cli.exits import ExitCode
+from cli.errors import Denied, Failed, Incomplete, Invalid, error_fields
 from cli.input.completion import complete_assignments, complete_topics
 from cli.input.names import name_argument
-from cli.shared_options import Setting, Target, output_option, target_options
-from cli.terminal.output import emit_rows, note
+from cli.shared_options import Setting, Target, dry_run_option, output_option, target_options
+from cli.terminal.output import echo, emit_json, emit_rows, note
+from cli.words import size
 
 if TYPE_CHECKING:
-    from partitions.client import ClientError
+    from partitions.client import Client, ClientError
     from partitions.errors import ErrorCode
 
 TIER_COLUMNS = {
@@ -107,17 +110,29 @@ def create(
     _report(output, errors, "creating", "created", harmless)
 
 
-@topic.command("list", epilog="Example: quorate topic list --output json")
+@topic.command("list", epilog="Example: quorate topic list 'orders.*' --output json")
+@click.argument("patterns", nargs=-1, metavar="[PATTERN]...", shell_complete=complete_topics)
+@click.option("--regex", "-r", is_flag=True, help="The patterns are regular expressions.")
 @click.option(
     "--internal", is_flag=True, help="Include internal topics, whose names start with '__'."
 )
 @output_option
 @target_options
-def list_topics(internal: bool, output: str, target: Target) -> None:
-    """List topics with their number of partitions and replicas."""
+def list_topics(
+    patterns: tuple[str, ...], regex: bool, internal: bool, output: str, target: Target
+) -> None:
+    """List the topics that you may describe, with their number of partitions and replicas.
+
+    With patterns, only those whose whole name matches one. `*` and `?` are as in a shell.
+    """
     from cli.kafka.connecting import run
     from cli.kafka.topics import described
 
+    try:
+        wanted = [re.compile(each if regex else fnmatch.translate(each)) for each in patterns]
+    except (re.error, OverflowError, RecursionError) as error:
+        raise Invalid(f"a pattern is not a regular expression: {error}") from None
+    internal = internal or any(each.startswith("__") for each in patterns)
     rows = [
         {
             "name": name,
@@ -126,6 +141,7 @@ def list_topics(internal: bool, output: str, target: Target) -> None:
         }
         for name, parts in sorted(run(target, described).items())
         if internal or not name.startswith("__")
+        if not wanted or any(each.fullmatch(name) for each in wanted)
     ]
     columns = {"name": "TOPIC", "partitions": "PARTITIONS", "replication_factor": "REPLICAS"}
     emit_rows(output, rows, columns)
@@ -138,11 +154,12 @@ def list_topics(internal: bool, output: str, target: Target) -> None:
 @click.option("--offsets", is_flag=True, help="Include the first and the end offset.")
 @output_option
 @target_options
-@click.pass_context
-def describe(
-    ctx: click.Context, names: tuple[str, ...], offsets: bool, output: str, target: Target
-) -> None:
-    """Show the leader, replicas and in-sync replicas of every partition.
+def describe(names: tuple[str, ...], offsets: bool, output: str, target: Target) -> None:
+    """Show the leader, replicas, in-sync replicas and size of every partition, and the topic's own
+    settings.
+
+    The size is that on the leader's disk, and takes the right DESCRIBE on the cluster. `quorate
+    config list --topic` also shows the settings that the topic takes from the brokers.
 
     Of a tiered topic it also shows the first offset and the size on the leader's disk, the end and
     the size in the object store, and the size of the closed segments that wait for their upload.
@@ -152,10 +169,16 @@ def describe(
     """
     from cli.kafka.connecting import run
     from cli.kafka.tiering.states import rows_with_tiers
-    from cli.kafka.topics import add_offsets
+    from cli.kafka.topics import add_offsets, add_settings, add_sizes
 
-    failures: list[str] = []
-    rows = run(target, rows_with_tiers, names)
+    async def described(client: Client) -> list[dict[str, Any]]:
+        rows = await rows_with_tiers(client, names)
+        await add_sizes(client, rows)
+        await add_settings(client, rows)
+        return rows
+
+    failures: list[Failed] = []
+    rows = run(target, described)
     columns = {
         "topic": "TOPIC",
         "partition": "PARTITION",
@@ -166,14 +189,41 @@ def describe(
     if offsets:
         failures = run(target, add_offsets, rows)
         columns |= {"first_offset": "FIRST", "next_offset": "NEXT"}
-    delays = _delays_of_uploads(rows)
-    if output != "json" and any("tiers" in row for row in rows):
-        rows, columns = [_with_tiers(row) for row in rows], columns | TIER_COLUMNS
-    emit_rows(output, rows, columns)
-    for text in (*delays, *failures):
+    if output == "json":
+        emit_json(rows)
+    else:
+        _emit_tables(rows, columns)
+    for text in _delays_of_uploads(rows):
         note(f"quorate: {text}")
     if failures:
-        ctx.exit(ExitCode.FAILED)
+        raise Incomplete(failures)
+
+
+def _emit_tables(rows: list[dict[str, Any]], columns: dict[str, str]) -> None:
+    shown = [row | {"size": None if row["bytes"] is None else size(row["bytes"])} for row in rows]
+    if not all("tiers" in row for row in rows):  # LOCAL is the size of the others
+        columns = columns | {"size": "SIZE"}
+    if any("tiers" in row for row in rows):
+        shown, columns = [_with_tiers(row) for row in shown], columns | TIER_COLUMNS
+    emit_rows("table", shown, columns)
+    settings = [
+        {"topic": topic, "name": name, "value": value}
+        for topic, own in {row["topic"]: row["settings"] or {} for row in rows}.items()
+        for name, value in own.items()
+    ]
+    if settings:
+        echo()
+        emit_rows("table", settings, {"topic": "TOPIC", "name": "SETTING", "value": "VALUE"})
+    unknown = {each for row in rows for each in row.get("unknown", {}).items()}
+    if ("bytes", Denied.kind) in unknown:
+        note("quorate: sizes are not shown: that takes the right DESCRIBE on the cluster")
+    for kind in sorted(kind for field, kind in unknown if field == "settings"):
+        why = (
+            "that takes the right DESCRIBE_CONFIGS"
+            if kind == Denied.kind
+            else "no broker tells them"
+        )
+        note(f"quorate: settings are not shown: {why}")
 
 
 def _delays_of_uploads(rows: list[dict[str, Any]]) -> list[str]:
@@ -190,8 +240,6 @@ def _delays_of_uploads(rows: list[dict[str, Any]]) -> list[str]:
 
 
 def _with_tiers(row: dict[str, Any]) -> dict[str, Any]:
-    from cli.servers.console.words import size
-
     tiers = row.get("tiers") or {}
     row = row | {
         k: size(v) if k.endswith("_bytes") and v is not None else v for k, v in tiers.items()
@@ -208,9 +256,12 @@ def _with_tiers(row: dict[str, Any]) -> dict[str, Any]:
     "names", "--topic", nargs=-1, required=True, metavar="NAME...", shell_complete=complete_topics
 )
 @click.option("--if-exists", is_flag=True, help="Succeed if a topic does not exist.")
+@dry_run_option("Only check that they exist, and that you may delete them.")
 @output_option
 @target_options
-def delete(names: tuple[str, ...], if_exists: bool, output: str, target: Target) -> None:
+def delete(
+    names: tuple[str, ...], if_exists: bool, dry_run: bool, output: str, target: Target
+) -> None:
     """Delete topics and all their records. This cannot be undone.
 
     Each topic's outcome is reported, also when others fail.
@@ -219,9 +270,12 @@ def delete(names: tuple[str, ...], if_exists: bool, output: str, target: Target)
     from cli.kafka.connecting import run
     from partitions.errors import ErrorCode
 
-    errors = run(target, topics.delete, names, missing_ok=if_exists)
+    if dry_run:
+        errors = run(target, topics.preview_deletion, names)
+    else:
+        errors = run(target, topics.delete, names, missing_ok=if_exists)
     harmless = {ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: "did not exist"} if if_exists else {}
-    _report(output, errors, "deleting", "deleted", harmless)
+    _report(output, errors, "deleting", "would be deleted" if dry_run else "deleted", harmless)
 
 
 def _report(
@@ -238,11 +292,10 @@ def _report(
     rows, failures = [], []
     for name, error in errors.items():
         outcome = done if error is None else harmless.get(error.code, "failed")
-        reason = None
+        failed = None
         if error is not None and error.code not in harmless:
-            failures.append(failure(error, f"{doing} topic {name!r}"))
-            reason = failures[-1].message
-        rows.append({"topic": name, "outcome": outcome, "error": reason})
+            failures.append(failed := failure(error, f"{doing} topic {name!r}"))
+        rows.append({"topic": name, "outcome": outcome, **error_fields(failed)})
     columns = {"topic": "TOPIC", "outcome": "OUTCOME"}
     if len(rows) > 1 and failures:  # the error of a single topic is printed on stderr
         columns["error"] = "ERROR"

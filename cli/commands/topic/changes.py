@@ -4,10 +4,18 @@ from __future__ import annotations
 
 import click
 
-from cli.errors import Invalid
+from cli.errors import Invalid, error_fields
 from cli.input.completion import complete_assignments, complete_settings, complete_topics
 from cli.input.names import name_argument
-from cli.shared_options import Setting, Target, output_option, partitions_option, target_options
+from cli.shared_options import (
+    Setting,
+    Target,
+    check_only_option,
+    dry_run_option,
+    output_option,
+    partitions_option,
+    target_options,
+)
 from cli.terminal.output import emit_rows
 
 
@@ -31,14 +39,14 @@ from cli.terminal.output import emit_rows
     shell_complete=complete_settings,
     help="A setting to remove, so that the broker's value or the default applies again.",
 )
-@click.option("--validate-only", is_flag=True, help="Only check the change, without applying it.")
+@check_only_option
 @output_option
 @target_options
 def alter(
     name: str,
     configs: tuple[tuple[str, str], ...],
     deleted: tuple[str, ...],
-    validate_only: bool,
+    dry_run: bool,
     output: str,
     target: Target,
 ) -> None:
@@ -48,7 +56,7 @@ def alter(
 
     changes = [Change("set", key, value) for key, value in configs]
     changes += [Change("unset", key) for key in deleted]
-    alter_and_report(Owner(TOPIC, name), changes, target, output, validate_only)
+    alter_and_report(Owner(TOPIC, name), changes, target, output, dry_run)
 
 
 @click.command("add-partitions", epilog="Example: quorate topic add-partitions orders --total 12")
@@ -82,6 +90,7 @@ def add_partitions(name: str, total: int, output: str, target: Target) -> None:
     "--before", type=click.IntRange(0, 2**63 - 1), help="Delete records below this offset."
 )
 @click.option("--everything", is_flag=True, help="Delete all current records.")
+@dry_run_option("Only show the first offsets that would be left.")
 @output_option
 @target_options
 def trim(
@@ -89,6 +98,7 @@ def trim(
     partitions: tuple[int, ...],
     before: int | None,
     everything: bool,
+    dry_run: bool,
     output: str,
     target: Target,
 ) -> None:
@@ -102,15 +112,20 @@ def trim(
 
     if (before is None) is not everything:
         raise Invalid("give --before OFFSET, or --everything")
-    found = run(target, topics.trim, PartitionSelection(name, partitions), before)
+    found = run(
+        target,
+        topics.preview_trim if dry_run else topics.trim,
+        PartitionSelection(name, partitions),
+        before,
+    )
     rows, failures = [], []
     for place, first in sorted(found.items()):
-        row = {"topic": name, "partition": place.partition, "first_offset": None, "error": None}
+        row = {"topic": name, "partition": place.partition, "first_offset": None}
         if isinstance(first, int):
-            row["first_offset"] = first
+            row |= {"first_offset": first, **error_fields(None)}
         else:
             failures.append(offsets_failure(place, first, "trimming"))
-            row["error"] = failures[-1].message
+            row |= error_fields(failures[-1])
         rows.append(row)
     columns = {"topic": "TOPIC", "partition": "PARTITION", "first_offset": "FIRST"}
     if failures and len(rows) > 1:

@@ -8,7 +8,7 @@ import click
 
 from cli.errors import Failed, TimedOut
 from cli.input.completion import complete_topics
-from cli.shared_options import Target, output_option, target_options, wait_option
+from cli.shared_options import Target, dry_run_option, output_option, target_options, wait_option
 from cli.terminal.output import emit_rows
 
 if TYPE_CHECKING:
@@ -29,9 +29,12 @@ COLUMNS = {
 @click.argument("name", shell_complete=complete_topics)
 @click.option("--now", is_flag=True, help="Compact everything that is there, and wait for it.")
 @wait_option("How long to wait with --now.")
+@dry_run_option("With --now: only show how much is to be compacted.")
 @output_option
 @target_options
-def compact(name: str, now: bool, wait_s: float, output: str, target: Target) -> None:
+def compact(
+    name: str, now: bool, wait_s: float, dry_run: bool, output: str, target: Target
+) -> None:
     """Show how far each replica of a topic is compacted, or compact it now.
 
     Brokers compact by themselves when enough is new (min.cleanable.dirty.ratio). With --now they
@@ -45,6 +48,8 @@ def compact(name: str, now: bool, wait_s: float, output: str, target: Target) ->
     from cli.kafka.compaction import Watch, request
     from cli.kafka.connecting import run, security
     from cli.kafka.topics import partition_rows
+
+    now = now and not dry_run
 
     async def work(client: Client) -> tuple[list[ReplicaState], int]:
         parts = await partition_rows(client, [name])

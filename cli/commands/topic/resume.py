@@ -6,10 +6,17 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.errors import Failed, Invalid, TimedOut
+from cli.errors import Invalid, TimedOut, Unavailable
 from cli.input.completion import complete_topics
 from cli.input.names import name_argument
-from cli.shared_options import Target, output_option, partitions_option, target_options, wait_option
+from cli.shared_options import (
+    Target,
+    dry_run_option,
+    output_option,
+    partitions_option,
+    target_options,
+    wait_option,
+)
 from cli.terminal.output import emit_rows, note
 
 if TYPE_CHECKING:
@@ -28,7 +35,7 @@ COLUMNS = {
 @click.command(epilog="Example: quorate topic resume orders --dry-run")
 @name_argument("name", "--topic", shell_complete=complete_topics)
 @partitions_option("A partition to resume.")
-@click.option("--dry-run", is_flag=True, help="Only show what would be deleted.")
+@dry_run_option("Only show what would be deleted.")
 @click.option("--discard", is_flag=True, help="Delete those objects. This cannot be undone.")
 @wait_option("How long to wait until the leaders go on.")
 @output_option
@@ -85,6 +92,6 @@ async def end_stops(
         text = f"{len(left)} of {len(found)} partitions are still stopped: {left[min(left)].reason}"
         raise TimedOut(text)
     if unknown:
-        raise Failed(f"partition {unknown[0]} has no leader that responds: try again")
+        raise Unavailable(f"partition {unknown[0]} has no leader that responds: try again")
     if not found:
         note("quorate: no partition is stopped")

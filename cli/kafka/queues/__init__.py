@@ -10,11 +10,11 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Any
 
-from cli.errors import Failed
+from cli.errors import NotFound
 from cli.kafka import configs
 from cli.kafka.groups import LOCKED, record_counts
 from cli.kafka.queues.progress import RecordCounter, offsets
-from cli.kafka.topic_partitions import positions
+from cli.kafka.topic_partitions import positions, why_unlisted
 from metadata.input.text import hint
 from partitions.client import Client, TopicPartition
 from partitions.client.groups.descriptions import Kind, describe
@@ -34,9 +34,11 @@ async def require_queue(client: Client, *names: str) -> set[str]:
     topics = {topic.name for topic in (await client.metadata()).topics if topic.name}
     for name in names:
         if name not in topics:
-            raise Failed(
-                f"no such queue: {name}; create it with {hint('quorate queue create', name)}"
-            )
+            why = await why_unlisted(client, name)
+            if not isinstance(why, NotFound):
+                raise why
+            advice = f"create it with {hint('quorate queue create', name)}"
+            raise NotFound(f"no such queue: {name}", advice)
     return topics
 
 

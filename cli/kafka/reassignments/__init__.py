@@ -12,8 +12,8 @@ from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
-from cli.errors import Failed, TimedOut
-from cli.kafka import log_dirs
+from cli.errors import Failed, TimedOut, Unavailable
+from cli.kafka import log_dirs, quorum
 from cli.kafka.cluster_description import brokers, describe, metadata
 from cli.kafka.configs import no_broker
 from cli.kafka.connecting import doing
@@ -77,10 +77,11 @@ async def layout(client: Client) -> Layout:
 
 
 async def layout_with(client: Client, broker: int) -> Layout:
-    """The same; fails if the broker is not registered."""
+    """The same; fails if the broker is not registered, or topics are hidden from the user."""
     found = await layout(client)
     if broker not in found.nodes:
         raise no_broker(broker, found.nodes)
+    await log_dirs.require_all_topics_visible(client, {topic for topic, _ in found.replicas})
     return found
 
 
@@ -99,7 +100,7 @@ def replacing(broker: int, successor: int, there: Layout) -> dict[Place, list[in
             "seconds; otherwise use `quorate broker decommission`"
         )
     if successor not in there.nodes or not there.nodes[successor].is_live:
-        raise Failed(
+        raise Unavailable(
             f"broker {successor} is not running, or has only just started: `quorate cluster "
             "status` shows when it is there"
         )
@@ -232,6 +233,19 @@ async def remove_offline(
             f"{len(left)} offline replicas could not be removed after {wait_s:g} s: run this again "
             "when `quorate cluster status` shows that the other brokers are running"
         )
+
+
+async def check_removal(client: Client, broker: int) -> None:
+    """Raise why the controller would refuse `unregister`."""
+    there = await layout_with(client, broker)
+    held = sum(broker in nodes for nodes in there.replicas.values()) + len(
+        there.moving_away(broker)
+    )
+    if held or broker in quorum.voters(await quorum.describe(client)):
+        has = f"replicas of {held} partitions" if held else "a vote"
+        raise Failed(f"broker {broker} has {has}", "see `quorate broker decommission`")
+    if there.nodes[broker].is_live:
+        raise Failed(f"broker {broker} was alive a few seconds ago", "stop it first")
 
 
 async def unregister(client: Client, broker: int) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Final, NamedTuple
 
-from cli.errors import Invalid
+from cli.errors import BadReference
 from cli.kafka.connecting import doing
 from cli.kafka.tiering.states import states, tiered
 from cli.kafka.topics import partition_rows
@@ -33,7 +33,7 @@ async def stopped(
     """Of these partitions, or of all: the stopped ones, and those whose state is unknown."""
     leaders = {row["partition"]: row["leader"] for row in await partition_rows(client, [name])}
     if absent := sorted({*partitions} - leaders.keys()):
-        raise Invalid(f"topic {name!r} has no partition {absent[0]}")
+        raise BadReference(f"topic {name!r} has no partition {absent[0]}")
     places = {TopicPartition(name, n): leaders[n] for n in sorted(partitions or leaders)}
     told = await states(client, places)
     found = {}

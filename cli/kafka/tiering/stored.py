@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from cli.errors import Failed, Invalid
+from cli.errors import Failed, Invalid, NotFound
 from cli.kafka.connecting import doing
 from metadata.settings.tiering import TOPIC_FOLDER
 from partitions import wire
@@ -90,7 +90,7 @@ async def chosen(client: Client, source: str) -> StoredTopic:
     else:
         found = await listed(client, source)
     if not found:
-        raise Failed(
+        raise NotFound(
             f"the object store has no topic {source}; `quorate topic restore --list` shows all"
         )
     if len(found) > 1:

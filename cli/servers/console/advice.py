@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from cli.kafka.connecting import told
 from cli.kafka.health import DEGRADED, OK, UNAVAILABLE
 from cli.servers.console.health import DOWN, Health
-from cli.servers.console.words import counted, sentence
+from cli.words import counted, sentence
 from metadata.input.text import shell_word
 
 TITLES = {OK: "Healthy", DEGRADED: "Degraded", UNAVAILABLE: "Partly unavailable", DOWN: "Down"}

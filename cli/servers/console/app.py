@@ -23,8 +23,8 @@ from cli.servers.console.routes import Data, Done, Refused, Route, Routes, name_
 from cli.servers.console.sessions import Session
 from cli.servers.console.site import Site
 from cli.servers.console.visit import Visit
-from cli.servers.console.words import sentence
 from cli.servers.web.logins import LoginRefused
+from cli.words import sentence
 from partitions.client import ClientError
 from partitions.errors import ErrorCode
 

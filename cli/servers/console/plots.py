@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from typing import Final, NamedTuple
 
-from cli.servers.console import words
+from cli import words
 
 WIDTH, HEIGHT = 600, 100
 """Of the drawing, which the page stretches."""

@@ -10,7 +10,8 @@ from typing import Any, Final
 import jinja2
 import msgspec
 
-from cli.servers.console import advice, plots, words
+from cli import words
+from cli.servers.console import advice, plots
 from cli.servers.console.routes import Data, url
 from cli.servers.console.visit import Visit
 from raftlog import __version__

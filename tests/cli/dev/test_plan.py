@@ -129,7 +129,7 @@ def test_a_directory_is_formatted_once_and_never_again(tmp_path: Path) -> None:
     (worse,) = directories.about_lost(plan, {1: "", 2: ""})
     assert "quorate cluster recover" in worse
     assert "majority" not in worse
-    assert all("another --data directory" in each for each in (advice, worse))
+    assert all("another --data-dir" in each for each in (advice, worse))
     assert directories.about_lost(plan, {2: "its port is taken"}) == []
     data.mkdir()
     assert list(prepared(tmp_path)) == [1]

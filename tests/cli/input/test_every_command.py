@@ -11,6 +11,7 @@ from cli.errors import Unreachable
 from cli.exits import ExitCode
 from cli.input.destination import DESTRUCTIVE
 from cli.input.encoding import takes_bytes
+from cli.input.former_spellings import Spelling
 from cli.kafka import clients
 from tests.cli.commands import ALL, OF_CLUSTERS, OF_STORES, Command
 
@@ -38,7 +39,7 @@ def run(quorate, monkeypatch):
 def test_no_command_has_an_address_option_of_its_own():
     others = {each.name for each in ALL if each.has("--bootstrap") or each.has("--address")}
     others -= {each.name for each in (*OF_CLUSTERS, *OF_STORES)}
-    assert others == {"meta serve", "meta snapshot restore", "profile create", "profile set"}
+    assert others == {"meta serve", "meta snapshot restore", "profile create", "profile alter"}
     assert {each.definition.name for each in ALL} >= DESTRUCTIVE
 
 
@@ -105,7 +106,8 @@ def with_value(command: Command, parameter: click.Parameter, value: str) -> list
 
 def with_values(command: Command) -> list[click.Parameter]:
     flags = ("is_flag", "count")
-    return [x for x in command.definition.params if not any(getattr(x, f, 0) for f in flags)]
+    own = [x for x in command.definition.params if not isinstance(x, Spelling)]
+    return [x for x in own if not any(getattr(x, f, 0) for f in flags)]
 
 
 @pytest.mark.parametrize("command", ALL, ids=lambda each: each.name)

@@ -58,8 +58,8 @@ def test_names_of_the_cluster(shell: Terminal, mock: MockCluster) -> None:
     assert "red-one" in shown and "red-two" in shown
     at = f"-b {mock.bootstrap}"
     assert shell.line_after(f"quorate consume {at} bl\t") == f"quorate consume {at} blue "
-    assert shell.line_after("quorate config get --broker 1 log.retention.b\t") == (
-        "quorate config get --broker 1 log.retention.bytes "
+    assert shell.line_after("quorate config describe --broker 1 log.retention.b\t") == (
+        "quorate config describe --broker 1 log.retention.bytes "
     )
 
 

@@ -245,6 +245,6 @@ def test_a_leader_that_does_not_answer_is_asked_once(monkeypatch: pytest.MonkeyP
     monkeypatch.setattr(topics, "positions", answers)
     rows = [{"topic": "t", "partition": number} for number in (0, 1)]
     anyone: Any = None
-    assert run(topics.add_offsets(anyone, rows)) == ["t 1: silent"]
+    assert [*map(str, run(topics.add_offsets(anyone, rows)))] == ["t 1: silent"]
     assert asked == [{("t", 0), silent}, {("t", 0)}]
     assert [(row["first_offset"], row["next_offset"]) for row in rows] == [(5, 5), (None, None)]

@@ -7,6 +7,7 @@ from enum import IntEnum
 from functools import partial
 from typing import Final
 
+from cli.errors import Denied
 from cli.security import access_rules, quotas, users
 from cli.servers.console.routes import Data, Done, Refused, Routes, url
 from cli.servers.console.views import forms
@@ -96,9 +97,9 @@ async def list_rules(visit: Visit) -> Data:
     async def listed() -> list[dict[str, str]] | None:
         try:
             found = await access_rules.listed(visit.client, AclFilter())
-        except access_rules.NotListed as error:
-            if not error.is_off:
-                raise Refused("You may not describe the cluster, so not its rules.", 403) from None
+        except Denied:
+            raise Refused("You may not describe the cluster, so not its rules.", 403) from None
+        except access_rules.RulesAreOff:
             return None
         return sorted(map(access_rules.described, found), key=lambda row: [*row.values()])
 

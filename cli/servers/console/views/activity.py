@@ -54,7 +54,7 @@ async def _listed(client: Client, states: tuple[str, ...]) -> tuple[list[Transac
     answers = await transactions.list_transactions(client, brokers, states)
     found = [each for some in answers.values() if isinstance(some, list) for each in some]
     found.sort(key=lambda x: (x.started_ms is None, x.started_ms, x.transactional_id))
-    return found, silent(brokers, answers)
+    return found, [each.reason for each in silent(brokers, answers)]
 
 
 @routes.action("/transactions/{name}/abort", confirm="name")

@@ -33,7 +33,7 @@ async def listing(visit: Visit) -> Data:
     found, missing = await visit.shared(("groups",), partial(groups.listing, visit.client))
     page = visit.paged(forms.searched(visit, found, lambda x: f"{x.group} {x.state} {x.type}"))
     rows = await visit.shared(("lags", *page.rows), partial(_rows, visit.client, page.rows))
-    return {"groups": forms.with_rows(page, rows), "missing": missing}
+    return {"groups": forms.with_rows(page, rows), "missing": [x.reason for x in missing]}
 
 
 async def _rows(client: Client, listed: Sequence[Listed]) -> list[Data]:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from cli.servers.console import history, plots, words
+from cli import words
+from cli.servers.console import history, plots
 from cli.servers.console.elections import APART_MS, Elections, Lead
 from cli.servers.console.history import History
 from cli.servers.console.plots import Plot

@@ -1,4 +1,4 @@
-"""Numbers, sizes and times as pages show them."""
+"""Numbers, sizes and times as pages and commands show them."""
 
 from __future__ import annotations
 

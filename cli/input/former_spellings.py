@@ -1,0 +1,37 @@
+"""Spellings that the help leaves out: those of earlier releases, and of Kafka's tools.
+
+They are hidden options and commands, so whatever walks the commands still finds them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from copy import copy
+from typing import Any, TypeVar
+
+import click
+
+Command = TypeVar("Command", bound=Callable[..., Any])
+
+
+class Spelling(click.Option):
+    """Passes its value to the option of the same name, which checks it."""
+
+    def handle_parse_result(
+        self, ctx: click.Context, opts: Mapping[str, Any], args: list[str]
+    ) -> tuple[Any, list[str]]:
+        """Do nothing: the parser has stored the value under the name."""
+        return None, args
+
+
+def also_spelled(name: str, *flags: str, **form: Any) -> Callable[[Command], Command]:
+    """Let `flags` stand for the option that is passed on as `name`. `form` repeats that option's
+    `is_flag` or `multiple`."""
+    return click.option(name, *flags, cls=Spelling, hidden=True, expose_value=False, **form)
+
+
+def former_name(group: click.Group, name: str, now: str) -> None:
+    """Let the group's command `now` also be called `name`."""
+    former = copy(group.commands[now])
+    former.name, former.hidden = name, True
+    group.add_command(former)

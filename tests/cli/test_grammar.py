@@ -1,0 +1,120 @@
+"""All commands have one grammar, and the spellings of earlier releases still work."""
+
+from __future__ import annotations
+
+import json
+import re
+from pathlib import Path
+
+import click
+import pytest
+
+from cli.input.former_spellings import Spelling
+from cli.main import COMMANDS, TASKS, cli
+from cli.reference import reference
+from tests.cli.commands import ALL, FORMER_NAMES
+
+ROOT = Path(__file__).parents[2]
+LISTED = {each.name: each for each in ALL if not each.definition.hidden}
+
+VERBS = {"list", "describe", "create", "alter", "delete"}
+OTHER_VERBS = {
+    "the word of Kafka's tools or of rpk": """
+        topic add-partitions, topic reassign, topic trim, group delete-offsets, group reset-offsets,
+        txn abort, log dirs, log dump, storage format, broker decommission, cluster health,
+        cluster quorum, cluster upgrade, debug bundle, profile use, config lint""",
+    "the word of Confluent's registry": """
+        schema get, schema register, schema register-tree, schema compatibility""",
+    "it sets a value, new or not": "config set, config unset, quota set, user passwd",
+    "a member joins or leaves, and is neither created nor deleted": """
+        broker remove, broker replace, cluster voters add, cluster voters remove""",
+    "it runs until it is stopped": """
+        broker start, container start, registry serve, queue work, mirror run""",
+    "it judges, and the exit code is the result": """
+        cluster status, broker can-stop, security check, schema check, schema check-topic,
+        container ready, backup verify, mirror status""",
+    "it is a step of a procedure, and not the change of one thing": """
+        topic compact, topic restore, topic resume, broker drain, broker refill, cluster balance,
+        cluster recover, container found, backup prune, backup restore, mirror promote""",
+    "it handles messages, and not the queue": "queue send, queue dead-letters",
+    "it prints something to keep, and asks no server": """
+        storage random-id, monitoring dashboards, monitoring alerts""",
+}
+"""Why a command has none of the usual verbs. A new one needs a reason here."""
+OWN_VERBS = ("meta", "jepsen")
+"""These have the verbs of etcdctl, and of Jepsen."""
+
+DELETES_OR_MOVES = re.compile(
+    r"delete.*|del|remove|unset|revoke.*|trim|prune|purge|compact|abort|reset-.*|resume"
+    r"|reassign|balance|decommission|drain|refill|replace|update|move|recover|promote|dead-letters"
+)
+INSTEAD = {
+    "--dry-run": ("--validate-only", "--preview", "--check-only", "--simulate", "--no-act"),
+    "--data-dir": ("--data", "--directory", "--dir", "--log-dir", "--data-directory"),
+}
+
+
+def flags(command: click.Command) -> set[str]:
+    """Those that the help shows."""
+    options = [x for x in command.params if isinstance(x, click.Option) and not x.hidden]
+    return {flag for each in options for flag in (*each.opts, *each.secondary_opts)}
+
+
+def test_a_verb_is_one_of_five_or_has_a_reason():
+    excused = {name.strip() for names in OTHER_VERBS.values() for name in names.split(",")}
+    unusual = {
+        name
+        for name in LISTED
+        if " " in name and name.split()[0] not in OWN_VERBS and name.split()[-1] not in VERBS
+    }
+    assert unusual - excused == set()
+
+
+def test_whatever_deletes_or_moves_has_a_dry_run():
+    found = [name for name in LISTED if DELETES_OR_MOVES.fullmatch(name.split()[-1])]
+    assert "topic delete" in found
+    assert [name for name in found if "--dry-run" not in flags(LISTED[name].definition)] == []
+
+
+@pytest.mark.parametrize("usual", INSTEAD)
+def test_an_option_has_one_name(usual):
+    assert [x for x in LISTED if flags(LISTED[x].definition) & set(INSTEAD[usual])] == []
+
+
+def test_the_overview_has_each_command_under_one_task(quorate):
+    shown = [name for names in TASKS.values() for name in names if name in COMMANDS]
+    assert sorted(shown) == sorted(COMMANDS)
+    assert re.search(r"\nSecurity:\n  user .*\n  acl ", quorate("--help").out)
+
+
+def test_a_former_name_is_the_same_command_and_is_not_listed():
+    manual = "".join(page.read_text() for page in (ROOT / "README.md", *ROOT.glob("docs/**/*.md")))
+    for noun, names in FORMER_NAMES.items():
+        group = cli.get_command(click.Context(cli), noun)
+        for former, now in names.items():
+            old, new = group.commands[former], group.commands[now]
+            assert (old.hidden, old.callback, old.params) == (True, new.callback, new.params)
+            assert not re.search(rf"quorate {noun} {former}\b", manual)
+
+
+def test_a_former_option_gives_its_value_to_the_present_one():
+    page, seen = reference(), 0
+    for command in ALL:
+        params = command.definition.params
+        for former in (each for each in params if isinstance(each, Spelling)):
+            (now,) = [x for x in params if x.name == former.name and x is not former]
+            assert (former.is_flag, former.multiple) == (now.is_flag, now.multiple)
+            assert not any(f"  {flag} " in page for flag in former.opts)
+            seen += 1
+    assert seen
+
+
+def test_former_spellings_do_the_same(quorate, tmp_path):
+    for flag in ("--data", "--data-dir"):
+        data = str(tmp_path / flag)
+        words = flag, data, "--node-id=1", "--cluster-id=c", f"--voter=1@127.0.0.1:1:{'ab' * 16}"
+        assert quorate("storage", "format", *words).code == 0
+        for verb in ("show", "describe"):
+            assert json.loads(quorate("storage", verb, data, "-o", "json").out)["node_id"] == 1
+    missing = str(tmp_path / "missing")
+    assert "does not exist" in quorate("meta", "recover", "--directory", missing).err

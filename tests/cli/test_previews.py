@@ -1,0 +1,109 @@
+"""A dry run says what would happen, and changes nothing. Lists have their details."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from cli.records.parsing import Text, text_records
+from partitions.testing import SimCluster
+from partitions.testing.network import SimConnection
+from tests.cli.conftest import send_commands_to
+from tests.partitions.storage.kit import batch
+
+SETTINGS = {
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "super.users": "User:ANONYMOUS",
+}
+PREVIEWS = {
+    "topic alter t -c retention.ms=1d": "would be done",
+    "topic compact t --now": "dirty_ratio",
+    "topic delete t": "would be deleted",
+    "topic reassign t --brokers 4": '"after": [4]',
+    "topic trim t --before 2": '"first_offset": 2',
+    "group delete g": "would be deleted",
+    "group delete-offsets g --topic t": "would be deleted",
+    "group reset-offsets g --topic t --to-latest": '"new": 3',
+    "config set --topic t retention.ms=1d": "would be done",
+    "config unset --topic t retention.ms": "would be done",
+    "quota set --user alice producer_byte_rate=1MB/s": "would be done",
+    "quota delete --user alice producer_byte_rate": "would be done",
+    "acl delete alice": "User:alice",
+    "user delete alice": "would be deleted",
+    "cluster voters remove 1": '"voters_afterwards": [2, 3, 4]',
+    "broker decommission 1": '"before": [1, 2, 3]',
+    "broker drain 1": '"leads"',
+    "broker refill 1": '"after": [1, 2, 3]',
+}
+READS = ("Describe", "List", "Metadata", "ApiVersions", "FindCoordinator", "OffsetFetch")
+
+
+@pytest.fixture
+def cluster(quorate, quiet, monkeypatch):
+    """Four brokers. Topic t has three records, of which group g has read one."""
+    cluster = SimCluster(1, 4, settings=SETTINGS)
+    cluster.start()
+    cluster.run(cluster.all_alive())
+    send_commands_to(cluster, monkeypatch)
+    for words in ("topic create t u -p 1 -r 3", "topic reassign t --brokers 1,2,3"):
+        assert quorate(*words.split()).code == 0
+    for _ in range(3):
+        cluster.run(cluster.client().produce("t", 0, batch(-1, -1)))
+    for words in (
+        "topic alter t -c retention.ms=7d",
+        "group reset-offsets g --topic t --to-offset 1 --execute",
+        "acl create alice --produce t",
+        "user create alice --generate",
+    ):
+        assert quorate(*words.split()).code == 0
+    return cluster
+
+
+def ask(quorate, words: str):
+    result = quorate(*words.split(), "--output", "json")
+    assert result.code == 0, result
+    return json.loads(result.out)
+
+
+def test_a_dry_run_sends_nothing_that_changes(quorate, cluster, monkeypatch):
+    usual = SimConnection.request
+
+    def request(self, request, version, timeout_s):
+        name = type(request).__name__
+        assert any(word in name for word in READS) or getattr(request, "validate_only", 0), name
+        return usual(self, request, version, timeout_s)
+
+    monkeypatch.setattr(SimConnection, "request", request)
+    for words, expected in PREVIEWS.items():
+        assert expected in json.dumps(ask(quorate, f"{words} --dry-run")), words
+    assert "has replicas" in quorate("broker", "remove", "1", "--dry-run").err
+    assert (
+        "OFFSET_OUT_OF_RANGE" in quorate(*["topic", "trim", "t", "--before", "4", "--dry-run"]).err
+    )
+    cluster.brokers[1].crash()
+    cluster.run(cluster.network().sleep(30))
+    moves = ask(quorate, "broker replace 1 --with 4 --dry-run")
+    assert {"topic": "t", "partition": 0, "before": [1, 2, 3], "after": [4, 2, 3]} in moves
+
+
+def test_lists_and_descriptions(quorate, cluster):
+    (row,) = ask(quorate, "topic describe t")
+    assert row["settings"] == {"retention.ms": "604800000"}
+    assert row["bytes"] == 3 * len(batch(-1, -1))
+    assert "retention.ms  604800000" in quorate("topic", "describe", "t").out
+    assert [(row["group"], row["lag"]) for row in ask(quorate, "group list")] == [("g", 2)]
+    for patterns, names in {"t": "t", "*": "tu", "x* u": "u", "-r [s-t]+": "t", "x": ""}.items():
+        assert [row["name"] for row in ask(quorate, f"topic list {patterns}")] == list(names)
+    assert quorate("topic", "list", "-r", "(").code == 2
+    cluster.brokers[4].crash()
+    cluster.run(cluster.network().sleep(30))
+    rows = ask(quorate, "broker list")
+    assert [row["state"] for row in rows] == ["up", "up", "up", "down"]
+    assert sorted(row["role"] for row in rows) == ["controller", "voter", "voter", "voter"]
+
+
+def test_the_key_of_a_line_wins_over_that_of_all(tmp_path):
+    (tmp_path / "lines").write_text("a:1\n2\n")
+    records = text_records(tmp_path / "lines", Text(b":", key=b"k"))
+    assert [each[:2] for each in records] == [(b"a", b"1"), (b"k", b"2")]
