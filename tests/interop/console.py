@@ -22,7 +22,7 @@ PAGES = {
     "/transactions": "till",
     "/reassignments": "Reassignments",
     "/users": "Users",
-    "/rules": "Rules",
+    "/rules": "Access rules",
     "/quotas": "Quotas",
     "/store": "Store",
 }

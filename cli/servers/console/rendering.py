@@ -26,7 +26,7 @@ NAVIGATION: Final = {
         "/transactions": "Transactions",
         "/store": "Store",
     },
-    "Access": {"/users": "Users", "/rules": "Rules", "/quotas": "Quotas"},
+    "Access": {"/users": "Users", "/rules": "Access rules", "/quotas": "Quotas"},
 }
 
 

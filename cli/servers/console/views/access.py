@@ -141,7 +141,7 @@ async def delete_rule(visit: Visit) -> Done:
     rule = _rule(visit)
     if not await access_rules.remove(visit.client, rule.principal, [AclFilter(*rule)]):
         raise Refused(f"{rule.principal} has no such rule any more.", 404)
-    return Done(f"The rule for {rule.principal} is removed.", url("/rules"))
+    return Done(f"The rule for {rule.principal} is deleted.", url("/rules"))
 
 
 # --- quotas
@@ -181,4 +181,4 @@ async def delete_quota(visit: Visit) -> Done:
     """The next most specific quota applies then."""
     name = forms.required(visit, "quota", "the quota")
     await quotas.alter(visit.client, _entity(visit), {name: None}, validate_only=False)
-    return Done(f"The quota {name} is removed.", url("/quotas"))
+    return Done(f"The quota {name} is deleted.", url("/quotas"))
