@@ -44,16 +44,16 @@ COMMANDS = {
     "dev": Entry("cli.commands.dev", "dev", "Run a whole cluster on this machine."),
     "console": Entry("cli.commands.console", "console", "Look at a cluster in a browser."),
     "topic": Entry(
-        "cli.commands.topic", "topic", "Create, list, describe, change and delete topics."
+        "cli.commands.topic.main", "topic", "Create, list, describe, change and delete topics."
     ),
     "produce": Entry("cli.commands.produce", "produce", "Send lines to a topic."),
     "consume": Entry("cli.commands.consume", "consume", "Print a topic's records."),
     "schema": Entry("cli.commands.schema", "schema", "List, register and check schemas."),
     "queue": Entry(
-        "cli.commands.queue", "queue", "Run a shell command for each message of a queue."
+        "cli.commands.queue.main", "queue", "Run a shell command for each message of a queue."
     ),
     "group": Entry(
-        "cli.commands.group", "group", "Consumer groups: members, lag, moving their offsets."
+        "cli.commands.group.main", "group", "Consumer groups: members, lag, moving their offsets."
     ),
     "registry": Entry("cli.commands.registry", "registry", "Run a schema registry."),
     "txn": Entry("cli.commands.txn", "txn", "Transactions: state, and the end of those that hang."),
@@ -63,7 +63,7 @@ COMMANDS = {
     "user": Entry("cli.commands.user", "user", "Users who log in, and their passwords."),
     "security": Entry("cli.commands.security", "security", "Find security problems."),
     "cluster": Entry(
-        "cli.commands.cluster", "cluster", "Cluster status; recovery from a lost majority."
+        "cli.commands.cluster.main", "cluster", "Cluster status; recovery from a lost majority."
     ),
     "backup": Entry("cli.commands.backup", "backup", "Back up a cluster; restore it, or topics."),
     "mirror": Entry(
@@ -76,9 +76,11 @@ COMMANDS = {
     "container": Entry(
         "cli.commands.container", "container", "Run a broker in a container; found a cluster."
     ),
-    "meta": Entry("cli.commands.meta", "meta", "Use a key-value store with locks and watches."),
+    "meta": Entry(
+        "cli.commands.meta.main", "meta", "Use a key-value store with locks and watches."
+    ),
     "bench": Entry("cli.commands.bench", "bench", "Measure throughput and latency of a cluster."),
-    "jepsen": Entry("cli.commands.jepsen", "jepsen", "Test consistency under faults."),
+    "jepsen": Entry("cli.commands.jepsen.main", "jepsen", "Test consistency under faults."),
     "monitoring": Entry(
         "cli.commands.monitoring", "monitoring", "Print alerting rules and dashboards."
     ),

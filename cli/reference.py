@@ -44,6 +44,7 @@ and the command does not fail for it. The texts may change; the kinds do not:
 | `unreachable` | 3 | there is no connection |
 | `timed_out` | 4 | there was no response in time; a change may have been made |
 | `precondition` | 5 | something on this machine is in the way |
+| `differs` | 7 | a copy is complete, but something is not as in its source |
 | `terminated` | 143 | SIGTERM |
 | `failed` | 1 | anything else, or several kinds at once |
 

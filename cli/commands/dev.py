@@ -158,9 +158,7 @@ def dev(
 
     registry = registry or registry_port is not None
     if registry:
-        from cli.servers.registry.extra import require
-
-        require()
+        extras.require("The schema registry", "registry", extras.REGISTRY)
     if console_port is not None:
         extras.require("The console", "console", extras.CONSOLE)
     options = Options(

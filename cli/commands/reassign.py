@@ -24,7 +24,7 @@ from cli.shared_options import (
 from cli.terminal.output import emit_json, emit_record, emit_rows, note
 
 if TYPE_CHECKING:
-    from cli.kafka.reassignments import Layout
+    from cli.kafka.reassignments.moving import Layout
     from metadata.cluster.decisions.balance import Place
 
 COLUMNS = {
@@ -107,8 +107,8 @@ def reassign(
     Exits with 0 when everything has moved, and with 4 when something has not after --wait: it is
     printed.
     """
-    from cli.kafka import reassignments
     from cli.kafka.connecting import run
+    from cli.kafka.reassignments import moving
     from cli.kafka.reassignments.files import read_plan, to_document
 
     moves = not (cancel or listing or export or verify)
@@ -123,7 +123,7 @@ def reassign(
         needs_name=cancel or brokers is not None,
     )
     nodes, plan = _nodes(brokers), None if file is None else read_plan(file)
-    there = run(target, reassignments.layout)
+    there = run(target, moving.layout)
     _require_topics([name] if name is not None else [x for x, _ in plan or ()], there, target)
     if plan is None:
         places = _places(name, partitions, there)
@@ -133,17 +133,17 @@ def reassign(
     if export:
         emit_json(to_document(plan))
     elif listing:
-        emit_rows(output, run(target, reassignments.list_moving, set(plan)), COLUMNS)
+        emit_rows(output, run(target, moving.list_moving, set(plan)), COLUMNS)
     elif verify:
         _verify(plan, there, output)
     elif dry_run and moves:
         _require_existing(plan, there, with_brokers=True)
         _show_moves(plan, there, output)
     elif dry_run:
-        emit_rows(output, run(target, reassignments.list_moving, set(plan)), COLUMNS)
+        emit_rows(output, run(target, moving.list_moving, set(plan)), COLUMNS)
     else:
         chosen = [place for place in plan if moves or file is None or place in there.leaving]
-        run(target, reassignments.reassign, {p: plan[p] if moves else None for p in chosen})
+        run(target, moving.reassign, {p: plan[p] if moves else None for p in chosen})
         _finish(set(plan), target, wait_s, output)
 
 
@@ -226,12 +226,12 @@ def _turned(nodes: list[int], by: int) -> list[int]:
 
 
 def _finish(places: set[Place], target: Target, wait_s: float, output: str) -> None:
-    from cli.kafka import reassignments
     from cli.kafka.connecting import run
+    from cli.kafka.reassignments import moving
 
-    left = run(target, reassignments.wait, places, wait_s)
+    left = run(target, moving.wait, places, wait_s)
     if left or output == "json":
-        emit_rows(output, run(target, reassignments.list_moving, left) if left else [], COLUMNS)
+        emit_rows(output, run(target, moving.list_moving, left) if left else [], COLUMNS)
     if left:
         raise TimedOut(
             f"{len(left)} of {len(places)} partitions have not moved after {wait_s:g} s. They move "
@@ -254,21 +254,21 @@ def decommission(broker: int, wait_s: float, dry_run: bool, output: str, target:
     Exits with 0 when the broker has no partitions and the brokers' store can do without it, and
     with 4 when that is not so after --wait: the partitions are printed.
     """
-    from cli.kafka import draining, reassignments, voters
+    from cli.kafka import draining, voters
     from cli.kafka.connecting import run
-    from cli.kafka.reassignments import balance
+    from cli.kafka.reassignments import balance, moving
 
-    there = run(target, reassignments.layout_with, broker)
+    there = run(target, moving.layout_with, broker)
     seen = run(target, balance.ask_all)
     plan = balance.without(broker, there, seen)
     if dry_run:
         _show_moves(plan, there, output)
         return
-    live = reassignments.locations(there, without=broker)
+    live = moving.locations(there, without=broker)
     candidates = [node for node in live if node not in seen or not seen[node].is_draining]
     run(target, voters.hand_over, broker, live, candidates)
     run(target, draining.set_draining, broker)
-    run(target, reassignments.reassign, plan)
+    run(target, moving.reassign, plan)
     run(target, voters.wait_for_store, broker, wait_s)
     _finish({*plan, *there.moving_away(broker)}, target, wait_s, output)
 
@@ -299,20 +299,21 @@ def replace(
     Exits with 0 when the new broker has everything, and with 4 when partitions are missing after
     --wait: they are printed. Repeat the command then.
     """
-    from cli.kafka import reassignments, voters
+    from cli.kafka import voters
     from cli.kafka.connecting import run
+    from cli.kafka.reassignments import moving
 
-    there = run(target, reassignments.layout_with, broker)
-    plan = reassignments.replacing(broker, successor, there)
+    there = run(target, moving.layout_with, broker)
+    plan = moving.replacing(broker, successor, there)
     if dry_run:
         _show_moves(plan, there, output)
         return
-    live = reassignments.locations(there, without=broker)
+    live = moving.locations(there, without=broker)
     run(target, voters.hand_over, broker, live, [successor])
-    run(target, reassignments.reassign, plan)
+    run(target, moving.reassign, plan)
     run(target, voters.wait_for_store, broker, wait_s)
     _finish({*plan, *there.moving_away(broker)}, target, wait_s, output)
-    run(target, reassignments.unregister, broker)
+    run(target, moving.unregister, broker)
 
 
 @click.command(epilog="Example: quorate broker refill 3")
@@ -332,18 +333,18 @@ def refill(broker: int, wait_s: float, dry_run: bool, output: str, target: Targe
     Exits with 0 when the broker has all its partitions, and with 4 when some are missing after
     --wait: they are printed.
     """
-    from cli.kafka import reassignments
     from cli.kafka.connecting import run
+    from cli.kafka.reassignments import moving
 
-    there = run(target, reassignments.layout_with, broker)
+    there = run(target, moving.layout_with, broker)
     plan = {place: nodes for place, nodes in there.replicas.items() if broker in nodes}
     if dry_run:
         _show_moves(plan, there, output, unchanged=True)
-        for topic, number in sorted(run(target, reassignments.offline_on, broker)):
+        for topic, number in sorted(run(target, moving.offline_on, broker)):
             note(f"quorate: the files of the offline replica {topic}-{number} would be deleted")
         return
-    run(target, reassignments.remove_offline, broker, there.replicas, wait_s)
-    run(target, reassignments.reassign, plan)
+    run(target, moving.remove_offline, broker, there.replicas, wait_s)
+    run(target, moving.reassign, plan)
     _finish(set(plan), target, wait_s, output)
 
 
@@ -357,8 +358,8 @@ def remove(broker: int, dry_run: bool, output: str, target: Target) -> None:
 
     It must not have partitions or a vote: see `quorate broker decommission`.
     """
-    from cli.kafka import reassignments
     from cli.kafka.connecting import run
+    from cli.kafka.reassignments import moving
 
-    run(target, reassignments.check_removal if dry_run else reassignments.unregister, broker)
+    run(target, moving.check_removal if dry_run else moving.unregister, broker)
     emit_record(output, {"broker": broker, "removed": not dry_run})

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from cli.kafka import store
 from cli.kafka.connecting import told
-from cli.kafka.quorum import store
 from cli.kafka.survey import TELLS_LAG, Found, View
 from metadata.cluster.feature_levels import STORE_MEMBERS
 from metadata.cluster.racks import has_majority_in_one_rack

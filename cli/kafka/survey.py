@@ -11,11 +11,10 @@ import math
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
-from cli.kafka import connecting, quorum, redundancy
+from cli.kafka import connecting, quorum, redundancy, store
 from cli.kafka.cluster_description import Levels, brokers, levels, metadata
-from cli.kafka.quorum import store
-from cli.kafka.quorum.store import StoreView
 from cli.kafka.redundancy import Lag
+from cli.kafka.store import StoreView
 from cli.target import step_s
 from metadata.cluster.feature_levels import STORE_MEMBERS
 from metadata.settings.table import CONTAINED_EXCEPTIONS, HEALTH_WARNINGS

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from cli.errors import Failed, NotFound, TimedOut
-from cli.kafka import health
-from cli.kafka.quorum import describe, store, voters
+from cli.kafka import health, store
+from cli.kafka.quorum import describe, voters
 from cli.kafka.survey import require_view, survey
 from cli.terminal.output import note
 from metadata.cluster.decisions import Location, choose_voter

@@ -32,13 +32,14 @@ OTHER_VERBS = {
         broker start, container start, registry serve, queue work, mirror run""",
     "it judges, and the exit code is the result": """
         cluster status, broker can-stop, security check, schema check, schema check-topic,
-        container ready, backup verify, mirror status""",
+        container ready, container can-stop, backup verify, mirror status""",
     "it is a step of a procedure, and not the change of one thing": """
         topic compact, topic restore, topic resume, broker drain, broker refill, cluster balance,
         cluster recover, container found, backup prune, backup restore, mirror promote""",
+    "it prints one value for a script": "container rack",
     "it handles messages, and not the queue": "queue send, queue dead-letters",
     "it prints something to keep, and asks no server": """
-        storage random-id, monitoring dashboards, monitoring alerts""",
+        storage random-id, monitoring dashboard, monitoring rules""",
 }
 """Why a command has none of the usual verbs. A new one needs a reason here."""
 OWN_VERBS = ("meta", "jepsen")

@@ -17,8 +17,8 @@ from cli.errors import Failed
 from cli.input.completion import complete_topics
 from cli.kafka import clients
 from cli.kafka.connecting import doing, run
-from cli.kafka.queues import PREFIX, require_queue
 from cli.kafka.queues.letters import Origin, origin, own_headers
+from cli.kafka.queues.stats import PREFIX, require_queue
 from cli.records.parsing import Outgoing
 from cli.records.ranges import Selection, ranges_of
 from cli.records.rendering import HeaderReader, exact_headers, headers_of, json_lines

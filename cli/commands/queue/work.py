@@ -15,8 +15,8 @@ from cli.commands.queue.worker import QUIET_S, Worker
 from cli.errors import Failed, Invalid
 from cli.input.completion import complete_topics
 from cli.kafka.connecting import complete, connected, failure, run, told
-from cli.kafka.queues import require_queue, settings_of
 from cli.kafka.queues.progress import offsets
+from cli.kafka.queues.stats import require_queue, settings_of
 from cli.shared_options import Target, target_options
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.output import note

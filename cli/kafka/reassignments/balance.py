@@ -6,10 +6,11 @@ from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
 from cli.errors import Failed
-from cli.kafka import log_dirs, reassignments
+from cli.kafka import log_dirs
 from cli.kafka.cluster_description import brokers
 from cli.kafka.connecting import ask_each
-from cli.kafka.reassignments import Layout
+from cli.kafka.reassignments import moving
+from cli.kafka.reassignments.moving import Layout
 from cli.kafka.survey import ASK_S, DRAINING, own_settings
 from cli.target import step_s
 from cli.terminal.output import note
@@ -156,7 +157,7 @@ async def plan(client: Client, sample_s: float) -> Plan:
     before = await ask_all(client) if sample_s else {}
     await client.network.sleep(sample_s)
     seen = await ask_all(client)
-    found = situation(await reassignments.layout(client), seen, before, sample_s)
+    found = situation(await moving.layout(client), seen, before, sample_s)
     return Plan(found, balance(found.members, found.partitions))
 
 
@@ -168,11 +169,11 @@ async def carry_out(client: Client, plan: Plan, batch: int, wait_s: float) -> in
         some = places[moved : moved + batch]
         if len(places) > batch:
             note(f"quorate: partitions {moved + 1} to {moved + len(some)} of {len(places)}")
-        await reassignments.reassign(client, {place: plan.changes[place] for place in some})
-        left = await reassignments.wait(client, set(some), max(0, due - now_s()))
+        await moving.reassign(client, {place: plan.changes[place] for place in some})
+        left = await moving.wait(client, set(some), max(0, due - now_s()))
         moved += len(some) - len(left)
         if left:
             return moved
     if places:
-        await reassignments.elect_preferred(client)
+        await moving.elect_preferred(client)
     return moved

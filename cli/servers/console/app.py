@@ -16,12 +16,13 @@ from starlette.types import Message, Receive, Scope, Send
 
 from cli.errors import Denied, Failed, LoginFailed, NotFound, TimedOut, Unavailable, Unreachable
 from cli.kafka.connecting import failure, told
-from cli.servers.console import guards, login, views
+from cli.servers.console import guards, login
 from cli.servers.console.health import DOWN
 from cli.servers.console.rendering import FOLDER, Templates, as_json
 from cli.servers.console.routes import Data, Done, Refused, Route, Routes, name_in, url
 from cli.servers.console.sessions import Session
 from cli.servers.console.site import Site
+from cli.servers.console.views import table
 from cli.servers.console.visit import Visit
 from cli.servers.web.logins import LoginRefused
 from cli.words import sentence
@@ -46,7 +47,7 @@ _TITLES: Final = {
 class Console:
     """Serves the views of a site."""
 
-    def __init__(self, site: Site, subjects: Sequence[Routes] = views.ALL) -> None:
+    def __init__(self, site: Site, subjects: Sequence[Routes] = table.ALL) -> None:
         self._site = site
         routes = [route for subject in (login.routes, *subjects) for route in subject.all]
         self._templates = Templates({route.path for route in routes})

@@ -9,6 +9,14 @@ from typing import Final
 from cli.errors import PreconditionFailed
 
 CONSOLE: Final = {"h11": "h11", "jinja2": "jinja2", "re2": "google-re2", "starlette": "starlette"}
+REGISTRY: Final = {
+    "h11": "h11",
+    "fastavro": "fastavro",
+    "jsonschema": "jsonschema",
+    "grpc_tools": "grpcio-tools",
+    "google.protobuf": "protobuf",
+    "google.type": "googleapis-common-protos",
+}
 
 
 def missing(what: str, extra: str, packages: Mapping[str, str]) -> str | None:

@@ -8,9 +8,9 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from cli.kafka import reassignments
-from cli.kafka.reassignments import Layout, Node, balance
+from cli.kafka.reassignments import balance, moving
 from cli.kafka.reassignments.balance import Plan, Seen, Situation, situation
+from cli.kafka.reassignments.moving import Layout, Node
 from metadata.cluster.decisions.balance import Load, Member, Share
 from tests.cli.conftest import Runner
 
@@ -85,9 +85,9 @@ def test_batches_follow_each_other_until_one_does_not_end(
     plan = Plan(found, dict.fromkeys(places, (2,)))
     monkeypatch.setattr(balance, "plan", AsyncMock(return_value=plan))
     reassign = AsyncMock(side_effect=lambda client, some: asked.append(len(some)))
-    monkeypatch.setattr(reassignments, "reassign", reassign)
-    monkeypatch.setattr(reassignments, "wait", wait)
-    monkeypatch.setattr(reassignments, "elect_preferred", AsyncMock())
+    monkeypatch.setattr(moving, "reassign", reassign)
+    monkeypatch.setattr(moving, "wait", wait)
+    monkeypatch.setattr(moving, "elect_preferred", AsyncMock())
     result = quorate("cluster", "balance", "--batch", "2")
     assert (result.code, asked) == (code, begun), result
     assert ("2 of 5 partitions have not moved" in result.err) == bool(code)

@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 
 from cli.errors import Failed
-from cli.kafka.reassignments import Layout, Node, balance
+from cli.kafka.reassignments import balance
 from cli.kafka.reassignments.balance import Seen
+from cli.kafka.reassignments.moving import Layout, Node
 from metadata.cluster.decisions.balance import Nodes, Place
 
 

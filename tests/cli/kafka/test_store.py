@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cli.kafka.quorum.store import StoreView, obstacle, problems
+from cli.kafka.store import StoreView, obstacle, problems
 
 
 def seen(voters, serving=None, leader=3, term=2) -> StoreView:

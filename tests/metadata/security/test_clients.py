@@ -13,7 +13,7 @@ import pytest
 from click.testing import CliRunner
 
 import metadata.blocking
-from cli.commands.meta import meta
+from cli.commands.meta.main import meta
 from metadata import LoginFailed, LoginRequired, Permission, PermissionDenied, blocking
 from tests.metadata.security.certificates import Certificates
 from tests.metadata.security.test_tls import addresses

@@ -4,31 +4,3 @@ A view asks the brokers through the visit's client, and returns data: the same f
 for JSON. Whatever several tabs would ask for goes through `visit.shared`. A list is paged before
 the brokers are asked about its rows.
 """
-
-from __future__ import annotations
-
-from typing import Final
-
-from cli.servers.console.views import (
-    access,
-    activity,
-    consensus,
-    groups,
-    overview,
-    queues,
-    records,
-    store,
-    topics,
-)
-
-ALL: Final = (
-    overview.routes,
-    consensus.routes,
-    topics.routes,
-    records.routes,
-    groups.routes,
-    queues.routes,
-    activity.routes,
-    access.routes,
-    store.routes,
-)

@@ -11,10 +11,10 @@ from typing import Final
 import trio
 
 from cli.errors import Failed
-from cli.kafka import queues
 from cli.kafka.connecting import told
 from cli.kafka.groups import LOCKED
-from cli.kafka.queues import PREFIX, letters
+from cli.kafka.queues import letters
+from cli.kafka.queues.stats import PREFIX, among, stats
 from cli.servers.console.records import sending
 from cli.servers.console.records.chunks import Field, Found, Wanted
 from cli.servers.console.records.filters import Filter
@@ -41,7 +41,7 @@ routes = Routes()
 
 
 async def _names(visit: Visit) -> list[str]:
-    return queues.among({each.name or "" for each in (await visit.metadata()).topics})
+    return among({each.name or "" for each in (await visit.metadata()).topics})
 
 
 async def _stats(visit: Visit, name: str, counted_bytes: int) -> Data:
@@ -49,7 +49,7 @@ async def _stats(visit: Visit, name: str, counted_bytes: int) -> Data:
     row = await visit.shared(
         ("queue", name, counted_bytes),
         partial(
-            queues.stats,
+            stats,
             *(visit.client, name),
             has_letters=True,
             with_locks=False,

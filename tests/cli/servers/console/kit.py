@@ -15,11 +15,11 @@ from urllib.parse import urlencode
 import trio
 
 from cli.security import access_rules
-from cli.servers.console import views
 from cli.servers.console.app import Console
 from cli.servers.console.metrics import Metrics, parsed
 from cli.servers.console.routes import Routes
 from cli.servers.console.site import Site
+from cli.servers.console.views import table
 from metadata.cluster.access_rules import WILDCARD, Operation, PatternType, Permission, ResourceType
 from metadata.cluster.records import Acl
 from partitions.client import Address, Client, TopicPartition, records
@@ -88,7 +88,7 @@ class Tab:
 
 @asynccontextmanager
 async def opened(
-    cluster: SimCluster, *, read_only: bool = False, subjects: Sequence[Routes] = views.ALL
+    cluster: SimCluster, *, read_only: bool = False, subjects: Sequence[Routes] = table.ALL
 ) -> AsyncIterator[Tab]:
     """Its pages wait for everything, so that tests do not depend on the speed of the machine."""
 

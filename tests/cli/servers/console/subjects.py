@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cli.commands.queue import _create as create_queue
+from cli.commands.queue.main import _create as create_queue
 from cli.servers.console.records.sending import send
 from partitions import wire
 from partitions.client import Client, Coordinator, KeyType, TopicPartition, records

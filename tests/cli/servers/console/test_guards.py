@@ -9,8 +9,9 @@ from urllib.parse import urlencode
 import pytest
 from starlette.responses import Response
 
-from cli.servers.console import sessions, views
+from cli.servers.console import sessions
 from cli.servers.console.routes import Done, Routes, url
+from cli.servers.console.views import table
 from cli.servers.web.logins import CHECKED_S
 from partitions.client import topics
 from partitions.testing.logs import quiet_logs
@@ -55,13 +56,13 @@ def clusters():
 @pytest.fixture
 async def console(clusters):
     destroyed.clear()
-    async with opened(clusters["open"], subjects=[routes, *views.ALL]) as tab:
+    async with opened(clusters["open"], subjects=[routes, *table.ALL]) as tab:
         yield tab
 
 
 @pytest.fixture
 async def secure(clusters):
-    async with opened(clusters["secure"], subjects=[routes, *views.ALL]) as tab:
+    async with opened(clusters["secure"], subjects=[routes, *table.ALL]) as tab:
         yield tab
 
 
@@ -120,8 +121,8 @@ async def test_destroying_takes_the_name(console) -> None:
 
 
 async def test_read_only_refuses_every_change(clusters) -> None:
-    async with opened(clusters["open"], read_only=True, subjects=[routes, *views.ALL]) as console:
-        changes = [r.path for s in (routes, *views.ALL) for r in s.all if r.changes]
+    async with opened(clusters["open"], read_only=True, subjects=[routes, *table.ALL]) as console:
+        changes = [r.path for s in (routes, *table.ALL) for r in s.all if r.changes]
         for path in changes:
             reply = await console.post(path.replace("{", "").replace("}", ""))
             assert reply.json() == {**reply.json(), "error": "This console is read-only."}
@@ -136,7 +137,7 @@ async def test_browsers_do_not_share_what_views_keep(console) -> None:
 
 async def test_nothing_is_shown_without_a_login(secure) -> None:
     assert (await secure.log_in("admin", "guess")).status == 403
-    for route in (route for subject in views.ALL for route in subject.all):
+    for route in (route for subject in table.ALL for route in subject.all):
         path = route.path.replace("{", "").replace("}", "")
         reply = await secure.request(route.method, path, f"token={secure.site.token}")
         assert reply.status == (401 if route.method == "POST" else 303), path

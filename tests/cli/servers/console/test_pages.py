@@ -11,7 +11,7 @@ from cli.records.parsing import _record
 from cli.servers.console.records import decoding
 from cli.servers.console.records.chunks import Field
 from cli.servers.console.routes import url
-from cli.servers.console.views import ALL
+from cli.servers.console.views.table import ALL
 from metadata.cluster.access_rules import Operation, ResourceType
 from partitions.client import TopicPartition, offsets, topics
 from partitions.records import Record

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.commands.listening import listener_options
+from cli.servers.web import extras
 from cli.servers.web.listener import Listener
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import echo, emit_json, flush_stdout
@@ -52,9 +53,7 @@ def serve(
     If its client settings have a login, that is the registry's own. Its users then log in with
     their Kafka names and passwords, and the access rules of a subject's topic apply to them.
     """
-    from cli.servers.registry.extra import require
-
-    require()
+    extras.require("The schema registry", "registry", extras.REGISTRY)
     from cli.servers.registry import serving
     from cli.servers.web import running
     from cli.servers.web.logins import Logins

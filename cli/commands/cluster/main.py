@@ -1,0 +1,254 @@
+"""The group `quorate cluster`, and the commands for its health, its voters and its upgrade."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import click
+
+from cli.commands.cluster.balance import balance
+from cli.commands.cluster.recover import recover
+from cli.errors import Failed, Invalid
+from cli.exits import ExitCode, exit_code
+from cli.input.completion import complete_brokers
+from cli.shared_options import Target, dry_run_option, output_option, target_options, wait_option
+from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
+
+SOME_PLACES = 20
+SETTLE_S = 2.0
+"""A replica that is behind gets so long to catch up, as it does just after an election."""
+
+
+@click.group()
+def cluster() -> None:
+    """Check and balance brokers; recover after the permanent loss of a majority."""
+
+
+cluster.add_command(balance)
+cluster.add_command(recover)
+
+
+@cluster.command(
+    epilog="Example: quorate cluster status && echo healthy",
+)
+@output_option
+@target_options
+@click.pass_context
+def status(ctx: click.Context, output: str, target: Target) -> None:
+    """Show brokers, the controller and missing replicas, as every broker sees them.
+
+    Every broker that a bootstrap address knows is queried directly, with 3 seconds per response,
+    or --timeout if that is less. Exits with 1 and the reasons unless all respond and agree on a
+    controller, and every partition has a leader and all its replicas. A replica counts only if it
+    has every record that was committed 2 seconds ago. Warnings do not change the exit code. The
+    column DRAINING appears while a broker is drained (`broker drain`), which is not a failure.
+    """
+    summary = _summary(target)
+    if output == "json":
+        emit_json(summary)
+    else:
+        _emit_table(summary)
+    if not summary["healthy"]:
+        ctx.exit(ExitCode.FAILED)
+
+
+@cluster.command(epilog="Example: quorate cluster health || page-somebody")
+@output_option
+@target_options
+@click.pass_context
+def health(ctx: click.Context, output: str, target: Target) -> None:
+    """Show the cluster's health in one word, with the reasons.
+
+    ok (exit code 0): all brokers respond and agree, nothing is missing. degraded (1): everything
+    works, but a broker or a replica is missing or behind, or a broker has contained an unexpected
+    exception in the last 15 minutes. unavailable (6): there is no controller, or a partition or the
+    brokers' store has no leader; 3 or 4 when no broker responds at all. Warnings, such as what the
+    user may not check, do not change the exit code. `cluster status` shows details.
+    """
+    from cli.kafka.health import DEGRADED, OK, UNAVAILABLE, verdict
+
+    word, store = UNAVAILABLE, None
+    notes: dict[str, list[Any]] = {"warnings": [], "unchecked": []}
+    try:
+        summary = _summary(target)
+        word, reasons, store = verdict(summary), summary["reasons"], summary["store"]
+        notes = {key: summary[key] for key in notes}
+        code = {OK: ExitCode.OK, DEGRADED: ExitCode.FAILED}.get(word, ExitCode.UNAVAILABLE)
+    except Invalid:
+        raise
+    except Failed as failure:
+        code, reasons = exit_code(failure), [failure.message]
+    if output == "json":
+        emit_json({"verdict": word, "reasons": reasons, "store": store, **notes})
+    else:
+        echo(f"{word}:" if reasons else word, *[f"  {each}" for each in reasons])
+        if store is not None:
+            note(f"store: {_store_text(store)}")
+        _emit_warnings(notes["warnings"])
+    ctx.exit(code)
+
+
+@cluster.command(epilog="Example: quorate cluster quorum")
+@output_option
+@target_options
+def quorum(output: str, target: Target) -> None:
+    """Show the metadata quorum as its leader sees it: voters, observers and their lag.
+
+    LAG counts entries of the metadata log. HEARD is the time since the leader last heard from a
+    member, CAUGHT UP the time since that member last had the whole log. `-` means unknown: the
+    leader has heard nothing since its election, or the member is still behind.
+    """
+    from cli.kafka.connecting import run
+    from cli.kafka.quorum import describe
+
+    found = run(target, describe)
+    if output == "json":
+        emit_json(found)
+    else:
+        _emit_quorum(found)
+
+
+@cluster.group()
+def voters() -> None:
+    """Change which brokers vote in the metadata quorum. `quorate cluster quorum` shows them.
+
+    Three voters tolerate the loss of one, five the loss of two. All other brokers have the same
+    metadata without a vote.
+    """
+
+
+@voters.command(epilog="Example: quorate cluster voters add 4")
+@click.argument("broker", type=click.IntRange(0), metavar="ID", shell_complete=complete_brokers)
+@output_option
+@target_options
+def add(broker: int, output: str, target: Target) -> None:
+    """Give a running broker a vote."""
+    from cli.kafka.connecting import run
+    from cli.kafka.voters import change
+
+    run(target, change, broker, vote=True)
+    emit_record(output, {"broker": broker, "votes": True})
+
+
+@voters.command(epilog="Example: quorate cluster voters remove 1")
+@click.argument("broker", type=click.IntRange(0), metavar="ID", shell_complete=complete_brokers)
+@wait_option("How long to wait until the brokers' store can do without it.", 600.0)
+@dry_run_option("Only check that it has a vote, and not the only one.")
+@output_option
+@target_options
+def remove(broker: int, wait_s: float, dry_run: bool, output: str, target: Target) -> None:
+    """Take the vote of a broker, which may be running, or lost for good.
+
+    Exits with 4 if the brokers' store still needs it after --wait: keep it running then.
+    """
+    from cli.kafka.connecting import run
+    from cli.kafka.voters import change, check_removal, wait_for_store
+
+    if dry_run:
+        left = run(target, check_removal, broker)
+        emit_record(output, {"broker": broker, "votes": True, "voters_afterwards": left})
+        return
+    run(target, change, broker, vote=False)
+    run(target, wait_for_store, broker, wait_s)
+    emit_record(output, {"broker": broker, "votes": False})
+
+
+@cluster.command(epilog="Example: quorate cluster upgrade --dry-run")
+@click.option("--dry-run", is_flag=True, help="Only check whether all brokers are ready.")
+@output_option
+@target_options
+def upgrade(dry_run: bool, output: str, target: Target) -> None:
+    """Let all brokers use the formats of their release, after a rolling upgrade.
+
+    Until then, the cluster works as in the earlier release, and brokers can return to that one.
+    Afterwards they cannot. It is refused as long as a broker of the earlier release is registered.
+    """
+    from cli.kafka.cluster_description import raise_level
+    from cli.kafka.connecting import run
+
+    found = run(target, raise_level, validate_only=dry_run)
+    if output == "json":
+        present = found.present if dry_run else found.highest
+        emit_json({"feature_level": {"present": present, "highest": found.highest}})
+    elif found.present == found.highest:
+        echo(f"the cluster is at feature level {found.present} already")
+    elif dry_run:
+        echo(f"all brokers are ready for feature level {found.highest}")
+    else:
+        echo(f"the cluster is at feature level {found.highest} now, before {found.present}")
+
+
+def _summary(target: Target) -> dict[str, Any]:
+    """What all brokers say. Fails if none responds."""
+    from cli.kafka.connecting import complete, connected
+    from cli.kafka.health import summarize
+    from cli.kafka.survey import require_view, survey
+
+    with connected(target) as client:
+        due_s = client.network.now_s() + min(SETTLE_S, client.timeout_s)
+        while True:
+            found = complete(survey(client))
+            require_view(found)
+            summary = summarize(found)
+            if not summary["behind"] or client.network.now_s() >= due_s:
+                return summary
+            complete(client.network.sleep(SETTLE_S / 10))
+
+
+def _emit_warnings(warnings: list[str]) -> None:
+    for warning in warnings:
+        note(f"quorate: warning: {warning}")
+
+
+def _emit_quorum(found: dict[str, Any]) -> None:
+    emit_record("table", {key: value for key, value in found.items() if key != "members"})
+    echo()
+    columns = {
+        "id": "BROKER",
+        "role": "ROLE",
+        "log_end": "LOG END",
+        "lag": "LAG",
+        "heard_ms_ago": "HEARD MS AGO",
+        "caught_up_ms_ago": "CAUGHT UP MS AGO",
+        "address": "ADDRESS",
+    }
+    emit_rows("table", found["members"], columns)
+
+
+def _store_text(store: dict[str, Any]) -> str:
+    from cli.kafka.store import listed
+
+    leader = "no leader" if store["leader"] is None else f"leader {store['leader']}"
+    roles = [f"{role} {listed(store[role])}" for role in ("voters", "learners") if store[role]]
+    return ", ".join([leader, *roles])
+
+
+def _emit_table(summary: dict[str, Any]) -> None:
+    apart = ("brokers", "reasons", "warnings", "unchecked", "behind")
+    record = {key: value for key, value in summary.items() if key not in apart}
+    levels, store = record.pop("feature_level"), record.pop("store")
+    if store is not None:
+        record["store"] = _store_text(store)
+    if levels is not None and levels["present"] < levels["highest"]:
+        text = f"{levels['present']}: `quorate cluster upgrade` raises it to {levels['highest']}"
+        record["feature_level"] = text
+    for key in ("leaderless", "under_replicated"):
+        places = summary[key]
+        more = len(places) - SOME_PLACES
+        rest = f" and {more} more" if more > 0 else ""
+        record[key] = f"{len(places)} {', '.join(places[:SOME_PLACES])}{rest}".strip()
+    if summary["reasons"]:
+        record["healthy"] = "no: " + "; ".join(summary["reasons"])
+    emit_record("table", record)
+    echo()
+    columns = {
+        "id": "BROKER",
+        "address": "ADDRESS",
+        "reachable": "REACHABLE",
+        "controller": "CONTROLLER",
+        **({"draining": "DRAINING"} if any(row["draining"] for row in summary["brokers"]) else {}),
+        "leads": "LEADS",
+        "replicas": "REPLICAS",
+    }
+    emit_rows("table", summary["brokers"], columns)
+    _emit_warnings(summary["warnings"])

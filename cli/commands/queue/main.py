@@ -1,0 +1,219 @@
+"""The group `quorate queue`, and the commands that create, fill and list queues."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import Any
+
+import click
+
+from cli.commands.produce import Tally, reader, send_all
+from cli.commands.queue.dead_letters import dead_letters
+from cli.commands.queue.queues import SENT_S, sender
+from cli.commands.queue.work import work
+from cli.errors import AlreadyExists
+from cli.input.completion import complete_topics
+from cli.input.former_spellings import former_name
+from cli.input.paths import InputFile
+from cli.input.values import Seconds, Separator
+from cli.kafka import configs
+from cli.kafka.connecting import doing, run
+from cli.kafka.groups import COORDINATOR
+from cli.kafka.queues.stats import PREFIX, among, require_queue
+from cli.kafka.queues.stats import stats as stats_of
+from cli.records.parsing import Headers, Outgoing, Text
+from cli.shared_options import Header, Target, output_option, target_options
+from cli.terminal.output import emit_record, emit_rows
+from partitions.client import Client, topics
+from partitions.errors import ErrorCode
+
+
+@click.group()
+def queue() -> None:
+    """Run a shell command for each message of a queue."""
+
+
+queue.add_command(work)
+queue.add_command(dead_letters)
+
+
+@queue.command(epilog="Example: quorate queue create thumbnails --deliveries 3")
+@click.argument("name")
+@click.option(
+    "--partitions",
+    "-p",
+    type=click.IntRange(1, 100_000),
+    default=1,
+    show_default=True,
+    help="Number of partitions. One serves many workers. If there are more partitions than "
+    "workers, each partition has one worker, and the others do not help it.",
+)
+@click.option(
+    "--deliveries",
+    type=click.IntRange(2, 25),
+    default=5,
+    show_default=True,
+    help="How often a message is delivered before it goes to the dead letters.",
+)
+@click.option(
+    "--lock",
+    "lock_s",
+    type=Seconds(1, 3600),
+    default=30.0,
+    show_default=True,
+    help="When others get the messages of a worker that hangs. Workers renew their locks, so "
+    "commands may take longer.",
+)
+@click.option(
+    "--if-not-exists",
+    is_flag=True,
+    help="If the queue exists, set its --deliveries and --lock, also to their defaults.",
+)
+@output_option
+@target_options
+def create(
+    name: str,
+    partitions: int,
+    deliveries: int,
+    lock_s: float,
+    if_not_exists: bool,
+    output: str,
+    target: Target,
+) -> None:
+    """Create a queue: a topic, a topic for its dead letters, and the settings of its workers."""
+    letters = PREFIX + name
+    settings = {
+        "errors.deadletterqueue.copy.record.enable": "true",
+        "errors.deadletterqueue.topic.name": letters,
+        "share.auto.offset.reset": "earliest",
+        "share.delivery.count.limit": str(deliveries),
+        "share.record.lock.duration.ms": str(round(lock_s * 1000)),
+    }
+    created = run(target, _create, name, partitions, settings, if_not_exists)
+    about = {"queue": name, "outcome": "created" if created else "settings changed"}
+    emit_record(output, about | {"dead_letters": letters})
+
+
+async def _create(
+    client: Client, name: str, partitions: int, settings: dict[str, str], if_not_exists: bool
+) -> bool:
+    """False if its topic exists."""
+    letters = PREFIX + name
+    there = set() if if_not_exists else await require_queue(client)
+    if name in there and letters in there:
+        raise AlreadyExists(
+            f"there is a queue {name} already; with --if-not-exists its settings are changed"
+        )
+    if name in there:
+        raise AlreadyExists(
+            f"there is a topic {name} already; with --if-not-exists it becomes a queue"
+        )
+    # Before the topic: workers must not begin with the default settings.
+    await _set(client, configs.Owner(configs.GROUP, name), settings)
+    # Dead letters stay until they are sent again or trimmed.
+    accepts = {"errors.deadletterqueue.group.enable": "true", "retention.ms": "-1"}
+    if not await _create_topic(client, letters, 1, accepts):
+        await _set(client, configs.Owner(configs.TOPIC, letters), accepts)
+    return await _create_topic(client, name, partitions, {})
+
+
+async def _set(client: Client, owner: configs.Owner, values: dict[str, str]) -> None:
+    await configs.alter(client, owner, [configs.Change("set", *each) for each in values.items()])
+
+
+async def _create_topic(client: Client, name: str, partitions: int, config: dict[str, str]) -> bool:
+    """False if it exists."""
+    with doing(f"creating topic {name!r}"):
+        made = await topics.create_all(client, [name], partitions, -1, config, idempotent=True)
+        error = made[name]
+        if error is not None and error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
+            raise error
+    return error is None
+
+
+@queue.command(
+    epilog="Example: quorate queue send thumbnails cat.jpg dog.jpg    or, a message per line: "
+    "ls *.jpg | quorate queue send thumbnails"
+)
+@click.argument("name", shell_complete=complete_topics)
+@click.argument("messages", nargs=-1, type=click.UNPROCESSED, metavar="[MESSAGE]...")
+@click.option(
+    "--file",
+    "-f",
+    "source",
+    type=InputFile(stdin=True),
+    default="-",
+    help="File with a message per line, if none is given as an argument; `-` is standard input.",
+)
+@click.option(
+    "--key-separator",
+    "-K",
+    type=Separator(),
+    help="Text between key and message, such as : or \\t.",
+)
+@click.option(
+    "--header",
+    "-H",
+    "headers",
+    type=Header(),
+    multiple=True,
+    help="A header to add to every message. May be repeated.",
+)
+@output_option
+@target_options
+def send(
+    name: str,
+    messages: tuple[str, ...],
+    source: Path,
+    key_separator: bytes | None,
+    headers: tuple[tuple[str, str], ...],
+    output: str,
+    target: Target,
+) -> None:
+    """Send messages: the arguments, or each line of standard input or of a file.
+
+    Exits with 0 only if all of them are on the disks of a majority. `quorate produce` has more
+    options, and works as well.
+    """
+    run(target, require_queue, name)
+    how = Text(key_separator or None)
+    given = [Outgoing(None, os.fsencode(each)) for each in messages]
+    common: Headers = [(key, os.fsencode(value)) for key, value in headers]
+    lines = given or reader(source, "text", how)
+    send_all(sender(name, target), name, -1, common, lines, Tally(), SENT_S, output)
+
+
+@queue.command("list", epilog="Example: quorate queue list thumbnails --output json")
+@click.argument("names", nargs=-1, metavar="[NAME]...", shell_complete=complete_topics)
+@output_option
+@target_options
+def list_queues(names: tuple[str, ...], output: str, target: Target) -> None:
+    """List queues, with their open, done and dead messages, and their workers.
+
+    Of the open ones, workers have locked some now, and others wait: the brokers' admin.listener
+    tells how many, `-` if it cannot be reached. Rejected messages are done, too.
+
+    Up to 16 MiB of a topic are read to count its messages. Beyond that, and without the right to
+    read, every offset counts, also those of transaction markers and of compacted messages.
+    """
+    rows = run(target, _rows, names)
+    columns = {
+        "open": "OPEN",
+        "locked": "LOCKED",
+        "done": "DONE",
+        "dead": "DEAD",
+        "workers": "WORKERS",
+    }
+    emit_rows(output, rows, {"queue": "QUEUE"} | columns)
+
+
+async def _rows(client: Client, names: tuple[str, ...]) -> list[dict[str, Any]]:
+    there, rows = await require_queue(client, *names), []
+    for name in names or among(there):
+        with doing(f"asking for the progress of group {name!r}", COORDINATOR):
+            rows.append(await stats_of(client, name, has_letters=PREFIX + name in there))
+    return rows
+
+
+former_name(queue, "stats", now="list")

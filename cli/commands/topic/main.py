@@ -1,0 +1,419 @@
+"""The group `quorate topic`, and the commands that create, show, change and delete topics."""
+
+from __future__ import annotations
+
+import fnmatch
+import re
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from cli.commands.reassign import reassign
+from cli.commands.topic.compact import compact
+from cli.commands.topic.restore import restore
+from cli.commands.topic.resume import resume
+from cli.errors import Denied, Failed, Incomplete, Invalid, error_fields
+from cli.input.completion import complete_assignments, complete_settings, complete_topics
+from cli.input.names import name_argument
+from cli.shared_options import (
+    Setting,
+    Target,
+    check_only_option,
+    dry_run_option,
+    output_option,
+    partitions_option,
+    target_options,
+)
+from cli.terminal.output import echo, emit_json, emit_rows, note
+from cli.words import size
+
+if TYPE_CHECKING:
+    from partitions.client import Client, ClientError
+    from partitions.errors import ErrorCode
+
+TIER_COLUMNS = {
+    "local_start": "LOCAL FROM",
+    "local_bytes": "LOCAL",
+    "remote_end": "REMOTE UNTIL",
+    "remote_bytes": "REMOTE",
+    "lag_bytes": "UPLOAD LAG",
+    "pending_bytes": "NOT UPLOADED",
+    "pending_seconds": "SINCE",
+}
+
+
+@click.group()
+def topic() -> None:
+    """Create, list, describe, change and delete topics."""
+
+
+topic.add_command(compact)
+topic.add_command(reassign)
+topic.add_command(restore)
+topic.add_command(resume)
+
+
+@topic.command(epilog="Example: quorate topic create orders --partitions 6 --replication-factor 3")
+@name_argument("names", "--topic", nargs=-1, required=True, metavar="NAME...")
+@click.option(
+    "--partitions",
+    "-p",
+    type=click.IntRange(min=1, max=100_000),
+    default=None,
+    help="Number of partitions. [default: the cluster's num.partitions]",
+)
+@click.option(
+    "--replication-factor",
+    "-r",
+    type=click.IntRange(min=1, max=32767),
+    default=None,
+    help="Replicas of each partition. [default: the cluster's default.replication.factor]",
+)
+@click.option(
+    "--config",
+    "-c",
+    "configs",
+    type=Setting(),
+    multiple=True,
+    shell_complete=complete_assignments,
+    help="A setting of the topic, for example retention.ms=7d. May be repeated.",
+)
+@click.option("--if-not-exists", is_flag=True, help="Succeed if a topic already exists.")
+@output_option
+@target_options
+def create(
+    names: tuple[str, ...],
+    partitions: int | None,
+    replication_factor: int | None,
+    configs: tuple[tuple[str, str], ...],
+    if_not_exists: bool,
+    output: str,
+    target: Target,
+) -> None:
+    """Create topics; returns when the cluster has accepted them.
+
+    Each topic's outcome is reported, also when others fail.
+    """
+    from cli.kafka import topics
+    from cli.kafka.configs import TOPIC, plain_value
+    from cli.kafka.connecting import failure, run
+    from partitions.errors import ErrorCode
+
+    config = {key: plain_value(TOPIC, key, text) for key, text in configs}
+    sizes = partitions or -1, replication_factor or -1
+    errors = run(target, topics.create, names, *sizes, config, exist_ok=if_not_exists)
+    harmless = {ErrorCode.TOPIC_ALREADY_EXISTS: "exists already"} if if_not_exists else {}
+    if len(errors) == 1 and (error := errors[names[0]]) and error.code not in harmless:
+        raise failure(error, f"creating topic {names[0]!r}")
+    _report(output, errors, "creating", "created", harmless)
+
+
+@topic.command("list", epilog="Example: quorate topic list 'orders.*' --output json")
+@click.argument("patterns", nargs=-1, metavar="[PATTERN]...", shell_complete=complete_topics)
+@click.option("--regex", "-r", is_flag=True, help="The patterns are regular expressions.")
+@click.option(
+    "--internal", is_flag=True, help="Include internal topics, whose names start with '__'."
+)
+@output_option
+@target_options
+def list_topics(
+    patterns: tuple[str, ...], regex: bool, internal: bool, output: str, target: Target
+) -> None:
+    """List the topics that you may describe, with their number of partitions and replicas.
+
+    With patterns, only those whose whole name matches one. `*` and `?` are as in a shell.
+    """
+    from cli.kafka.connecting import run
+    from cli.kafka.topics import described
+
+    try:
+        wanted = [re.compile(each if regex else fnmatch.translate(each)) for each in patterns]
+    except (re.error, OverflowError, RecursionError) as error:
+        raise Invalid(f"a pattern is not a regular expression: {error}") from None
+    internal = internal or any(each.startswith("__") for each in patterns)
+    rows = [
+        {
+            "name": name,
+            "partitions": len(parts),
+            "replication_factor": max((len(part.replica_nodes) for part in parts), default=0),
+        }
+        for name, parts in sorted(run(target, described).items())
+        if internal or not name.startswith("__")
+        if not wanted or any(each.fullmatch(name) for each in wanted)
+    ]
+    columns = {"name": "TOPIC", "partitions": "PARTITIONS", "replication_factor": "REPLICAS"}
+    emit_rows(output, rows, columns)
+
+
+@topic.command(epilog="Example: quorate topic describe orders --offsets")
+@name_argument(
+    "names", "--topic", nargs=-1, required=True, metavar="NAME...", shell_complete=complete_topics
+)
+@click.option("--offsets", is_flag=True, help="Include the first and the end offset.")
+@output_option
+@target_options
+def describe(names: tuple[str, ...], offsets: bool, output: str, target: Target) -> None:
+    """Show the leader, replicas, in-sync replicas and size of every partition, and the topic's own
+    settings.
+
+    The size is that on the leader's disk, and takes the right DESCRIBE on the cluster. `quorate
+    config list --topic` also shows the settings that the topic takes from the brokers.
+
+    Of a tiered topic it also shows the first offset and the size on the leader's disk, the end and
+    the size in the object store, and the size of the closed segments that wait for their upload.
+    NOT UPLOADED also counts the open segment, and SINCE is the age of the oldest of that.
+
+    Exits with 1 when a leader does not respond with its offsets, which are `-` then.
+    """
+    from cli.kafka.connecting import run
+    from cli.kafka.tiering.states import rows_with_tiers
+    from cli.kafka.topics import add_offsets, add_settings, add_sizes
+
+    async def described(client: Client) -> list[dict[str, Any]]:
+        rows = await rows_with_tiers(client, names)
+        await add_sizes(client, rows)
+        await add_settings(client, rows)
+        return rows
+
+    failures: list[Failed] = []
+    rows = run(target, described)
+    columns = {
+        "topic": "TOPIC",
+        "partition": "PARTITION",
+        "leader": "LEADER",
+        "replicas": "REPLICAS",
+        "in_sync": "IN SYNC",
+    }
+    if offsets:
+        failures = run(target, add_offsets, rows)
+        columns |= {"first_offset": "FIRST", "next_offset": "NEXT"}
+    if output == "json":
+        emit_json(rows)
+    else:
+        _emit_tables(rows, columns)
+    for text in _delays_of_uploads(rows):
+        note(f"quorate: {text}")
+    if failures:
+        raise Incomplete(failures)
+
+
+def _emit_tables(rows: list[dict[str, Any]], columns: dict[str, str]) -> None:
+    shown = [row | {"size": None if row["bytes"] is None else size(row["bytes"])} for row in rows]
+    if not all("tiers" in row for row in rows):  # LOCAL is the size of the others
+        columns = columns | {"size": "SIZE"}
+    if any("tiers" in row for row in rows):
+        shown, columns = [_with_tiers(row) for row in shown], columns | TIER_COLUMNS
+    emit_rows("table", shown, columns)
+    settings = [
+        {"topic": topic, "name": name, "value": value}
+        for topic, own in {row["topic"]: row["settings"] or {} for row in rows}.items()
+        for name, value in own.items()
+    ]
+    if settings:
+        echo()
+        emit_rows("table", settings, {"topic": "TOPIC", "name": "SETTING", "value": "VALUE"})
+    unknown = {each for row in rows for each in row.get("unknown", {}).items()}
+    if ("bytes", Denied.kind) in unknown:
+        note("quorate: sizes are not shown: that takes the right DESCRIBE on the cluster")
+    for kind in sorted(kind for field, kind in unknown if field == "settings"):
+        why = (
+            "that takes the right DESCRIBE_CONFIGS"
+            if kind == Denied.kind
+            else "no broker tells them"
+        )
+        note(f"quorate: settings are not shown: {why}")
+
+
+def _delays_of_uploads(rows: list[dict[str, Any]]) -> list[str]:
+    """A sentence for each cause, about its first partition."""
+    found: dict[str, str] = {}
+    for row in rows:
+        tiers, name = row.get("tiers") or {}, f"{row['topic']} {row['partition']}"
+        if problem := tiers.get("problem"):
+            found.setdefault(problem, f"tiered storage fails for {name}: {problem}")
+        if (offset := tiers.get("open_transaction")) is not None:
+            text = f"uploads of {name} wait for the transaction that is open since offset {offset}"
+            found.setdefault("", f"{text}; see `quorate txn list`")
+    return [*found.values()]
+
+
+def _with_tiers(row: dict[str, Any]) -> dict[str, Any]:
+    tiers = row.get("tiers") or {}
+    row = row | {
+        k: size(v) if k.endswith("_bytes") and v is not None else v for k, v in tiers.items()
+    }
+    return row | {
+        "pending_seconds": f"{row['pending_seconds']} s"
+        if row.get("pending_bytes") is not None
+        else None
+    }
+
+
+@topic.command(epilog="Example: quorate topic delete orders")
+@name_argument(
+    "names", "--topic", nargs=-1, required=True, metavar="NAME...", shell_complete=complete_topics
+)
+@click.option("--if-exists", is_flag=True, help="Succeed if a topic does not exist.")
+@dry_run_option("Only check that they exist, and that you may delete them.")
+@output_option
+@target_options
+def delete(
+    names: tuple[str, ...], if_exists: bool, dry_run: bool, output: str, target: Target
+) -> None:
+    """Delete topics and all their records. This cannot be undone.
+
+    Each topic's outcome is reported, also when others fail.
+    """
+    from cli.kafka import topics
+    from cli.kafka.connecting import run
+    from partitions.errors import ErrorCode
+
+    if dry_run:
+        errors = run(target, topics.preview_deletion, names)
+    else:
+        errors = run(target, topics.delete, names, missing_ok=if_exists)
+    harmless = {ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: "did not exist"} if if_exists else {}
+    _report(output, errors, "deleting", "would be deleted" if dry_run else "deleted", harmless)
+
+
+def _report(
+    output: str,
+    errors: Mapping[str, ClientError | None],
+    doing: str,
+    done: str,
+    harmless: Mapping[ErrorCode, str],
+) -> None:
+    """Print the outcome of each topic, and fail if one has failed. `harmless`: the outcomes for
+    codes that mean that there was nothing to do."""
+    from cli.kafka.connecting import failed_of, failure
+
+    rows, failures = [], []
+    for name, error in errors.items():
+        outcome = done if error is None else harmless.get(error.code, "failed")
+        failed = None
+        if error is not None and error.code not in harmless:
+            failures.append(failed := failure(error, f"{doing} topic {name!r}"))
+        rows.append({"topic": name, "outcome": outcome, **error_fields(failed)})
+    columns = {"topic": "TOPIC", "outcome": "OUTCOME"}
+    if len(rows) > 1 and failures:  # the error of a single topic is printed on stderr
+        columns["error"] = "ERROR"
+    emit_rows(output, rows, columns)
+    if failures:
+        raise failed_of(failures, len(rows))
+
+
+@topic.command(epilog="Example: quorate topic alter orders --config retention.ms=7d")
+@name_argument("name", "--topic", shell_complete=complete_topics)
+@click.option(
+    "--config",
+    "-c",
+    "configs",
+    type=Setting(),
+    multiple=True,
+    shell_complete=complete_assignments,
+    help="A setting to give the topic.",
+)
+@click.option(
+    "--delete-config",
+    "-d",
+    "deleted",
+    multiple=True,
+    metavar="SETTING",
+    shell_complete=complete_settings,
+    help="A setting to remove, so that the broker's value or the default applies again.",
+)
+@check_only_option
+@output_option
+@target_options
+def alter(
+    name: str,
+    configs: tuple[tuple[str, str], ...],
+    deleted: tuple[str, ...],
+    dry_run: bool,
+    output: str,
+    target: Target,
+) -> None:
+    """Change a topic's settings, all of them or none. `quorate config list --topic` shows them."""
+    from cli.commands.config import alter_and_report
+    from cli.kafka.configs import TOPIC, Change, Owner
+
+    changes = [Change("set", key, value) for key, value in configs]
+    changes += [Change("unset", key) for key in deleted]
+    alter_and_report(Owner(TOPIC, name), changes, target, output, dry_run)
+
+
+@topic.command("add-partitions", epilog="Example: quorate topic add-partitions orders --total 12")
+@name_argument("name", "--topic", shell_complete=complete_topics)
+@click.option(
+    "--total",
+    required=True,
+    type=click.IntRange(min=1, max=100_000),
+    help="The new total number of partitions.",
+)
+@output_option
+@target_options
+def add_partitions(name: str, total: int, output: str, target: Target) -> None:
+    """Add partitions to a topic. They cannot be removed again.
+
+    Records with the same key may go to another partition than before. Clients see new partitions
+    when they next refresh their metadata (metadata.max.age.ms, five minutes by default).
+    """
+    from cli.kafka.connecting import run
+    from cli.kafka.topics import grow
+
+    run(target, grow, name, total)
+    rows = [{"topic": name, "partitions": total}]
+    emit_rows(output, rows, {"topic": "TOPIC", "partitions": "PARTITIONS"})
+
+
+@topic.command(epilog="Example: quorate topic trim orders --partition 0 --before 1500")
+@name_argument("name", "--topic", shell_complete=complete_topics)
+@partitions_option("A partition to trim.")
+@click.option(
+    "--before", type=click.IntRange(0, 2**63 - 1), help="Delete records below this offset."
+)
+@click.option("--everything", is_flag=True, help="Delete all current records.")
+@dry_run_option("Only show the first offsets that would be left.")
+@output_option
+@target_options
+def trim(
+    name: str,
+    partitions: tuple[int, ...],
+    before: int | None,
+    everything: bool,
+    dry_run: bool,
+    output: str,
+    target: Target,
+) -> None:
+    """Delete the oldest records of a topic's partitions. This cannot be undone.
+
+    Each partition's outcome is reported, also when others fail.
+    """
+    from cli.kafka import topics
+    from cli.kafka.connecting import failed_of, run
+    from cli.kafka.topic_partitions import PartitionSelection, offsets_failure
+
+    if (before is None) is not everything:
+        raise Invalid("give --before OFFSET, or --everything")
+    found = run(
+        target,
+        topics.preview_trim if dry_run else topics.trim,
+        PartitionSelection(name, partitions),
+        before,
+    )
+    rows, failures = [], []
+    for place, first in sorted(found.items()):
+        row = {"topic": name, "partition": place.partition, "first_offset": None}
+        if isinstance(first, int):
+            row |= {"first_offset": first, **error_fields(None)}
+        else:
+            failures.append(offsets_failure(place, first, "trimming"))
+            row |= error_fields(failures[-1])
+        rows.append(row)
+    columns = {"topic": "TOPIC", "partition": "PARTITION", "first_offset": "FIRST"}
+    if failures and len(rows) > 1:
+        columns["error"] = "ERROR"
+    emit_rows(output, rows, columns)
+    if failures:
+        raise failed_of(failures, len(rows))
