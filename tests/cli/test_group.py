@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from cli.errors import error_fields
 from cli.exits import ExitCode
 from cli.input.values import Duration, Moment
 from partitions import wire
@@ -259,7 +260,7 @@ def test_offsets_of_a_whole_topic_are_deleted_where_there_are_some(
     assert broker.committed("idle") == {T1: 5}
     assert "committed nothing for u" in quorate(*command, "--topic", "u").err
     rows = json.loads(quorate(*command, "--topic", "t", "-o", "json").out)
-    assert rows == [{"topic": "t", "partition": 1, "outcome": "deleted", "error": None}]
+    assert rows == [{"topic": "t", "partition": 1, "outcome": "deleted", **error_fields(None)}]
     result = quorate("group", "delete-offsets", "busy", "--topic", "t")
     assert result.code == ExitCode.FAILED
     assert "stop the consumers" in result.err

@@ -136,6 +136,27 @@ def test_a_lease_is_kept_listed_and_revoked(meta: Meta) -> None:
     assert meta("lease", "revoke", lease).code == ExitCode.FAILED
 
 
+def test_a_dry_run_changes_nothing(meta: Meta, address: str) -> None:
+    def preview(*words: str) -> Any:
+        result = meta(*words, "--dry-run", "-o", "json")
+        return json.loads(result.out or result.err.splitlines()[-1])
+
+    lease = meta("lease", "grant", "60").out.strip()
+    first = meta.json("put", "dry/a", "1", "--lease", lease)["revision"]
+    last = meta.json("put", "dry/b", "2")["revision"]
+    assert preview("del", "--prefix", "dry/") == {"would_delete": 2}
+    assert preview("del", "dry/a") == {"would_delete": 1}
+    assert preview("lease", "revoke", lease) == {"would_revoke": lease, "keys": 1}
+    assert preview("compact", str(last)) == {"would_compact": last}
+    assert preview("member", "update", address, "127.0.0.1:1") == {"would_update": address}
+    for words in (("lease", "revoke", "1"), ("member", "remove", "127.0.0.1:1")):
+        assert preview(*words)["error_kind"] == "not_found"
+    assert meta("get", "dry/a", "--revision", str(first)).out == "1"
+    assert meta.json("put", "dry/c", "3")["revision"] == last + 1
+    meta("lease", "revoke", lease)
+    meta("del", "--prefix", "dry/")
+
+
 def test_the_past_can_be_forgotten(meta: Meta) -> None:
     first = meta.json("put", "key", "1")["revision"]
     second = meta.json("put", "key", "2")["revision"]

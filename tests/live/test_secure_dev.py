@@ -85,6 +85,19 @@ def test_the_settings_for_aiokafka(secure: Cluster) -> None:
     asyncio.run(asyncio.wait_for(send(), PATIENCE_S))
 
 
+@pytest.mark.guard
+def test_records_of_a_hidden_topic_and_of_a_missing_one(secure: Cluster, tmp_path: Path) -> None:
+    (tmp_path / "lines").write_text("1\n")
+    send = ("produce", "--file", str(tmp_path / "lines"), "-k", "ann")
+    for words in (send, ("consume", "--until-end")):
+        for user, kind in (("alice", "denied"), ("admin", "not_found")):
+            result = quorate(secure, *words, "keyed", "-o", "json", user=user)
+            assert json.loads(result.err.splitlines()[-1])["error_kind"] == kind, result
+    assert quorate(secure, "topic", "create", "keyed").code == 0
+    assert quorate(secure, *send, "keyed").code == 0
+    assert json.loads(quorate(secure, "consume", "keyed", "-e", "-o", "json").out)["key"] == "ann"
+
+
 def test_commands_with_their_own_connections(secure: Cluster) -> None:
     status = quorate(secure, "cluster", "status", "-o", "json")
     assert (status.code, json.loads(status.out)["healthy"]) == (0, True), status

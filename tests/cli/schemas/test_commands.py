@@ -79,6 +79,14 @@ def test_a_check_of_a_new_subject_says_that_nothing_was_compared(quorate, regist
     assert quorate("schema", "check", "place", avsc, "--version", "2").code == 1
 
 
+def test_a_dry_run_only_reads_the_versions(quorate, registry):
+    registry.responses |= {"GET /subjects/s/versions": [1, 2], "GET /subjects/t/versions": 40401}
+    result = quorate("schema", "delete", "s", "--dry-run", "-o", "json")
+    assert '"versions": [1, 2], "outcome": "would be deleted"' in result.out
+    assert '"not_found"' in quorate("schema", "delete", "t", "--dry-run", "-o", "json").err
+    assert len(registry.requests) == 2
+
+
 def test_a_permanent_deletion_follows_a_soft_one(quorate, registry):
     registry.responses |= {"DELETE /subjects/s": 40404, "DELETE /subjects/s?permanent=true": [1]}
     assert "deleted already" in quorate("schema", "delete", "s").err

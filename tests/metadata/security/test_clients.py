@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import json
 import ssl
 from contextlib import closing
@@ -10,10 +11,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from click.testing import CliRunner
 
 import metadata.blocking
-from cli.commands.meta.main import meta
+from cli.main import main
 from metadata import LoginFailed, LoginRequired, Permission, PermissionDenied, blocking
 from tests.metadata.security.certificates import Certificates
 from tests.metadata.security.test_tls import addresses
@@ -99,15 +99,17 @@ def test_authentication_is_refused_where_anybody_can_be_a_member(
         member.enable_auth()
 
 
-def test_the_commands_manage_users(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_commands_manage_users(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys) -> None:
     monkeypatch.setattr("cli.commands.meta.connecting.configure", lambda *_: None)
     (address,) = addresses(1)
 
     def run(line: str, given: str = "", code: int = 0) -> Any:
         arguments = [*line.split(), "-a", address, "--timeout", "60", "--output", "json"]
-        result = CliRunner().invoke(meta, arguments, given)
-        assert result.exit_code == code, result.output
-        return result.output if code else json.loads(result.stdout)
+        monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(given.encode())))
+        found = main(["meta", *arguments])
+        out, err = capsys.readouterr()
+        assert found == code, err
+        return err if code else json.loads(out)
 
     with blocking.open(tmp_path, address):
         assert "add the user root" in run("auth enable", code=1)
@@ -123,6 +125,14 @@ def test_the_commands_manage_users(tmp_path: Path, monkeypatch: pytest.MonkeyPat
             run(line, "b\n")
         for where in ("a", "b c", "--prefix d", "x --from-key"):
             run(f"role grant-permission r read {where}")
+        for line in ("role revoke-permission r b c", "user revoke-role bob r"):
+            run(f"{line} --dry-run")
+        assert run("user delete bob --dry-run") == {"would_delete": "bob", "roles": ["r"]}
+        assert run("role delete r --dry-run") == {"would_delete": "r", "permissions": 4}
+        for line in ("role revoke-permission r b d", "user revoke-role bob s", "user delete eve"):
+            assert '"not_found"' in run(line, code=1)
+            assert '"not_found"' in run(f"{line} --dry-run", code=1)
+        assert '"denied"' in run("get c --user bob:b", code=1)
         run("role revoke-permission r b c")
         found = [(each["key"], each["end"]) for each in run("role get r --user bob:b")]
         assert found == [("a", None), ("d", "e"), ("x", "")]
