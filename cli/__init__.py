@@ -15,7 +15,8 @@ Rules:
 - Results go to stdout, everything else to stderr. Every command supports `--output table|json`. The
   JSON is stable for scripts; the table is for people and may change.
 - Every wait is limited by `--timeout`. An error has the address or the setting, and what to do.
-- Exit codes are defined in one place, `cli.exits.ExitCode`.
+- Operations raise the errors of `cli.errors`, and know nothing of click. `cli.exits` has their exit
+  codes.
 
 Start reading at `cli/main.py`.
 """

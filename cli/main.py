@@ -65,7 +65,9 @@ COMMANDS = {
     "cluster": Entry(
         "cli.commands.cluster.main", "cluster", "Cluster status; recovery from a lost majority."
     ),
-    "backup": Entry("cli.commands.backup", "backup", "Back up a cluster; restore it, or topics."),
+    "backup": Entry(
+        "cli.commands.backup.main", "backup", "Back up a cluster; restore it, or topics."
+    ),
     "mirror": Entry(
         "cli.commands.mirror", "mirror", "Follow a Kafka or quorate; take over from it."
     ),
@@ -178,10 +180,8 @@ class LazyGroup(click.Group):
         """List the commands by task, from the tables alone."""
         width = max(map(len, COMMANDS))
         for task, names in TASKS.items():
-            rows = [(x.ljust(width), COMMANDS[x].summary) for x in names if x in COMMANDS]
-            if rows:
-                with formatter.section(task):
-                    formatter.write_dl(rows)
+            with formatter.section(task):
+                formatter.write_dl([(x.ljust(width), COMMANDS[x].summary) for x in names])
 
 
 @click.group(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
-from cli.errors import Unavailable
+from cli.errors import Denied, Unavailable
 from cli.kafka import quorum
 from cli.kafka.cluster_description import brokers, metadata
 from cli.kafka.configs import BROKER, Change, Owner, alter, no_broker
@@ -68,7 +68,13 @@ async def drain(
         )
     await set_draining(client, broker, dry_run=dry_run)
     listed = {topic.name or "" for topic in (await client.metadata()).topics}
-    await require_all_topics_visible(client, listed)
+    try:
+        await require_all_topics_visible(client, listed)
+    except Denied as error:
+        state = "" if dry_run else " is draining, but it"
+        raise Denied(
+            f"broker {broker}{state} may lead more: {error.reason}", error.advice
+        ) from None
     if dry_run:
         return await look(client, broker)
     return await wait_until_drained(client.network, broker, lambda: look(client, broker), wait_s)

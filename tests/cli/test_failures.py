@@ -124,7 +124,7 @@ def fails(quorate, clusters, quiet, monkeypatch):
 
 def test_every_command_has_a_row():
     known = {*NAMED, *GUARDED, *OPEN, *(name for some in ELSEWHERE.values() for name in some)}
-    assert {each.name for each in OF_CLUSTERS} - known == set()
+    assert {each.name for each in OF_CLUSTERS} == known
 
 
 def ways(names):

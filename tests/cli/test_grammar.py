@@ -68,7 +68,7 @@ def test_a_verb_is_one_of_five_or_has_a_reason():
         for name in LISTED
         if " " in name and name.split()[0] not in OWN_VERBS and name.split()[-1] not in VERBS
     }
-    assert unusual - excused == set()
+    assert unusual == excused
 
 
 def test_whatever_deletes_or_moves_has_a_dry_run():
@@ -83,7 +83,7 @@ def test_an_option_has_one_name(usual):
 
 
 def test_the_overview_has_each_command_under_one_task(quorate):
-    shown = [name for names in TASKS.values() for name in names if name in COMMANDS]
+    shown = [name for names in TASKS.values() for name in names]
     assert sorted(shown) == sorted(COMMANDS)
     assert re.search(r"\nSecurity:\n  user .*\n  acl ", quorate("--help").out)
 

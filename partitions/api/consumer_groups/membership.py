@@ -11,8 +11,8 @@ from typing import Generic, TypeVar
 from uuid import UUID
 
 from partitions.api.consumer_groups.services import GroupServices
-from partitions.api.consumer_groups.topic_patterns import matching
 from partitions.api.framework.context import Answer, CancellablePending, R, RequestContext
+from partitions.api.framework.topic_patterns import matching
 from partitions.coordinators.groups.classic.messages import (
     HeartbeatRequest,
     JoinAnswer,

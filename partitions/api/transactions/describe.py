@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from partitions import wire
-from partitions.api.consumer_groups.topic_patterns import matching_ids
 from partitions.api.framework.context import RequestContext
+from partitions.api.framework.topic_patterns import matching_ids
 from partitions.api.transactions.services import TransactionServices
 from partitions.coordinators.runtime.coordinator import State
 from partitions.coordinators.transactions.transaction import Status, Transaction

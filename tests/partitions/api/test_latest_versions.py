@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from partitions import wire
-from partitions.api.consumer_groups.topic_patterns import ALPHABET_MAX, matching_ids
+from partitions.api.framework.topic_patterns import ALPHABET_MAX, matching_ids
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Principal
 from tests.partitions.api.client import Client

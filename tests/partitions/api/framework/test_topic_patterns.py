@@ -8,7 +8,7 @@ from itertools import product
 
 import pytest
 
-from partitions.api.consumer_groups.topic_patterns import PATTERN_CHARACTERS_MAX, matching
+from partitions.api.framework.topic_patterns import PATTERN_CHARACTERS_MAX, matching
 from partitions.errors import ErrorCode, KafkaError
 
 NAMES = ["a", "ab", "a.b", "b-1", "B", "k_"]

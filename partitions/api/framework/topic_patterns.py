@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import Final, NamedTuple
 
-from partitions.api.consumer_groups.re2_syntax import (
+from partitions.api.framework.re2_syntax import (
     ALPHABET,
     WORD,
     Alternatives,
