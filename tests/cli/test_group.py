@@ -43,13 +43,14 @@ def described(quorate: Runner, group: str) -> Any:
 
 def test_groups_are_listed_by_name_state_and_type(quorate: Runner, broker: Broker) -> None:
     broker.run(resets.set_offsets(broker.client, "jobs", Kind.SHARE, {T0: 10}))
+    idle = described(quorate, "idle")["lag"]
     assert json.loads(quorate("group", "list", "-o", "json").out) == [
-        {"group": "busy", "state": "Stable", "type": "Classic", "simple": False},
-        {"group": "idle", "state": "Empty", "type": "Classic", "simple": True},
-        {"group": "jobs", "state": "Empty", "type": "Share", "simple": False},
+        {"group": "busy", "state": "Stable", "type": "Classic", "simple": False, "lag": 10},
+        {"group": "idle", "state": "Empty", "type": "Classic", "simple": True, "lag": idle},
+        {"group": "jobs", "state": "Empty", "type": "Share", "simple": False, "lag": 90},
     ]
     assert quorate("group", "list", "--state", "empty", "--type", "share").out.split() == [
-        "GROUP", "STATE", "TYPE", "jobs", "Empty", "Share",
+        "GROUP", "STATE", "TYPE", "LAG", "jobs", "Empty", "Share", "90",
     ]  # fmt: skip
 
 

@@ -15,6 +15,7 @@ from tests.partitions.storage.kit import batch
 SETTINGS = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users": "User:ANONYMOUS",
+    "offsets.topic.num.partitions": "1",
 }
 PREVIEWS = {
     "topic alter t -c retention.ms=1d": "would be done",
@@ -41,12 +42,16 @@ READS = ("Describe", "List", "Metadata", "ApiVersions", "FindCoordinator", "Offs
 
 @pytest.fixture
 def cluster(quorate, quiet, monkeypatch):
-    """Four brokers. Topic t has three records, of which group g has read one."""
+    """Four brokers; the last is empty. Topic t has three records, of which group g has read one."""
     cluster = SimCluster(1, 4, settings=SETTINGS)
     cluster.start()
     cluster.run(cluster.all_alive())
     send_commands_to(cluster, monkeypatch)
-    for words in ("topic create t u -p 1 -r 3", "topic reassign t --brokers 1,2,3"):
+    for words in (
+        "broker drain 4",
+        "topic create t u -p 1 -r 3",
+        "topic reassign t --brokers 1,2,3",
+    ):
         assert quorate(*words.split()).code == 0
     for _ in range(3):
         cluster.run(cluster.client().produce("t", 0, batch(-1, -1)))
@@ -55,6 +60,7 @@ def cluster(quorate, quiet, monkeypatch):
         "group reset-offsets g --topic t --to-offset 1 --execute",
         "acl create alice --produce t",
         "user create alice --generate",
+        "broker drain 4 --undo",
     ):
         assert quorate(*words.split()).code == 0
     return cluster
