@@ -30,6 +30,14 @@ def also_spelled(name: str, *flags: str, **form: Any) -> Callable[[Command], Com
     return click.option(name, *flags, cls=Spelling, hidden=True, expose_value=False, **form)
 
 
+def required(ctx: click.Context, parameter: click.Parameter, value: Any) -> Any:
+    """The callback of a renamed option that has to be given. With `required=True`, a comparison
+    of releases would see a new flag that old command lines lack."""
+    if value is None and not ctx.resilient_parsing:
+        raise click.MissingParameter(ctx=ctx, param=parameter)
+    return value
+
+
 def former_name(group: click.Group, name: str, now: str) -> None:
     """Let the group's command `now` also be called `name`."""
     former = copy(group.commands[now])

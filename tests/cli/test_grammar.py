@@ -117,5 +117,6 @@ def test_former_spellings_do_the_same(quorate, tmp_path):
         assert quorate("storage", "format", *words).code == 0
         for verb in ("show", "describe"):
             assert json.loads(quorate("storage", verb, data, "-o", "json").out)["node_id"] == 1
+    assert "Missing option '--data-dir'" in quorate("meta", "snapshot", "restore", __file__).err
     missing = str(tmp_path / "missing")
     assert "does not exist" in quorate("meta", "recover", "--directory", missing).err

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import click
 
 from cli.errors import Failed, PreconditionFailed
-from cli.input.former_spellings import also_spelled
+from cli.input.former_spellings import also_spelled, required
 from cli.input.paths import UserPath
 from cli.input.values import Mebibytes
 from cli.logs import FORMATS, configure
@@ -120,8 +120,8 @@ def _ports_tls(given: dict[str, Any]) -> PortsTls:
     "-d",
     "directory",
     type=UserPath(file_okay=False),
-    required=True,
-    help="The member's data directory; no other process may use it.",
+    callback=required,
+    help="The member's data directory; no other process may use it. [required]",
 )
 @also_spelled("directory", "--directory")
 @click.option(

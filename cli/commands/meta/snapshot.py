@@ -10,7 +10,7 @@ import click
 
 from cli.commands.meta.connecting import use
 from cli.errors import Failed, PreconditionFailed
-from cli.input.former_spellings import also_spelled
+from cli.input.former_spellings import also_spelled, required
 from cli.input.paths import InputFile, UserPath
 from cli.logs import configure
 from cli.shared_options import (
@@ -90,9 +90,9 @@ def _save_directory(directory: Path, file: Path) -> Saved:
     "--data-dir",
     "-d",
     "directory",
-    required=True,
+    callback=required,
     type=UserPath(),
-    help="Data directory of the first member; new, or empty.",
+    help="Data directory of the first member; new, or empty. [required]",
 )
 @also_spelled("directory", "--directory")
 @click.option(
