@@ -52,7 +52,8 @@ def _producer(options: dict[str, Any]) -> Producer:
 def produce(options: dict[str, Any]) -> dict[str, Any]:
     """As many messages as the client can hand over in `seconds`, all delivery reports awaited."""
     producer, topic, partitions = _producer(options), options["topic"], options["partitions"]
-    payload = os.urandom(options["size"])
+    start = bytes.fromhex(options.get("start", ""))
+    payload = start + os.urandom(options["size"] - len(start))
     problem = greet(producer, topic, partitions, payload)
     assert not problem, f"warm-up failed: {problem}"
     made = saturate(producer, topic, partitions, [payload], Span(options["seconds"]))

@@ -4,7 +4,7 @@ Without a part, these run in turn. goals: the table beside Apache Kafka, etcd an
 (`python -m bench.goals --help`; with ROWS, nothing else runs); start, compaction, validation, idle,
 groups, connections, sessions; members, commits, load and assignments of groups; storm, which
 starves the machine for up to four minutes; compaction-load: what compaction costs producers;
-registry (SUBJECTS).
+registry (SUBJECTS); schema-checks.
 
 These only run when they are named. counts: what brokers do for one operation, without timing
 (`python -m bench.counts --help`); produce, consume, latency, kafka and transactions: some rows of
@@ -47,6 +47,7 @@ from bench.goals.run import bench_goals
 from bench.large.console import bench_console
 from bench.large.run import bench_large
 from bench.queues import bench_queues
+from bench.registry.checks import bench_schema_checks
 from bench.registry.run import bench_registry
 from bench.rounds import Figures, in_turn
 from bench.scale import bench_scale
@@ -161,6 +162,7 @@ def _idle(cluster: BenchCluster, name: str) -> float:
 
 PARTS: dict[str, Callable[[BenchCluster], None]] = {
     "validation": bench_validation,
+    "schema-checks": bench_schema_checks,
     "idle": bench_idle,
     "groups": bench_groups,
     "connections": bench_connections,

@@ -88,6 +88,11 @@ class Kafka:
 
     def delete_topics(self, names: set[str]) -> None:
         """Delete topics; returns when they and their committed offsets are deleted."""
+        if "_schemas" in names:  # brokers protect it while it is compacted
+            from confluent_kafka.admin import ConfigResource
+
+            plain = ConfigResource("topic", "_schemas", {"cleanup.policy": "delete"})
+            self._admin.alter_configs([plain])[plain].result(ADMIN_S)
         if names:
             for deleted in self._admin.delete_topics(sorted(names)).values():
                 deleted.result(ADMIN_S)

@@ -18,6 +18,7 @@ from metadata.settings.definition import Alias, ConfigDef, Scope
 from metadata.settings.errors import InvalidConfig
 from metadata.settings.groups import OF_ONE_GROUP
 from metadata.settings.replication import REPLICATION
+from metadata.settings.schemas import SCHEMAS
 from metadata.settings.security import LISTENER_PREFIX, SECURITY, listener_config
 from metadata.settings.tiering import TIERING
 from metadata.settings.topics import TOPICS
@@ -29,7 +30,7 @@ HEALTH_WARNINGS = "health.warnings"
 
 CONFIGS: tuple[ConfigDef, ...] = tuple(
     sorted(
-        TOPICS + BROKERS + REPLICATION + CONSENSUS + SECURITY + TIERING,
+        TOPICS + BROKERS + REPLICATION + CONSENSUS + SECURITY + SCHEMAS + TIERING,
         key=lambda definition: definition.name,
     )
 )

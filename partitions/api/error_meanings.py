@@ -97,7 +97,8 @@ MEANINGS: dict[E, Meaning] = {
         "Choose another name.",
     ),
     E.NOT_ENOUGH_REPLICAS: Meaning(
-        "Fewer replicas are connected than `min.insync.replicas`; nothing was written.",
+        "Fewer replicas are connected than `min.insync.replicas`, or the schemas of records cannot "
+        "be looked up; nothing was written.",
         "Restart the missing brokers; clients retry.",
     ),
     E.NOT_ENOUGH_REPLICAS_AFTER_APPEND: Meaning(
@@ -189,7 +190,8 @@ MEANINGS: dict[E, Meaning] = {
     E.POLICY_VIOLATION: Meaning(
         "A limit is exceeded: 10,000 partitions per request, 200,000 in the cluster, 10,000 "
         "quotas, or groups or committed offsets of one partition of `__consumer_offsets`. Or "
-        "records of a topic with `cleanup.policy=compact` should be deleted. Or a producer "
+        "records of a topic with `cleanup.policy=compact` should be deleted, or the schema "
+        "registry's topic. Or a producer "
         "writes to a topic that a restore or a mirror is filling.",
         "The message says which; see [differences.md](differences.md).",
     ),
@@ -359,9 +361,10 @@ MEANINGS: dict[E, Meaning] = {
         "Stop those members first.",
     ),
     E.INVALID_RECORD: Meaning(
-        "A record for a compacted topic has no key. Or a batch is inconsistent or cut off.",
-        "Give every record a key, or change the topic's `cleanup.policy`. Anything else is a bug "
-        "in the client.",
+        "A record for a compacted topic has no key, or one for a topic that checks schemas names "
+        "none of its subject. Or a batch is inconsistent or cut off.",
+        "Give every record a key, or change the topic's `cleanup.policy`. Register the schema, and "
+        "use its serializer. Anything else is a bug in the client.",
     ),
     E.RESOURCE_NOT_FOUND: Meaning(
         "There is no such user, or it has no credential for the mechanism.",

@@ -19,6 +19,7 @@ from partitions.api.admin.services import AdminServices
 from partitions.api.admin.store_quorum import StoreView
 from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.data.fetch_sessions import FetchSessions
+from partitions.api.data.schema_checks import SchemaChecks
 from partitions.api.data.services import DataServices
 from partitions.api.discovery.services import DiscoveryServices
 from partitions.api.framework.authorization import Access
@@ -43,6 +44,7 @@ from partitions.api.transactions.services import TransactionServices
 from partitions.broker.component_settings import VOTERS
 from partitions.broker.group_settings import OwnSettings, share_rules
 from partitions.broker.object_store import ClusterObjectStore
+from partitions.broker.schema_lookup import SchemaLookup
 from partitions.coordinators.groups.coordinators import GroupCoordinators, ShareGroupExistence
 from partitions.coordinators.groups.settings import CoordinatorSettings
 from partitions.coordinators.groups.share.dead_letters import DeadLetterWriter
@@ -320,6 +322,13 @@ class BrokerServices:
         )
         responses = ByteBudget(min(RESPONSE_BUDGET_BYTES, budget_bytes))
         polls = ByteBudget(min(POLL_BUDGET_BYTES, budget_bytes))
+        lookup = SchemaLookup(
+            reactor=reactor,
+            rpc=rpc,
+            image=image,
+            partitions=partitions,
+            topic=settings.schemas_topic,
+        )
 
         self.for_data = DataServices(
             **base,
@@ -332,6 +341,7 @@ class BrokerServices:
             quotas=quotas,
             admission=coordinators.admission,
             fetch_sessions=FetchSessions(reactor, settings),
+            schemas=SchemaChecks(reactor, lookup),
         )
         self.for_discovery = DiscoveryServices(
             **base,

@@ -23,6 +23,8 @@ from raftlog.types import Buffer
 SCANNED_BYTES_MAX = 8 * 1024 * 1024
 """Decompressed bytes of a batch whose records are read on the event loop."""
 TIMESTAMP_MAX = 2**63 - 1
+START_BYTES = 5
+"""Serializers put a zero and the id of the schema in front."""
 _NULL = 1
 """The length of a null key or value, -1, as it is encoded."""
 
@@ -36,14 +38,17 @@ class Scanned(NamedTuple):
     """The numbers of the records without a key."""
     misnumbered: list[int]
     """The numbers of the records whose offset delta is not their number."""
+    key_starts: set[bytes]
+    value_starts: set[bytes]
+    """If asked for: the first START_BYTES of those that are not null; empty for shorter ones."""
 
 
-def scan_records(data: bytes, count: int) -> Scanned:
+def scan_records(data: bytes, count: int, *, keys: bool = False, values: bool = False) -> Scanned:
     """Check that `data` are exactly `count` records. Raises KafkaError(INVALID_RECORD), whose text
-    names the first broken one."""
-    found = Scanned([], [], [])
+    names the first broken one. `keys`, `values`: also collect how these start."""
+    found = Scanned([], [], [], set(), set())
     try:
-        end = _scan(data, count, found)
+        end = _scan(data, count, found, keys, values)
     except IndexError:
         reason = f"the data ends, and the batch counts {count} records"
         raise _malformed(found, reason) from None
@@ -58,10 +63,11 @@ def _malformed(found: Scanned, reason: str) -> KafkaError:
     return invalid(f"record {len(found.deltas)} of the batch is malformed: {reason}")
 
 
-def _scan(data: bytes, count: int, found: Scanned) -> int:  # noqa: C901 - calls would double its time
+def _scan(data: bytes, count: int, found: Scanned, keys: bool, values: bool) -> int:  # noqa: C901 - calls would double its time
     """Returns the position after the records."""
     add_delta = found.deltas.append
     end = 0
+    key_start = value_start = None
     for number in range(count):
         size, at = data[end], end + 1
         if size > 0x7F:
@@ -83,14 +89,27 @@ def _scan(data: bytes, count: int, found: Scanned) -> int:  # noqa: C901 - calls
         if length == _NULL:
             found.keyless.append(number)
         else:
+            first = at
             at = at + (length >> 1) if not length & 0x81 else _skip(data, at - 1)
-        length = data[at]
+            if keys:
+                while data[first - 1] > 0x7F:
+                    first += 1
+                start = data[first : first + START_BYTES] if at - first >= START_BYTES else b""
+                if start != key_start:
+                    found.key_starts.add(key_start := start)
+        length, first = data[at], at + 1
         if not length & 0x81:
             at += 1 + (length >> 1)
         elif not length & 1 and data[at + 1] < 0x80:
             at += 2 + ((length & 0x7F | data[at + 1] << 7) >> 1)
         else:
             at = _skip(data, at)
+        if values and length != _NULL:
+            while data[first - 1] > 0x7F:
+                first += 1
+            start = data[first : first + START_BYTES] if at - first >= START_BYTES else b""
+            if start != value_start:
+                found.value_starts.add(value_start := start)
         at = _skip_headers(data, at, end) if data[at] else at + 1
         if at != end or size & 1 or end > len(data):
             raise invalid("its content does not fill its length")

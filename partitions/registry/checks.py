@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from partitions.registry import formats, names
+from partitions.registry import foreign, formats, names
 from partitions.registry.changes import LATEST
 from partitions.registry.codes import Code, Refusal
 from partitions.registry.formats.limits import (
@@ -26,6 +26,8 @@ from partitions.registry.records import Config, Metadata, Reference, SchemaValue
 from partitions.registry.state import Schema, State, Version
 
 VERSION_PROPERTY: Final = "confluent:version"
+SIMILAR_MAX: Final = 200
+"""So many of the latest Protobuf schemas with the same messages are compared with a new one."""
 
 
 class Draft(NamedTuple):
@@ -248,6 +250,29 @@ def find(
         if wanted[new.is_normalized] in known[new.is_normalized :: 3] or wanted[2] in known[2::3]:
             return each
     return None
+
+
+def other_layouts(state: State, draft: Draft, new: Candidate, known: Sequence[Schema]) -> list[str]:
+    """The text of an equal Protobuf schema that another registry has stored. Each has its own
+    layout, so `spellings` cannot name it."""
+    if draft.type != "PROTOBUF" or draft.id >= 0:
+        return []
+    heads = [f"message {name.rpartition('.')[2]}" for name in new.parsed.message_names()[:3]]
+    similar = [
+        each
+        for each in known
+        if each.type == "PROTOBUF" and all(head in each.value.schema for head in heads)
+        if _has_same_context(new.value, each) and each.value.schema != new.value.schema
+    ]
+    wanted = (
+        [foreign.statements(text) for text in (draft.text, new.value.schema)] if similar else []
+    )
+    for each in similar[-SIMILAR_MAX:]:
+        if foreign.statements(each.value.schema) in wanted:
+            own = _digests(new.parsed, is_sorted=False)[new.is_normalized]
+            if own in _spellings(state, each)[new.is_normalized :: 3]:
+                return [each.value.schema]
+    return []
 
 
 def _has_same_context(value: SchemaValue, schema: Schema) -> bool:

@@ -92,7 +92,7 @@ def is_respelled(kind: str, one: str, other: str) -> bool:
     if one == other:
         return True
     if kind == "PROTOBUF":
-        return sorted(_statements(one)) == sorted(_statements(other))
+        return statements(one) == statements(other)
     try:
         first, second = (msgspec.json.decode(each) for each in (one, other))
         return msgspec.json.encode(first, order="sorted") == msgspec.json.encode(
@@ -100,6 +100,11 @@ def is_respelled(kind: str, one: str, other: str) -> bool:
         )
     except (msgspec.MsgspecError, RecursionError):
         return False
+
+
+def statements(text: str) -> list[tuple[str, ...]]:
+    """What a .proto file says, whatever its layout and order."""
+    return sorted(_statements(text))
 
 
 def _statements(text: str) -> Iterator[tuple[str, ...]]:

@@ -13,16 +13,15 @@ from typing import Any, Final
 
 from partitions import wire
 from partitions.client import Client, ClientError, Leader, TopicPartition, offsets, records, results
-from partitions.errors import ErrorCode, KafkaError
+from partitions.errors import ErrorCode
 from partitions.records import (
     BatchHeader,
     ControlType,
-    iter_records,
     parse_end_txn_marker,
     split_batches,
 )
 from partitions.registry.codes import Code, Refusal
-from partitions.registry.state import REASONS_KEPT, Skipped, State
+from partitions.registry.state import REASONS_KEPT, State
 
 Lock = AbstractAsyncContextManager[Any]
 """It admits its waiters in order."""
@@ -203,13 +202,7 @@ class Reader:
         self.changes += 1
         if header.base_offset == self.awaited:
             self.awaited = None
-        state = self._filling
-        try:
-            for record in iter_records(batch, errors="replace"):
-                if record.offset >= self.position:
-                    state.apply(record)
-        except KafkaError as error:
-            state.skip(Skipped(header.base_offset, None, str(error)), ids=header.records_count)
+        self._filling.apply_batch(header, batch, self.position)
 
 
 def explained(error: ClientError) -> str:

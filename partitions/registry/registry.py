@@ -173,7 +173,10 @@ class Registry:
             if found := await self._find(state, basis, draft, _may_be_repeated(basis, draft)):
                 return Registered(found.number, found.schema)
             _check_permitted(state, subject, basis, draft)
-        work = partial(_checked, state, subject, basis, draft)
+        known = (
+            list(state.context(basis.context).schemas.values()) if draft.type == "PROTOBUF" else []
+        )
+        work = partial(_checked, state, subject, basis, draft, known)
         value, spellings = await self._host.blocking(work, is_check=True)
         number = draft.version if draft.version > 0 else basis.next_version
 
@@ -217,7 +220,7 @@ def _check_permitted(state: State, subject: str, basis: Basis, draft: Draft) -> 
 
 
 def _checked(
-    state: State, subject: str, basis: Basis, draft: Draft
+    state: State, subject: str, basis: Basis, draft: Draft, known: list[Schema]
 ) -> tuple[SchemaValue, list[str]]:
     """The value of a new version and its other spellings, if it is valid and compatible. An import
     is not checked."""
@@ -229,4 +232,5 @@ def _checked(
             f'"{subject}", details: [{", ".join(why)}]'
         )
         raise Refusal(Code.INCOMPATIBLE_SCHEMA, text)
-    return checks.completed(basis, draft, new), new.spellings
+    spellings = [*new.spellings, *checks.other_layouts(state, draft, new, known)]
+    return checks.completed(basis, draft, new), spellings

@@ -15,7 +15,8 @@ from typing import Final, NamedTuple
 from msgspec import MsgspecError, Struct
 from msgspec.json import Decoder
 
-from partitions.records import Record
+from partitions.errors import KafkaError
+from partitions.records import BatchHeader, Record, iter_records
 from partitions.registry import foreign, names, records
 from partitions.registry.records import NUMBER_MAX, Config, Entity, Key, SchemaValue
 
@@ -226,6 +227,15 @@ class State:
         return [rival for rival, each in self._rivals.items() if (each.context, each.id) == wanted]
 
     # --- records
+
+    def apply_batch(self, header: BatchHeader, batch: memoryview, start: int) -> None:
+        """Take the records of a committed batch into account, from the offset `start` on."""
+        try:
+            for record in iter_records(batch, errors="replace"):
+                if record.offset >= start:
+                    self.apply(record)
+        except KafkaError as error:
+            self.skip(Skipped(header.base_offset, None, str(error)), ids=header.records_count)
 
     def apply(self, record: Record) -> None:
         """Take the next committed record into account."""

@@ -166,7 +166,8 @@ def test_a_topic_with_every_setting_of_kafka(shared_cluster: Cluster) -> None:
         "remote.log.restore.into",
         "remote.log.restore.offsets",
     }
-    assert set(client.describe()) == {*settings, *ours}
+    described = {name for name in client.describe() if not name.startswith("confluent.")}
+    assert described == {*settings, *ours}
 
 
 def test_loggers_of_one_broker_change_while_it_runs(shared_cluster: Cluster) -> None:

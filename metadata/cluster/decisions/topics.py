@@ -12,7 +12,13 @@ from metadata.cluster.decisions.imports import check_import
 from metadata.cluster.decisions.placement import Candidate, Replicas, extend, place
 from metadata.cluster.decisions.tiering import require_tiering_level, tier_topic
 from metadata.cluster.errors import ErrorCode, MetadataError
-from metadata.cluster.feature_levels import COMPACTION, DEAD_LETTERS, KAFKAS_VALUES, require_level
+from metadata.cluster.feature_levels import (
+    COMPACTION,
+    DEAD_LETTERS,
+    KAFKAS_VALUES,
+    SCHEMA_CHECKS,
+    require_level,
+)
 from metadata.cluster.image import MetadataImage, Topic
 from metadata.cluster.image.draft import collision_name
 from metadata.cluster.internal_topics import INTERNAL_TOPICS
@@ -353,6 +359,8 @@ def require_readable(
     letters = [value for name, value in configs.items() if name.startswith("errors.deadletter")]
     if any(value not in (None, "false") for value in letters):
         require_level(image, DEAD_LETTERS, "dead letters of share groups")
+    if any(name.startswith("confluent.") and value is not None for name, value in configs.items()):
+        require_level(image, SCHEMA_CHECKS, "checks of the schemas of records")
     require_tiering_level(image, configs)
     if "" in policies:
         require_level(image, KAFKAS_VALUES, "topics without a cleanup policy")

@@ -159,6 +159,7 @@ def delete(
             answer.name, answer.topic_id = topic.name, topic.topic_id
             if name is not None and times[None, topic.topic_id]:
                 raise KafkaError(ErrorCode.INVALID_REQUEST, "the topic is given by name and by id")
+            _check_not_registry(services, topic)
             items.ask(answer, {"topic_id": topic.topic_id}, f"topic:{topic.name}")
         except KafkaError as error:
             items.refuse(answer, error.code, error.message)
@@ -167,6 +168,20 @@ def delete(
     return services.calls.forward(
         context, DELETE_TOPICS, {}, items, body, request.timeout, mutations=quota
     )
+
+
+def _check_not_registry(services: AdminServices, topic: Topic) -> None:
+    """A copy that is still being filled has served nobody."""
+    if topic.name == services.settings.schemas_topic:
+        settings = services.configs.of_topic(topic.name)
+        is_copy = "import.source" in services.image().topic_config(topic.name)
+        if settings["cleanup.policy"].text == "compact" and not is_copy:
+            raise KafkaError(
+                ErrorCode.POLICY_VIOLATION,
+                f"{topic.name} has the schemas of the schema registry, and no record that names "
+                "one could be decoded without it. To delete it anyway, first run `quorate topic "
+                f"alter {topic.name} --config cleanup.policy=delete`",
+            )
 
 
 def _deletions(request: delete_topics.DeleteTopicsRequest) -> list[tuple[str | None, bytes]]:

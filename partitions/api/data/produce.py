@@ -148,13 +148,7 @@ class _Produce(Gather[schema.ProduceResponse]):
                 self._append(topic, replica, part.records, acks, answer)
             except KafkaError as error:
                 self._refuse(topic, answer, error.code, error.message)
-                if isinstance(error, RecordsRefused):
-                    answer.record_errors = [
-                        schema.BatchIndexAndErrorMessage(
-                            batch_index=at, batch_index_error_message=text
-                        )
-                        for at, text in error.records
-                    ]
+                _name_records(answer, error)
                 header = _readable(part.records)
                 if header is not None:
                     self.note_refused(name, part.index, header, error.code)
@@ -184,14 +178,20 @@ class _Produce(Gather[schema.ProduceResponse]):
         return topic, None
 
     def _append(
-        self, topic: Topic, replica: Replica, records: memoryview | None, acks: int, answer: _Part
+        self,
+        topic: Topic,
+        replica: Replica,
+        records: memoryview | None,
+        acks: int,
+        answer: _Part,
+        has_waited: bool = False,
     ) -> None:
         header = _only_batch(records, self._context.api_version)
         assert records is not None
         if header.transactional and self.transactional is None:
             text = "a transactional batch in a request without transactional_id"
             raise KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, text)
-        now_ms = self._services.reactor.wall_ms()
+        now_ms, sent = self._services.reactor.wall_ms(), records
         try:
             records, header = accepted(
                 replica, records, self._checks, now_ms, self._may_recompress, header
@@ -200,6 +200,9 @@ class _Produce(Gather[schema.ProduceResponse]):
             if error.code in (ErrorCode.INVALID_RECORD, ErrorCode.INVALID_TIMESTAMP):
                 answer.log_start_offset = replica.log_start_offset
             raise
+        if (self._checks.starts is not None or self._services.schemas.waiting) and not has_waited:
+            if self._waits_for_schemas(topic, replica, sent, acks, answer):
+                return
         if header.transactional and self.transactional is not None:
             if acks != ALL:
                 text = f"acks is {acks}; transactions need acks=all"
@@ -209,6 +212,49 @@ class _Produce(Gather[schema.ProduceResponse]):
                 self._wait(topic, replica, bytearray(records), header, acks, answer)
                 return
         self._append_checked(topic, replica, records, header, acks, answer)
+
+    def _waits_for_schemas(
+        self, topic: Topic, replica: Replica, records: memoryview, acks: int, answer: _Part
+    ) -> bool:
+        origin = (self._context.connection_id, replica.group)
+        go_on = guarded(self._context, partial(self._has_waited, topic, replica, acks, answer))
+        schemas, starts = self._services.schemas, self._checks.starts
+        if not schemas.holds(origin, topic, replica.config, records, starts, go_on):
+            return False
+        answer.error_code, answer.error_message = _OPEN_CODE, _OPEN_MESSAGE
+        self.expect()
+        return True
+
+    def _has_waited(
+        self,
+        topic: Topic,
+        replica: Replica,
+        acks: int,
+        answer: _Part,
+        records: memoryview,
+        error: KafkaError | None,
+    ) -> None:
+        """The schemas of a batch have been looked up. It goes on like a request of its own."""
+        header = parse_header(records)
+        if self.done:
+            self.note_refused(topic.name, answer.index, header, ErrorCode(_OPEN_CODE))
+            return
+        self._checks = RecordChecks(self._services.settings.validates_records)
+        if self.transactional is not None:
+            self.transactional = self.transactional.anew()
+        if error is None:
+            try:
+                self._append(topic, replica, records, acks, answer, True)
+            except KafkaError as refusal:
+                error = refusal.with_traceback(None)
+            finally:
+                if self.transactional is not None:
+                    self.transactional.ask()
+        if error is not None:
+            self._refuse(topic, answer, error.code, error.message)
+            _name_records(answer, error)
+            self.note_refused(topic.name, answer.index, header, error.code)
+        self.arrived()
 
     def _may_recompress(self) -> bool:
         """For a moment; later batches of the request keep the codec of their producer."""
@@ -408,6 +454,14 @@ def handle(
         return None
     when_us = write_due_us(context, request.timeout)
     return produce.start(schema.ProduceResponse(responses=topics), services.timeouts, when_us)
+
+
+def _name_records(answer: _Part, error: KafkaError) -> None:
+    if isinstance(error, RecordsRefused):
+        answer.record_errors = [
+            schema.BatchIndexAndErrorMessage(batch_index=at, batch_index_error_message=text)
+            for at, text in error.records
+        ]
 
 
 def _follows_refused(code: ErrorCode, header: BatchHeader) -> KafkaError:

@@ -1,9 +1,9 @@
 """The checks of a produced batch that need its records: their form, keys and timestamps.
 
-Usually the header is trusted, and no record is decoded. They are decoded if the topic is compacted,
-with `log.record.validation=records`, and if the header's timestamps are unset or out of the topic's
-range. The header then gets the true maximum, as in Kafka, and a refusal names the records
-(KIP-467).
+Usually the header is trusted, and no record is decoded. They are decoded if the topic is compacted
+or checks schemas, with `log.record.validation=records`, and if the header's timestamps are unset or
+out of the topic's range. The header then gets the true maximum, as in Kafka, and a refusal names
+the records (KIP-467).
 """
 
 from __future__ import annotations
@@ -44,6 +44,18 @@ class RecordsRefused(KafkaError):
         """(number in the batch, reason)."""
 
 
+class Starts:
+    """How the keys and values of a batch begin, for `schema_checks`."""
+
+    __slots__ = ("keys", "may_have_headers", "values")
+
+    def __init__(self, data: bytes, found: Scanned) -> None:
+        self.keys = found.key_starts
+        self.values = found.value_starts
+        self.may_have_headers = b"_schema_id" in data
+        """Headers that name a schema."""
+
+
 class _TooMuchWork(KafkaError):
     """The batch was not decoded."""
 
@@ -52,13 +64,15 @@ class RecordChecks:
     """The checks for one request. A few hundred bytes may expand to a million records, so their
     number is limited."""
 
-    __slots__ = ("_always", "_left", "_names_left")
+    __slots__ = ("_always", "_left", "_names_left", "starts")
 
     def __init__(self, always: bool = False) -> None:
         """`always`: decode the records of every batch."""
         self._always = always
         self._left = RECORDS_MAX
         self._names_left = NAMED_MAX
+        self.starts: Starts | None = None
+        """Of the last batch, if its topic checks schemas."""
 
     def check(
         self, batch: memoryview, header: BatchHeader, config: TopicConfig, now_ms: int
@@ -66,7 +80,11 @@ class RecordChecks:
         """The batch as it is stored; it may be changed in place. Raises KafkaError: INVALID_RECORD,
         INVALID_TIMESTAMP, CORRUPT_MESSAGE or MESSAGE_TOO_LARGE. Producers repeat a batch that gets
         NOT_ENOUGH_REPLICAS: the ones before it took too long."""
-        needed = self._always or config.compacts
+        self.starts = None
+        has_schemas = (
+            config.confluent_value_schema_validation or config.confluent_key_schema_validation
+        )
+        needed = is_required = self._always or config.compacts or has_schemas
         accepted = None
         if config.message_timestamp_type == "CreateTime":
             accepted = range(
@@ -77,16 +95,18 @@ class RecordChecks:
         elif header.attributes & APPEND_TIME:
             text = "is marked LogAppendTime, which only brokers do"
             numbers = range(min(header.records_count, self._names_left))
-            raise self._refused(ErrorCode.INVALID_TIMESTAMP, [(each, text) for each in numbers])
+            raise self.refused(ErrorCode.INVALID_TIMESTAMP, [(each, text) for each in numbers])
         if not needed:
             return batch, header
         try:
             data, found = self._decode(batch, header, config)
         except _TooMuchWork:
-            if self._always or config.compacts or accepted is None:
+            if is_required or accepted is None:
                 raise
             return _by_header(batch, header, accepted, now_ms)
         self._check_records(header, found, config.compacts, accepted)
+        if has_schemas:
+            self.starts = Starts(data, found)
         if found.misnumbered:
             batch, header = _with_offsets_in_order(header, data, found)
         if accepted is None:
@@ -114,7 +134,12 @@ class RecordChecks:
                 raise _TooMuchWork(error.code, error.message) from None
             raise
         self._left -= max(count, (len(data) - len(body)) // _EXPANDED_RECORD_BYTES)
-        return data, scan_records(data, count)
+        return data, scan_records(
+            data,
+            count,
+            keys=config.confluent_key_schema_validation,
+            values=config.confluent_value_schema_validation,
+        )
 
     def _check_records(
         self, header: BatchHeader, found: Scanned, needs_keys: bool, accepted: range | None
@@ -134,9 +159,10 @@ class RecordChecks:
         if reasons:
             only_keys = len(reasons) == len(keyless)
             code = ErrorCode.INVALID_RECORD if only_keys else ErrorCode.INVALID_TIMESTAMP
-            raise self._refused(code, sorted(reasons.items()))
+            raise self.refused(code, sorted(reasons.items()))
 
-    def _refused(self, code: ErrorCode, reasons: list[tuple[int, str]]) -> RecordsRefused:
+    def refused(self, code: ErrorCode, reasons: list[tuple[int, str]]) -> RecordsRefused:
+        """The error for records, each with its number and the rest of a sentence."""
         named = [
             (number, f"record {number} of the batch {reason}")
             for number, reason in reasons[: max(1, self._names_left)]

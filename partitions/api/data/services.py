@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 
 from partitions.api.data.fetch_sessions import FetchSessions
 from partitions.api.data.refused_batches import RefusedBatches
+from partitions.api.data.schema_checks import SchemaChecks
 from partitions.api.data.transactional_batches import WaitingBatches
 from partitions.api.framework.byte_budget import ByteBudget
 from partitions.api.framework.leadership import Leadership
@@ -30,5 +31,6 @@ class DataServices(BaseServices):
     quotas: ClientQuotas
     admission: Admission
     fetch_sessions: FetchSessions
+    schemas: SchemaChecks
     refused_batches: RefusedBatches = field(default_factory=RefusedBatches)
     waiting_batches: WaitingBatches = field(default_factory=WaitingBatches)

@@ -109,6 +109,12 @@ class TransactionalBatches:
         self._producer: Producer | None = None
         self._waiting: list[_Waiting] = []
 
+    def anew(self) -> TransactionalBatches:
+        """For a batch of the same request that comes after `ask`."""
+        return TransactionalBatches(
+            self._admission, self._all, self._transactional_id, self._version
+        )
+
     def check(self, header: BatchHeader) -> None:
         """Raise KafkaError if another batch of the request has another producer: clients do not do
         that, and each producer would need a question of its own."""

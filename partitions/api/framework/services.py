@@ -43,6 +43,7 @@ class ApiSettings:
         live = self._live
         self.auto_create_topics = live.switch("auto.create.topics.enable")
         self.delete_topics = live.switch("delete.topic.enable")
+        self.schemas_topic = live.text("schema.registry.topic")
         self.fetch_max_bytes = live.integer("fetch.max.bytes")
         self.described_partitions_max = live.integer("max.request.partition.size.limit")
         self.fetch_sessions_max = live.integer("max.incremental.fetch.session.cache.slots")

@@ -100,3 +100,10 @@ def test_a_cluster_of_a_later_level_is_refused_with_a_sentence() -> None:
     with pytest.raises(UnknownRecord, match=later):
         machine.apply(encode_entry([FeatureLevelSet(LEVEL_MAX + 1)]), LogPosition(2, 1, 2))
     assert machine.image.feature_level == LEVEL_MAX
+
+
+def test_checks_of_schemas_need_level_8() -> None:
+    image = after(former_cluster(), [FeatureLevelSet(7)])
+    with pytest.raises(MetadataError, match="schemas of records need feature level 8"):
+        alter(image, TOPIC, "confluent.value.schema.validation", "true")
+    alter(after(image, [FeatureLevelSet(8)]), TOPIC, "confluent.value.schema.validation", "true")

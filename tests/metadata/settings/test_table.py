@@ -31,6 +31,8 @@ OURS = (
     "broker.drain.",
     "broker.workers",
     "compaction.",
+    "confluent.",
+    "schema.registry.",
     "follower.catch.up.",
     "import.",
     "log.read.",
@@ -154,7 +156,7 @@ def test_dynamic_values_are_short_enough_for_any_entry(definition: ConfigDef) ->
     if definition.scope is not Scope.BROKER:
         assert definition.dynamic
         for text in (definition.default, " " * 20_000 + str(definition.default)):
-            assert len(definition.normal(str(text))) <= 32
+            assert len(definition.normal(str(text))) <= 64
 
 
 @pytest.mark.parametrize(

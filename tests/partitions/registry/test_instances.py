@@ -10,7 +10,7 @@ import pytest
 
 from jepsen import runs
 from jepsen.clients.schemas import text_of
-from partitions.client import topics
+from partitions.client import ClientError, configs, topics
 from partitions.records import Record
 from partitions.registry import reader, records, topic, writer
 from partitions.registry.checks import Basis
@@ -285,6 +285,11 @@ def test_a_topic_that_was_created_again_is_not_mistaken_for_the_old_one() -> Non
     cluster = started()
     one, client = Instance(cluster), cluster.client()
     cluster.run(one.register("s", 1))
+    with pytest.raises(ClientError, match=r"cleanup.policy=delete"):
+        cluster.run(topics.delete(client, TOPIC))
+    cluster.run(
+        configs.alter(client, configs.ResourceType.TOPIC, {TOPIC: {"cleanup.policy": "delete"}})
+    )
     cluster.run(topics.delete(client, TOPIC))
     cluster.run(topic.prepare(client, TOPIC))
     assert len(cluster.replicas(TOPIC, 0)) == 3

@@ -210,6 +210,21 @@ def test_what_karapace_has_sorted_is_found_and_a_review_names_the_rest() -> None
     cluster.run(check())
 
 
+def test_protobuf_in_another_layout_keeps_its_id_in_a_new_subject() -> None:
+    cluster = started()
+    start, messages = 'syntax = "proto3"; ', ["message M { N n = 1; }", "message N {}"]
+
+    async def check() -> None:
+        stored = "\n".join([start, *messages])
+        await mirror(cluster, schema("a", 1, 1, schema=stored, schemaType="PROTOBUF"))
+        registry = Instance(cluster).registry
+        for number, order in enumerate([messages, messages[::-1]], 1):
+            draft = Draft(start + " ".join(order), "PROTOBUF")
+            assert (await registry.register(f"new-{number}", draft)).schema.id == number
+
+    cluster.run(check())
+
+
 def test_a_new_reference_means_the_winner_of_a_race() -> None:
     cluster = started()
     winner, loser = (json.dumps({"type": "fixed", "name": "F", "size": n}) for n in (1, 2))

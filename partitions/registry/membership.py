@@ -1,0 +1,66 @@
+"""Does a schema belong to a topic? Brokers ask that, and so no schema is parsed here."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+import msgspec
+
+from metadata.settings.schemas import RECORD_NAME, TOPIC_NAME
+from partitions.registry import names
+from partitions.registry.state import Schema, State
+
+_PACKAGE: Final = re.compile(r"(?:^|[;}])[ \t]*+package\s++([\w.]++)\s*+;", re.MULTILINE)
+
+
+class _Head(msgspec.Struct):
+    type: object = None
+    name: str | None = None
+    namespace: str | None = None
+    title: str | None = None
+
+
+def belongs(state: State, topic: str, field: str, strategy: str, wanted: int | bytes) -> bool:
+    """`wanted` is an id or a guid, and `field` is `key` or `value`. A soft-deleted version counts,
+    since consumers can still decode with it. Only an alias leads out of the default context."""
+    own = state.aliased(f"{topic}-{field}") if strategy == TOPIC_NAME else ""
+    if isinstance(wanted, bytes):
+        found = state.guids.get(wanted, [])
+    else:
+        schemas = state.context(names.context_of(own)).schemas
+        found = [schemas[wanted]] if wanted in schemas else []
+    if own:
+        return any(subject == own for each in found for subject, _ in each.uses)
+    prefix = "" if strategy == RECORD_NAME else f"{topic}-"
+    return any(
+        _has_name(
+            each, {one.removeprefix(prefix) for one, _ in each.uses if one.startswith(prefix)}
+        )
+        for each in found
+    )
+
+
+def _has_name(schema: Schema, candidates: set[str]) -> bool:
+    """Is one of these the full name of its record, its title, or one of its messages?"""
+    text = schema.value.schema
+    if schema.type != "PROTOBUF":
+        return _name_of(text, is_avro=schema.type == "AVRO") in candidates
+    package = f"{found[1]}." if (found := _PACKAGE.search(text)) else ""
+    messages = set(re.findall(r"message\s++(\w++)", text))
+    inner = (each.removeprefix(package) for each in candidates if each.startswith(package))
+    return any(messages.issuperset(each.split(".")) for each in inner)
+
+
+def _name_of(text: str, *, is_avro: bool) -> str | None:
+    try:
+        head = msgspec.json.decode(text, type=_Head | str)
+    except (msgspec.MsgspecError, RecursionError):
+        return None
+    if isinstance(head, str):
+        return head
+    if not is_avro:
+        return head.title
+    if head.name is None:
+        return str(head.type)
+    return f"{head.namespace}.{head.name}" if head.namespace and "." not in head.name else head.name
