@@ -94,6 +94,10 @@ class Browser:
         size = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False}
         self._devtools("Emulation.setDeviceMetricsOverride", **size)
 
+    def in_zone(self, name: str) -> None:
+        """Set the time zone, until `forget`."""
+        self._devtools("Emulation.setTimezoneOverride", timezoneId=name)
+
     def screenshot(self, path: Path | str) -> None:
         """Of the screen, as PNG."""
         Path(path).write_bytes(b64decode(self._devtools("Page.captureScreenshot")["data"]))
@@ -106,6 +110,7 @@ class Browser:
         """Leave the page, and remove all cookies."""
         self.open("about:blank")
         self._devtools("Network.clearBrowserCookies")
+        self.in_zone("")
 
     def _devtools(self, command: str, **parameters: Any) -> Any:
         return self("goog/cdp/execute", cmd=command, params=parameters)

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from contextlib import closing
 from typing import TYPE_CHECKING
 
 import click
 
 from cli.commands.listening import listener_options
+from cli.errors import Invalid
 from cli.input.addresses import AddressText
 from cli.servers.web import extras
 from cli.servers.web.listener import Listener
@@ -31,6 +33,12 @@ ADMIN_PORT = 9644
     help="A broker's admin port, for the plots. May be repeated. [default: those that the brokers "
     "name]",
 )
+@click.option(
+    "--base-path",
+    default="",
+    metavar="PATH",
+    help="Serve below this path, such as /kafka, for a proxy that passes it on.",
+)
 @click.option("--dev-fd", type=click.IntRange(min=0), hidden=True)
 @listener_options(PORT)
 @output_option
@@ -39,6 +47,7 @@ ADMIN_PORT = 9644
 def console(
     read_only: bool,
     admin_ports: tuple[Address, ...],
+    base_path: str,
     dev_fd: int | None,
     listener: Listener,
     output: str,
@@ -50,6 +59,9 @@ def console(
     users log in with their own names and passwords; those among the client's settings are not used.
     It needs the extra `console`.
     """
+    base = f"/{base_path.strip('/')}".rstrip("/")
+    if not re.fullmatch(r"(/[A-Za-z0-9_~-][A-Za-z0-9._~-]*)*", base):
+        raise Invalid("--base-path has letters, digits and ._~- between slashes, such as /kafka")
     extras.require("The console", "console", extras.CONSOLE)
     import trio
 
@@ -73,9 +85,9 @@ def console(
     async def serve() -> None:
         async with trio.open_nursery() as nursery:
             dev = None if dev_fd is None else RemoteControl(dev_fd)
-            site = Site(logins, nursery, plotted, read_only, dev)
+            site = Site(logins, nursery, plotted, read_only, dev, base_path=base)
             nursery.start_soon(keep_running, port.boundary, "metrics", site.keep)
-            _announce(port.url, logins, read_only, output)
+            _announce(port.url + base, logins, read_only, output)
             await server.serve(app.Console(site), port, body_bytes_max=guards.BODY_BYTES_MAX)
 
     with running.listening(listener, has_login=logins.required) as port:

@@ -17,7 +17,7 @@ from cli.input.completion import complete_groups, complete_topics
 from cli.input.names import name_argument
 from cli.input.values import Amount, Moment, as_given
 from cli.kafka import clients
-from cli.kafka.group_reader import GroupReader, arrived
+from cli.kafka.group_reader import GroupReader, Wants, arrived
 from cli.kafka.topic_partitions import PartitionSelection, Place, existing_in
 from cli.records.ranges import LAST_MAX, Ranges, Selection, by_time, last_records, named, ranges_of
 from cli.records.rendering import (
@@ -147,7 +147,7 @@ def _selection(given: dict[str, Any]) -> Selection:
 @click.command(
     epilog="Example: quorate consume orders --until-end --format '%p %o %k=%s\\n'"
     "    or, one JSON object per line: quorate consume orders refunds --last 10 --output json"
-    "    or: quorate consume orders --since 2h --until 1h"
+    "    or: quorate consume orders --since 2h --until 1h --field 'total>100'"
 )
 @selection_options
 @click.option(
@@ -195,6 +195,21 @@ def _selection(given: dict[str, Any]) -> Selection:
     is_flag=True,
     help="Print keys and values that name a schema of the registry as JSON; others as usual.",
 )
+@click.option(
+    "--contains",
+    default="",
+    metavar="TEXT",
+    help="Only records with this text in the key, the value or a header (name=value), in any case.",
+)
+@click.option("--regex", is_flag=True, help="--contains is a regular expression in RE2's syntax.")
+@click.option(
+    "--field",
+    "fields",
+    multiple=True,
+    metavar="CONDITION",
+    help="Only records whose JSON has such a field: customer.country=DE, total>100, key.id!=7, or "
+    "name~text for a part. May be repeated.",
+)
 @kafkas_property_option(
     "for print.key and the like use --format '%k\\t%s\\n' or --output json, and for "
     "schema.registry.url --decode with --schema-registry"
@@ -212,6 +227,9 @@ def consume(
     key_encoding: str,
     value_encoding: str,
     decode: bool,
+    contains: str,
+    regex: bool,
+    fields: tuple[str, ...],
     output: str,
     target: Target,
 ) -> None:
@@ -222,6 +240,10 @@ def consume(
     With --group the partitions are shared with its other members, and records are committed after
     they were printed: at least once delivery. --until-end then stops at the end of all partitions
     that are assigned to this member.
+
+    --contains and --field search JSON without its escapes, and with --decode also what has a
+    schema. --count counts the matches. --last does not: it chooses the records that are searched. A
+    group also commits the records that do not match.
 
     --timeout limits the wait for the end offsets of partitions. The wait for new records is only
     limited with --until-end, --until, --last and --timeout-ms.
@@ -234,6 +256,13 @@ def consume(
         decoding = Decoding(target, headers)
     elif is_given("schema_registry"):
         raise Invalid("--schema-registry is only used with --decode")
+    wants: Wants | None = None
+    if contains or fields:
+        from cli.records.selecting import MessageFilter
+
+        wants = MessageFilter(contains, fields, regex=regex, headers=headers, decoding=decoding)
+    if regex and not contains:
+        raise Invalid("--regex is only used with --contains")
     how: dict[str, Any] = {"terminal": sys.stdout.isatty(), "headers": headers, "decode": decoding}
     if output == "json":
         printer = json_lines(*encodings, **how)
@@ -244,10 +273,10 @@ def consume(
         if is_given("offset") or is_given("from_beginning"):
             target = target.without("auto.offset.reset")
         start = str(wanted.offset)
-        reader = GroupReader(group, wanted.topics, start, count, wanted.until_end, commit)
+        reader = GroupReader(group, wanted.topics, start, count, wanted.until_end, commit, wants)
         shown = consume_group(reader, count, printer, target, idle_ms)
     else:
-        shown = consume_partitions(wanted, count, printer, target, idle_ms)
+        shown = consume_partitions(wanted, count, printer, target, idle_ms, wants)
     if wanted.ends or count is not None or idle_ms is not None:
         note(f"{shown} records")
     if decoding is not None:
@@ -281,6 +310,7 @@ def consume_group(
             source = reader.batches(client, lambda event: is_record(event, None, target))
             source = reader.settled(watched(source, interrupts, there, sys.stdout.buffer))
             source = until_idle(source, idle_ms, reader.has_joined)
+            source = reader.matching(source)
             shown = copy(source, count, printer, sys.stdout.buffer, told=reader.ends)
             reader.printed_all()
             return shown
@@ -297,6 +327,7 @@ def consume_partitions(
     printer: Printer,
     target: Target,
     idle_ms: int | None = None,
+    wants: Wants | None = None,
 ) -> int:
     """Consume without a group; returns how many records were printed."""
     there = Reachability(target.bootstrap)
@@ -320,6 +351,7 @@ def consume_partitions(
             places = places_of(found, wanted, target)
             interrupts.check()
             source = until_idle(selected(client, places, wanted, checked, target), idle_ms)
+            source = matching(source, wants)
             told = wanted.ends or count is not None
             return copy(source, count, printer, sys.stdout.buffer, told=told)
         finally:
@@ -383,6 +415,11 @@ def since(source: Iterator[list[Message]], time_ms: int | None) -> Iterator[list
     if time_ms is None:
         return source
     return ([each for each in batch if each.timestamp()[1] >= time_ms] for batch in source)
+
+
+def matching(source: Iterator[list[Message]], wants: Wants | None) -> Iterator[list[Message]]:
+    """Only the records that the filter wants."""
+    return source if wants is None else (list(filter(wants, batch)) for batch in source)
 
 
 def until_idle(

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 from contextlib import suppress
 from http import HTTPStatus
 from pathlib import Path
@@ -15,7 +14,15 @@ import msgspec
 from cli.errors import Failed, Invalid, PreconditionFailed
 from cli.input.paths import InputFile, UserPath
 from cli.kafka import connecting
-from cli.schemas.client import NO_SUBJECT, NO_VERSION, Entry, Reference, Refused, RegistryClient
+from cli.schemas.client import (
+    NO_SUBJECT,
+    NO_VERSION,
+    Entry,
+    Reference,
+    Refused,
+    RegistryClient,
+    reasons_in,
+)
 from cli.schemas.connecting import registry_of
 from cli.schemas.files import read_schema
 from cli.schemas.proto_tree import read_tree
@@ -39,11 +46,6 @@ from partitions.registry.formats import LEVELS, TYPES, MissingLibrary
 
 COLUMNS: Final = {"subject": "SUBJECT", "version": "VERSION", "id": "ID", "type": "TYPE"}
 _ALREADY_DELETED: Final = (40404, 40406)
-_DESCRIPTION: Final = re.compile(
-    r"""\{errorType:\s*['"]?\w*['"]?, description:\s*['"](.*?)['"]?(?:, additionalInfo:.*)?\}""",
-    re.DOTALL,
-)
-_NO_REASON: Final = ("{oldSchema", "{validateFields", "{compatibility")
 _FOLDER: Final = UserPath(exists=True, file_okay=False)
 _NUMBER: Final = click.IntRange(1, 2**31 - 1)
 
@@ -382,11 +384,7 @@ def _report(
     client: RegistryClient, draft: Draft, entry: Entry, messages: list[str], output: str
 ) -> None:
     """Print why a schema is refused, and fail."""
-    reasons = [
-        found[1] if (found := _DESCRIPTION.fullmatch(each[:5000])) else each
-        for each in messages
-        if not each.startswith(_NO_REASON)
-    ]
+    reasons = reasons_in(messages)
     level = client.level(draft.subject)
     if output == "json":
         row = {"subject": draft.subject, "level": level, "compatible": False, "reasons": reasons}

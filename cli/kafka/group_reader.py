@@ -19,6 +19,9 @@ POLL_S = 0.2
 COMMIT_S = 1.0
 RECORDS_PER_POLL = 1000
 
+Wants = Callable[["Message"], bool]
+"""Whether a record is to be printed."""
+
 
 def arrived(client: Consumer, most: int) -> list[Message]:
     """What librdkafka has queued, which it limits in bytes, or else the next event.
@@ -39,6 +42,7 @@ class GroupReader:
         count: int | None,
         until_end: bool,
         commit: bool,
+        wants: Wants | None = None,
     ) -> None:
         """`start`: earliest or latest, for partitions without a committed offset."""
         self.group = group
@@ -46,6 +50,7 @@ class GroupReader:
         self.ends = until_end or count is not None
         self._start = start
         self._left = count
+        self._wants = wants
         self._until_end = until_end
         self._commits = commit
         self._assigned: set[Place] | None = None
@@ -99,6 +104,14 @@ class GroupReader:
             yield batch
             if self._commits and time.monotonic() - self._when > COMMIT_S:
                 self._commit_some(client)
+
+    def matching(self, source: Iterator[list[Message]]) -> Iterator[list[Message]]:
+        """Only the wanted records. The others do not count, and are committed like printed ones."""
+        for batch in source:
+            wanted = batch if self._wants is None else list(filter(self._wants, batch))
+            if self._left is not None:
+                self._left += len(batch) - len(wanted)
+            yield wanted
 
     def settled(self, source: Iterator[list[Message]]) -> Iterator[list[Message]]:
         """Pass batches on. When the next one is requested, the previous one was printed."""

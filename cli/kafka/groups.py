@@ -240,9 +240,19 @@ def _by_subtopology(
 
 
 async def reset(
-    client: Client, name: str, wanted: Sequence[PartitionSelection], plan: Plan, execute: bool
+    client: Client,
+    name: str,
+    wanted: Sequence[PartitionSelection],
+    plan: Plan,
+    execute: bool,
+    *,
+    whole_topics: bool = False,
 ) -> list[dict[str, Any]]:
-    """Move the offsets of one group, or only plan it; a row for each partition."""
+    """Move the offsets of one group, or only plan it; a row for each partition.
+
+    Without `wanted`, the partitions with committed offsets move, as in Kafka's tool. With
+    `whole_topics` the others of these topics do too, unless there is no offset to shift.
+    """
     group = await descriptions.describe(client, name)
     if group is not None and group.state != "Empty":
         raise _active(group)
@@ -250,6 +260,9 @@ async def reset(
     current = {at: each.offset for at, each in (await positions(client, name, kind)).items()}
     if isinstance(plan, Goal):
         chosen = await existing(client, wanted) if wanted else _all_topics(name, group, current)
+        if whole_topics and not wanted and plan.kind != "shift":
+            names = sorted({each.topic for each in chosen})
+            chosen = await existing(client, [PartitionSelection(each, ()) for each in names])
         plan = dict.fromkeys(chosen, plan)
     else:
         await existing(client, [PartitionSelection(topic, (number,)) for topic, number in plan])

@@ -11,6 +11,7 @@ from cli.schemas.connecting import registry_of
 from cli.schemas.serdes import HEADERS, Decoder, UnknownSchema, frame_of
 from cli.target import Target
 from cli.terminal.output import note
+from partitions.records import Record
 from partitions.registry.formats import InvalidData
 
 if TYPE_CHECKING:
@@ -50,10 +51,16 @@ class Decoding:
                     f"partition {message.partition()} is printed as it is. {error}"
                 )
             return None
-        named = (
-            {"id": found.schema} if isinstance(found.schema, int) else {"guid": str(found.schema)}
-        )
-        return found.value, {**named, "type": found.type, "name": found.name}
+        return found.value, found.description
+
+    def for_filter(self, topic: str, record: Record, field: str) -> tuple[object] | None:
+        """Implements `cli.records.filters.Decode`. Only what is printed gets a warning."""
+        data = record.key if field == "key" else record.value
+        frame = None if data is None else frame_of(data, dict(record.headers).get(HEADERS[field]))
+        try:
+            return None if frame is None else (self._decoder.decode(topic, field, frame).value,)
+        except InvalidData:
+            return None
 
     def finish(self) -> None:
         """Fails if something could not be decoded."""

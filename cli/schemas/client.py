@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import socket
 import ssl
 import time
@@ -25,6 +26,11 @@ from partitions.registry import names
 T = TypeVar("T")
 MEDIA_TYPE: Final = "application/vnd.schemaregistry.v1+json"
 NO_SUBJECT, NO_VERSION, NO_SCHEMA = 40401, 40402, 40403
+_DESCRIPTION: Final = re.compile(
+    r"""\{errorType:\s*['"]?\w*['"]?, description:\s*['"](.*?)['"]?(?:, additionalInfo:.*)?\}""",
+    re.DOTALL,
+)
+_NO_REASON: Final = ("{oldSchema", "{validateFields", "{compatibility")
 _PAGE: Final = 500
 _MESSAGE_CHARACTERS_MAX: Final = 2000
 
@@ -91,6 +97,15 @@ class Verdict(Struct):
 
     is_compatible: bool
     messages: list[str] | None = None
+
+
+def reasons_in(messages: Sequence[str]) -> list[str]:
+    """The sentences in the messages of a verdict, without Confluent's braces around them."""
+    return [
+        found[1] if (found := _DESCRIPTION.fullmatch(each[:5000])) else each
+        for each in messages
+        if not each.startswith(_NO_REASON)
+    ]
 
 
 def path_of(*parts: object, **query: str | int | bool | None) -> str:

@@ -43,6 +43,12 @@ class Decoded(NamedTuple):
     type: str
     name: str | None
 
+    @property
+    def description(self) -> dict[str, object]:
+        """The schema, as lines of JSON name it beside the key or value."""
+        named = {"id": self.schema} if isinstance(self.schema, int) else {"guid": str(self.schema)}
+        return {**named, "type": self.type, "name": self.name}
+
 
 class UnknownSchema(InvalidData):
     """The registry has no such schema, so the data may not be framed at all."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
-from datetime import UTC, date, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta, tzinfo
 from typing import Final
 
 from metadata.input.units import CHARACTERS_MAX, duration_ms
@@ -34,20 +34,22 @@ _DAY_AND_TIME: Final = re.compile(
 )
 _YEAR_LAST: Final = re.compile(r"(.+) (\d\d?:\d\d:\d\d(?: \S+){0,2}) (\d{4})", re.ASCII)
 """As `date` and Java print it."""
-_DAY_MS: Final = 86_400_000
 _DAYS_AGO: Final = {"today": 0, "yesterday": 1}
 
 
-def moment_ms(text: str, now_ms: int) -> int:
+def moment_ms(text: str, now_ms: int, zone: tzinfo = UTC) -> int:
     """A date with or without time and zone, milliseconds since 1970, `@` and seconds since 1970,
-    `now`, `today`, `yesterday`, or a duration before `now_ms`."""
+    `now`, `today`, `yesterday`, or a duration before `now_ms`. `zone` is for days, and for times
+    that name none."""
     if len(text) > CHARACTERS_MAX:
         raise ValueError(f"it has more than {CHARACTERS_MAX} characters")
     text = " ".join(text.split())
     if text.lower() == "now":
         return now_ms
     if text.lower() in _DAYS_AGO:
-        return (now_ms // _DAY_MS - _DAYS_AGO[text.lower()]) * _DAY_MS
+        today = (_EPOCH + now_ms * _MILLISECOND).astimezone(zone).date()
+        day = today - timedelta(days=_DAYS_AGO[text.lower()])
+        return (datetime(day.year, day.month, day.day, tzinfo=zone) - _EPOCH) // _MILLISECOND
     if re.fullmatch("@[0-9]{1,10}", text):
         return int(text[1:]) * 1000
     if re.fullmatch("[0-9]+", text) and not re.fullmatch("(19|20)[0-9]{6}", text):
@@ -55,7 +57,8 @@ def moment_ms(text: str, now_ms: int) -> int:
     with suppress(ValueError):
         return max(0, now_ms - int(duration_ms(text.removeprefix("-").removesuffix(" ago"))))
     moment = _calendar(text)
-    since = (moment if moment.tzinfo else moment.replace(tzinfo=UTC)) - _EPOCH
+    zone = UTC if re.search(r"(?i)[ 0-9](z|utc|gmt)\b", text) else zone
+    since = (moment if moment.tzinfo else moment.replace(tzinfo=zone)) - _EPOCH
     if since < timedelta(0):
         raise ValueError("it is before 1970")
     return since // _MILLISECOND

@@ -35,6 +35,8 @@ def test_what_was_printed_is_committed(quorate: Runner, mock: MockCluster) -> No
     assert committed(mock, "whole", "shared")[1] == 6
     assert quorate(*consume, "look", "--no-commit", "--count", "3").out.split() == list("012")
     assert committed(mock, "look", "shared")[1] < 0
+    assert quorate(*consume, "picky", "--field", "value>=3", "-c", "2").out.split() == ["3", "4"]
+    assert committed(mock, "picky", "shared")[1] == 5
 
 
 class Member:

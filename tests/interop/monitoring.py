@@ -146,6 +146,18 @@ def _panels(name: str, watched: Watched) -> None:
         raise AssertionError("\n".join(["no data in", *watched.empty_panels(name)])) from None
 
 
+def _refused(watched: Watched) -> None:
+    login, address = watched.cluster.client_configs["admin"], watched.cluster.brokers[1].kafka
+    for setting, query in (
+        ("sasl.password=wrong", "quorate_logins_failed_total > 0"),
+        ("security.protocol=SASL_PLAINTEXT", 'quorate_connections_refused_total{reason="tls"} > 0'),
+    ):
+        assert not watched.values(query)
+        given = ("--client-config", login, "-X", setting, "--timeout", "2")
+        assert command(str(address), "topic", "list", *given).code
+        wait_for(partial(watched.values, query), PATIENCE_S, query)
+
+
 def _lagging(watched: Watched) -> None:
     watched.quorate("produce orders", b"an order\n" * 3000)
     watched.expect("QuorateGroupLagging")
@@ -174,6 +186,7 @@ STEPS: dict[str, Callable[[Watched], None]] = {
     "a lagging group fires, until it is at the end": _lagging,
     "a full disk fires, until there is room": _full_disk,
     "a killed broker fires, until it is back": _killed,
+    "failed logins and handshakes are counted": _refused,
 }
 
 

@@ -38,6 +38,8 @@ class Account:
         asking = Client(user.network, target.bootstrap, timeout_s=limit_s, retry=NO_RETRY)
         self.watch = Watch(asking, nursery, self._answered, patience_s)
         self.elections = Elections()
+        self.topics, self.groups = set[str](), frozenset[str]()
+        """Those that the user was last known to be allowed to describe."""
         self.used_s = user.network.now_s()
 
     def new_client(self, retry: Retry | None = None) -> Client:

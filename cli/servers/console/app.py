@@ -10,7 +10,7 @@ from typing import Final
 from starlette import routing
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
-from starlette.responses import RedirectResponse, Response
+from starlette.responses import PlainTextResponse, RedirectResponse, Response
 from starlette.staticfiles import StaticFiles
 from starlette.types import Message, Receive, Scope, Send
 
@@ -65,6 +65,9 @@ class Console:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Give every response the headers that protect it."""
+        base, path = self._site.base_path, scope["path"]
+        is_own = not base or path == base or path.startswith(f"{base}/")
+        scope = {**scope, "path": path.removeprefix(base) or "/"}
         kept = b"no-cache" if scope["path"].startswith("/static/") else b"no-store"
 
         async def protected(message: Message) -> None:
@@ -77,9 +80,12 @@ class Console:
             await send(message)
 
         try:
+            if not is_own:
+                text = f"The console is at {base}/. A proxy has to pass the path on as it is.\n"
+                raise HTTPException(404, text)
             await self._router(scope, receive, protected)
-        except HTTPException as error:  # of a static file
-            await Response(error.detail, error.status_code)(scope, receive, protected)
+        except HTTPException as error:  # of a static file, or of a foreign path
+            await PlainTextResponse(error.detail, error.status_code)(scope, receive, protected)
 
     async def _serve(self, route: Route, request: Request) -> Response:
         site = self._site
@@ -126,14 +132,17 @@ class Console:
         if not session.cookie and (is_login or session.state):
             self._site.sessions.keep(session)
             is_tls = request.scope["scheme"] == "https"
-            response.set_cookie(_cookie(request), session.cookie, secure=is_tls, httponly=True)
+            name, path = _cookie(request), self._site.base_path or "/"
+            response.set_cookie(name, session.cookie, path=path, secure=is_tls, httponly=True)
 
     def _to_login(self, request: Request, reason: str) -> Response:
         if _wants_json(request) or request.method == "POST" or LIVE in request.headers:
             return _json({"error": reason, "status": 401}, 401)
         query = request.scope["query_string"].decode("latin-1")
         back = request.scope["path"] + (f"?{query}" if query else "")
-        return RedirectResponse(url("/login", next=None if back == "/" else back), 303)
+        return RedirectResponse(
+            self._site.base_path + url("/login", next=None if back == "/" else back), 303
+        )
 
     # --- responses
 
@@ -144,6 +153,7 @@ class Console:
             return result
         if not isinstance(result, Done):
             return self._page(request, visit, route.template, result)
+        result = result._replace(location=self._site.base_path + result.location)
         if _wants_json(request):
             return _json(result._asdict())
         return RedirectResponse(result.location, HTTPStatus.SEE_OTHER)

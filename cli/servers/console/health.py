@@ -7,8 +7,10 @@ that hangs delays no page: its last answer counts, until the time limit says tha
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from copy import copy
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from typing import Any, Final
 
 import trio
@@ -20,6 +22,8 @@ from metadata.cluster.access_rules import Operation
 from partitions import wire
 from partitions.client import Address, Client, ClientError, Failure
 from partitions.errors import ErrorCode
+
+Partition = wire.metadata.MetadataResponsePartition
 
 PATIENCE_S: Final = 0.5
 SLOW_S: Final = 1.5
@@ -48,6 +52,33 @@ class Health:
     def is_quorate(self) -> bool:
         """False for Apache Kafka."""
         return any(map(health.is_quorate, self.views))
+
+    def corrected(self, topic: str, parts: Iterable[Partition]) -> list[Partition]:
+        """A broker's word about partitions, with what it cannot know: without a controller it names
+        leaders that have lost their majority, and only leaders know who is behind."""
+        if not self.summary.get("leaderless") and not self.summary.get("behind"):
+            return list(parts)
+        down, leaderless, behind = self._troubles
+        found = []
+        for given in parts:
+            part, number = copy(given), given.partition_index
+            has_majority = 2 * len(down.intersection(part.replica_nodes)) < len(part.replica_nodes)
+            if f"{topic}-{number}" in leaderless and not has_majority:
+                part.leader_id = -1
+            lagging = behind.get((topic, number), ())
+            part.isr_nodes = [node for node in part.isr_nodes if node not in lagging]
+            found.append(part)
+        return found
+
+    @cached_property
+    def _troubles(self) -> tuple[set[int], set[str], dict[tuple[str, int], set[int]]]:
+        running = set(self.summary["behind"])
+        lags = [lag for view in self.views for lag in view.lagging or ()]
+        return (
+            {row["id"] for row in self.summary["brokers"] if row["reason"]},
+            set(self.summary["leaderless"]),
+            {(topic, number): running.intersection(nodes) for topic, number, nodes in lags},
+        )
 
 
 @dataclass

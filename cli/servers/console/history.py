@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from array import array
 from bisect import bisect_left
 from collections import Counter
@@ -28,8 +29,9 @@ _SIZE: Final = "quorate_partitions_size_bytes"
 _LAGS: Final = ("quorate_group_lag", "quorate_share_group_lag")
 _COMMITTED: Final = "quorate_group_committed_offset"
 _END: Final = "kafka_topic_partition_current_offset"
+_COORDINATORS: Final = "quorate_group_coordinators"
 METRICS: Final = frozenset(
-    [*_RATES, _BUCKET.removesuffix("_bucket"), _SIZE, *_LAGS, _COMMITTED, _END]
+    [_COORDINATORS, *_RATES, _BUCKET.removesuffix("_bucket"), _SIZE, *_LAGS, _COMMITTED, _END]
 )
 
 
@@ -41,12 +43,16 @@ class History:
         self._is_known: list[bool] = []
         self._series: dict[Key, array[float]] = {}
         self._counters: dict[int, dict[tuple[str, str], float]] = {}
+        self._coordinators: dict[float, int] = {}
+        """When so many were last active. With fewer than in the last hour, groups are missing."""
 
     def add(self, now_ms: int, samples: Samples) -> None:
         """The samples of the brokers that have responded."""
         if self.times_ms and now_ms <= self.times_ms[-1]:  # the clock was set back
             self.times_ms, self._is_known, self._series = [], [], {}
         values = dict(_gauges(samples))
+        if self._lacks_groups(now_ms, samples):
+            values = {key: math.nan for key in self.keys(LAG) if self._series[key][-1]} | values
         counters = {broker: dict(_counters(own)) for broker, own in samples.items()}
         if self.times_ms:
             values |= self._rates(counters, (now_ms - self.times_ms[-1]) / 1000)
@@ -64,6 +70,14 @@ class History:
             if old and not any(series):
                 del self._series[key]
 
+    def _lacks_groups(self, now_ms: int, samples: Samples) -> bool:
+        """A group without a coordinator has no rows. Its lag is unknown then, and not 0."""
+        every = [each for own in samples.values() for each in own if each.metric == _COORDINATORS]
+        active = sum(each.value for each in every if each.labels["state"] == "active")
+        recent = {n: ms for n, ms in self._coordinators.items() if now_ms - KEPT_MS <= ms <= now_ms}
+        self._coordinators = recent | {active: now_ms}
+        return active < max(self._coordinators)
+
     def keys(self, kind: str) -> list[Key]:
         """The series of one kind."""
         return [key for key in self._series if key[0] == kind]
@@ -75,7 +89,10 @@ class History:
         known = self._is_known
         if kind in _RATES.values():  # it takes two samples
             known = [a and b for a, b in zip([False, *known], known, strict=False)]
-        return [value if is_known else None for value, is_known in zip(sums, known, strict=True)]
+        return [
+            value if is_known and not math.isnan(value) else None
+            for value, is_known in zip(sums, known, strict=True)
+        ]
 
     def _rates(
         self, counters: Mapping[int, Mapping[tuple[str, str], float]], seconds: float
@@ -89,7 +106,8 @@ class History:
                 if kind == _BUCKET:
                     buckets[float(label)] += round(grown)
                 else:
-                    rates[kind, "", label] = rates.get((kind, "", label), 0.0) + grown / seconds
+                    key = kind, "" if label else str(broker), label
+                    rates[key] = rates.get(key, 0.0) + grown / seconds
         quantiles = {MEDIAN: 0.5, SLOWEST: 0.99}
         return rates | {(kind, "", ""): _quantile(buckets, q) for kind, q in quantiles.items()}
 

@@ -1,10 +1,10 @@
-"""One page of a long list."""
+"""One page of a long list, and the order of its rows."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final, Generic, TypeVar
+from typing import Any, Final, Generic, TypeVar
 
 T = TypeVar("T")
 ROWS: Final = 50
@@ -30,3 +30,24 @@ def paged(rows: Sequence[T], page: int, size: int = ROWS, parameter: str = "page
     return Paged(
         list(rows[(page - 1) * size : page * size]), len(rows), page, pages, size, parameter
     )
+
+
+def ordered(rows: Sequence[T], order: str) -> Sequence[T]:
+    """By the field that `order` names, descending after a minus. Rows in which it is unknown, or
+    neither a text nor a number, stay last."""
+    name = order.removeprefix("-")
+    keys = [(_key(row, name), row) for row in rows] if name else []
+    known = [each for each in keys if each[0] is not None]
+    if not known:
+        return rows
+    known.sort(key=lambda each: each[0], reverse=order != name)
+    return [*[row for _, row in known], *[row for key, row in keys if key is None]]
+
+
+def _key(row: object, name: str) -> Any:
+    value = row.get(name) if isinstance(row, Mapping) else None
+    if isinstance(row, tuple) and name in getattr(row, "_fields", ()):
+        value = getattr(row, name)
+    if isinstance(value, str):
+        return 1, value.casefold()
+    return (0, value) if isinstance(value, int | float) else None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import Any, Final
@@ -22,12 +23,18 @@ NAVIGATION: Final = {
     "Data": {
         "/topics": "Topics",
         "/groups": "Groups",
+        "/schemas": "Schemas",
         "/queues": "Queues",
         "/transactions": "Transactions",
         "/store": "Store",
     },
     "Access": {"/users": "Users", "/rules": "Access rules", "/quotas": "Quotas"},
 }
+_OWN_ADDRESS: Final = re.compile(
+    r' (?:href|src|action|formaction|data-next|data-status-url)="(?=/)'
+)
+"""Views and templates write addresses from the console's root. Users' text cannot match, because
+its quotes are escaped."""
 
 
 class Templates:
@@ -49,7 +56,7 @@ class Templates:
             for section, links in NAVIGATION.items()
         }
         environment.globals.update(
-            url=url, drawn=plots.drawn, navigation=navigation, version=__version__
+            url=url, drawn=plots.drawn, navigation=navigation, release=__version__
         )
 
     def html(self, template: str, data: Data, visit: Visit, path: str) -> bytes:
@@ -71,6 +78,8 @@ class Templates:
         common = {"frame": frame, "here": here, "query": visit.query, "read_only": visit.read_only}
         ui = self._environment.get_template("ui.html").make_module(common)
         text = self._environment.get_template(template).render({**common, "ui": ui, **data})
+        if base := visit.site.base_path:
+            text = _OWN_ADDRESS.sub(lambda attribute: attribute[0] + base, text)
         return text.encode(errors="replace")
 
 

@@ -35,6 +35,8 @@ class Site:
     """The brokers' processes, in `quorate dev`."""
     patience_s: float = PATIENCE_S
     """How long a page waits for what it can do without."""
+    base_path: str = ""
+    """What all addresses begin with, such as `/kafka`."""
     sessions: Sessions = field(default_factory=Sessions)
     accounts: dict[User, Account] = field(default_factory=dict)
     token: str = field(default_factory=secret, repr=False)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Awaitable, Callable, Hashable, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
 from typing import Any, Final, TypeVar
 
 from starlette.datastructures import QueryParams
@@ -23,7 +25,6 @@ from cli.target import Target
 from metadata.cluster.access_rules import Operation
 from partitions import wire
 from partitions.client import ANY, Client, ClientError, Retry
-from partitions.client.groups.descriptions import list_groups
 from partitions.errors import ErrorCode
 from raftlog.metrics.parsing import Sample
 
@@ -101,10 +102,15 @@ class Visit:
             raise Refused(f"“{name}” must be a whole number {within}, not “{text[:40]}”.")
         return int(text)
 
+    def sorts_by(self, *names: str) -> bool:
+        """Whether the query asks for the order of one of these fields."""
+        return self.text("sort").removeprefix("-") in names
+
     def paged(
         self, rows: Sequence[T], size: int = paging.ROWS, parameter: str = "page"
     ) -> Paged[T]:
-        """The page that the query asks for."""
+        """The page that the query asks for, in the order of its `sort`."""
+        rows = paging.ordered(rows, self.text("sort"))
         return paging.paged(rows, self.number(parameter, 1, 1), size, parameter)
 
     # --- what is shared
@@ -126,16 +132,23 @@ class Visit:
         return self.known_health
 
     async def topics(self) -> set[str]:
-        """The names of those that the user may describe."""
-        views = (await self.health()).views
-        return {topic.name or "" for view in views for topic in view.topics}
+        """The names of those that the user may describe, or last might while no broker responds."""
+        if views := (await self.health()).views:
+            self.account.topics = {topic.name or "" for view in views for topic in view.topics}
+        return self.account.topics
 
     async def groups(self) -> frozenset[str]:
-        """The names of those that the user may describe; none while that cannot be known."""
-        try:
-            return await self.shared("described groups", lambda: _described(self.client))
-        except ClientError:
-            return frozenset()
+        """Of the groups in the metrics, those that the user may describe. An outage leaves that as
+        it was, so that it does not take a group's past out of a plot."""
+        metrics = self.site.metrics
+        names = {name for _, name, _ in metrics.history.keys(history.LAG)}
+        names |= {
+            s.labels["group"] for x in metrics.latest.values() for s in x if "group" in s.labels
+        }
+        with suppress(ClientError):
+            work = partial(_described, self.client, sorted(names))
+            self.account.groups = await self.shared(("described", frozenset(names)), work)
+        return self.account.groups
 
     async def metrics(self) -> Mapping[int, list[Sample]]:
         """By broker, the latest samples of `metrics.FOR_PAGES` that the user may see."""
@@ -171,10 +184,9 @@ class Visit:
         return Plot(title, unit, list(metrics.history.times_ms), lines, note)
 
 
-async def _described(client: Client) -> frozenset[str]:
-    """Who may describe the cluster gets all groups listed. A coordinator is only named to those who
-    may describe the group."""
-    names, allowed = [each.group for each in (await list_groups(client))[0]], set[str]()
+async def _described(client: Client, names: list[str]) -> frozenset[str]:
+    """A coordinator is only named to those who may describe the group."""
+    allowed = set[str]()
     for start in range(0, len(names), _KEYS_MAX):
         keys = names[start : start + _KEYS_MAX]
         request = wire.find_coordinator.FindCoordinatorRequest(coordinator_keys=keys)

@@ -110,20 +110,13 @@ def promtool(*arguments: object) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-def scenario(name: str, changes: dict[str, str]) -> dict[str, object]:
+def cluster(job: str, changes: dict[str, str]) -> list[dict[str, str]]:
     series = []
     for selector, values in (HEALTHY | changes).items():
         metric, _, labels = selector.rstrip("}").partition("{")
-        named = f'{metric}{{job="q",instance="a",{labels}}}'
+        named = f'{metric}{{job="{job}",instance="a",{labels}}}'
         series.append({"series": named, "values": f"{values}x{MINUTES}"})
-    firing = [{"labels": f'{{alertname="Quorate{name}"}}', "value": 1}] if changes else []
-    query = 'group by (alertname) (ALERTS{alertstate="firing"})'
-    return {
-        "name": name,
-        "interval": "1m",
-        "input_series": [*series, *OTHERS],
-        "promql_expr_test": [{"expr": query, "eval_time": f"{MINUTES}m", "exp_samples": firing}],
-    }
+    return series
 
 
 @pytest.mark.parametrize("job", ["", 'a "job" {of} ü'])
@@ -132,10 +125,19 @@ def test_promtool_accepts_the_rules(tmp_path: Path, job: str) -> None:
     promtool("check", "rules", "--lint-fatal", tmp_path / "rules.yaml")
 
 
-def test_each_fault_fires_its_alert_and_no_other(tmp_path: Path) -> None:
+def test_each_fault_fires_its_alert_and_no_other_in_its_own_job(tmp_path: Path) -> None:
     assert {f"Quorate{name}" for name in FAULTS} == {a.name for g in GROUPS.values() for a in g}
     (tmp_path / "rules.yaml").write_text(as_yaml(rule_file()))
-    tests = [scenario(name, changes) for name, changes in {"healthy": {}, **FAULTS}.items()]
-    file = {"rule_files": ["rules.yaml"], "evaluation_interval": "1m", "tests": tests}
+    clusters = {"healthy": {}, **FAULTS}
+    series = [each for job, changes in clusters.items() for each in cluster(job, changes)]
+    firing = {
+        "expr": 'group by (job, alertname) (ALERTS{alertstate="firing"})',
+        "eval_time": f"{MINUTES}m",
+        "exp_samples": [
+            {"labels": f'{{job="{job}",alertname="Quorate{job}"}}', "value": 1} for job in FAULTS
+        ],
+    }
+    test = {"interval": "1m", "input_series": [*series, *OTHERS], "promql_expr_test": [firing]}
+    file = {"rule_files": ["rules.yaml"], "evaluation_interval": "1m", "tests": [test]}
     (tmp_path / "tests.yaml").write_text(json.dumps(file))
     promtool("test", "rules", tmp_path / "tests.yaml")

@@ -123,3 +123,17 @@ def test_decoded_lines_are_not_sent_as_text_by_mistake(client, tmp_path):
 )
 def test_options_without_effect_are_refused(quorate, mock, registry, arguments):
     assert quorate(*arguments.split(), "-b", mock.bootstrap).code == 2
+
+
+def test_consume_filters_by_text_and_by_decoded_fields(quorate, mock, registry):
+    registry.add_order("mixed-value")
+    mock.create("mixed")
+    mock.fill("mixed", 0, [b"hay", TEA, rb'{"to": {"zip": 7}, "name": "M\u00fcller"}', TEA])
+    read = ("consume", "mixed", "-b", mock.bootstrap, "-p", "0", "-e", "-f", "%o ")
+    decoded = ("--decode", "--schema-registry", registry.url)
+    assert quorate(*read, "--contains", "müller").out == "2 "
+    assert quorate(*read, "--contains", "^h.y$", "--regex").out == "0 "
+    assert quorate(*read, *decoded, "--field", "to.zip>1", "--count", "2").out == "1 2 "
+    undecoded = quorate(*read, "--field", "to.zip=5")
+    assert undecoded.out == "" and "--decode searches" in undecoded.err
+    assert quorate(*read, "--field", "zip").code == 2

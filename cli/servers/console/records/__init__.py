@@ -5,6 +5,7 @@ left travel in its address (`cursors`). So the console keeps nothing for a searc
 when its tab stops asking.
 
 `scan` makes a step: it decides which partition is fetched next, and merges the records by time.
-`chunks` reads one fetch, in a thread, and `filters` says which of its records are wanted.
-`decoding` turns a key or a value into text, and `sending` writes a record.
+`chunks` reads one fetch, in a thread, and `cli.records.filters` says which of its records are
+wanted. `decoding` turns a key or a value into text, and `schemas` does that by its schema, and
+back. `sending` writes a record, and `placing` finds the partition of its key.
 """

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterator
-from itertools import islice
+from itertools import chain, islice
 from typing import Final, NamedTuple
 
-from cli.servers.console.records.filters import Filter
+from cli.records.filters import Selector
 from partitions import wire
 from partitions.errors import KafkaError
 from partitions.records import (
@@ -66,7 +66,7 @@ class Found(NamedTuple):
 class Wanted(NamedTuple):
     """What a search looks for."""
 
-    filter: Filter
+    filter: Selector
     hidden: bool = False
     """Also markers, and the records of aborted and open transactions."""
     whole: bool = False
@@ -163,7 +163,11 @@ def _wanted_in(
     body = bytes(decompress(batch.header.codec, batch.data[HEADER_BYTES:]))
 
     def records() -> Iterator[Record]:
-        for count, record in enumerate(iter_records(batch.data, errors="surrogateescape"), 1):
+        stored = iter_records(batch.data, errors="surrogateescape")
+        first = next(stored, None)
+        if first is None or not wanted.filter.may_be_in(body, first):
+            return
+        for count, record in enumerate(chain([first], stored), 1):
             if record.offset >= offsets.stop:
                 return
             if count % _CHECK_EVERY == 0:
@@ -171,7 +175,7 @@ def _wanted_in(
             if record.offset >= offsets.start and wanted.filter.wants(record):
                 yield record
 
-    return len(body), records() if wanted.filter.may_be_in(body) else iter(())
+    return len(body), records()
 
 
 def _found(partition: int, record: Record, batch: Batch, whole: bool) -> Found:

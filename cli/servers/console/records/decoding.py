@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from cli.records import readable
 from cli.servers.console.records.chunks import Field
 from cli.servers.console.records.schemas import by_schema
 from cli.servers.console.visit import Visit
@@ -68,7 +69,8 @@ def plain(field: Field, view: str = "auto", most: int = SHOWN_BYTES) -> Shown:
         return Shown("hex", _dump(data[:HEX_BYTES]), field.size, is_cut or len(data) > HEX_BYTES)
     wants_json = view == "json" or (view == "auto" and data.lstrip().startswith((b"{", b"[")))
     if wants_json and text is not None and not is_cut and (indented := _indented(data)):
-        return Shown("JSON", printable(indented, LAYOUT), field.size)
+        laid_out = readable.without_needless_escapes(indented.decode())
+        return Shown("JSON", printable(laid_out, LAYOUT), field.size)
     note = None
     if view == "json":
         note = "It is too large to be indented." if is_cut else "It is not JSON."
@@ -78,10 +80,9 @@ def plain(field: Field, view: str = "auto", most: int = SHOWN_BYTES) -> Shown:
 
 
 def integer(field: Field) -> str | None:
-    """What Java's serializers of Integer and Long would mean by it, if it looks like theirs."""
-    if field.size not in (4, 8) or not field.data.startswith((b"\0", b"\xff\xff")):
-        return None
-    return f"int{8 * field.size} {int.from_bytes(field.data, signed=True)}"
+    """With its type, if it looks like an Integer or a Long of Java's serializers."""
+    number = readable.integer(field.data) if field.is_whole else None
+    return None if number is None else f"int{8 * field.size} {number}"
 
 
 def _text(data: bytes, is_cut: bool) -> str | None:
@@ -94,7 +95,7 @@ def _text(data: bytes, is_cut: bool) -> str | None:
 
 
 def _indented(data: bytes) -> bytes | None:
-    """Numbers, escapes and the order of names stay as they were written."""
+    """Numbers and the order of names stay as they were written."""
     try:
         compact = msgspec.json.format(data, indent=0)
     except (msgspec.DecodeError, RecursionError):

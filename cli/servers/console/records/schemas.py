@@ -3,17 +3,23 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from typing import Final, NamedTuple
 
 import trio
 
-from cli.errors import Failed
+from cli.errors import Failed, NotFound
+from cli.records import readable
 from cli.schemas.client import RegistryClient
-from cli.schemas.connecting import registry_of
-from cli.schemas.serdes import Decoder, Frame, UnknownSchema, frame_of
-from cli.servers.console.records.chunks import Field
+from cli.schemas.connecting import Registry, registry_of
+from cli.schemas.serdes import HEADERS, Decoded, Decoder, Frame, UnknownSchema, encoder, frame_of
+from cli.servers.console.records.chunks import Field, Found
+from cli.servers.console.routes import Refused
 from cli.servers.console.visit import Visit
+from partitions.records import Record
 from partitions.registry.formats import InvalidData
 
 KEPT_S: Final = 60.0
@@ -42,7 +48,7 @@ async def by_schema(
     if not data.is_whole:
         return BySchema(note="It is too large to be decoded in a list: open the record.")
     try:
-        decoder = await visit.shared("schemas", lambda: _decoder(visit), KEPT_S)
+        decoder = await _decoder(visit)
         return await trio.to_thread.run_sync(
             _decoded, decoder, topic, field, frame, abandon_on_cancel=True
         )
@@ -53,12 +59,129 @@ async def by_schema(
         return BySchema(note=f"It may have schema {frame.schema}: {error.message.rstrip('.')}.")
 
 
+async def client_of(visit: Visit) -> RegistryClient:
+    """Where users log in, no login among the console's own settings is used. Raises Invalid if no
+    registry is known."""
+
+    async def make() -> Registry:
+        registry = await trio.to_thread.run_sync(registry_of, visit.target)  # It reads files.
+        if (login := visit.user.login) is not None:
+            return replace(registry, authorization=None, kafka_login=lambda: login)
+        return registry
+
+    return RegistryClient(await visit.shared("registry", make, KEPT_S))
+
+
 async def _decoder(visit: Visit) -> Decoder:
-    """Where users log in, no login among the console's own settings is used."""
-    registry = await trio.to_thread.run_sync(registry_of, visit.target)  # It reads certificates.
-    if (login := visit.user.login) is not None:
-        registry = replace(registry, authorization=None, kafka_login=lambda: login)
-    return Decoder(RegistryClient(registry))
+    async def make() -> Decoder:
+        return Decoder(await client_of(visit))
+
+    return await visit.shared("schemas", make, KEPT_S)
+
+
+class TopicDecoder:
+    """Decodes the records of one search or download, in its thread."""
+
+    def __init__(self, topic: str) -> None:
+        self._topic = topic
+        self._decoder: Decoder | Failed = Failed("no registry was asked")
+        self.failure: Failed | None = None
+        """Why a value that names a schema could not be decoded, if that is the registry's fault."""
+
+    async def connect(self, visit: Visit) -> None:
+        """Nothing is sent to the registry before a record names a schema."""
+        try:
+            self._decoder = await _decoder(visit)
+        except Failed as error:
+            self._decoder = error
+
+    def decode(self, field: str, data: bytes, header: bytes | None) -> Decoded | None:
+        """None if it has no schema, does not fit it, or is too large."""
+        frame = frame_of(data, header) if len(data) <= DECODED_BYTES_MAX else None
+        if frame is None:
+            return None
+        failure = self._decoder
+        if isinstance(failure, Decoder):
+            try:
+                return failure.decode(self._topic, field, frame)
+            except InvalidData:
+                return None
+            except Failed as error:
+                failure = error
+        if readable.integer(data) is None:
+            self.failure = failure
+        return None
+
+    def __call__(self, record: Record, field: str) -> tuple[object] | None:
+        """Implements `cli.records.filters.Decode`."""
+        data = record.key if field == "key" else record.value
+        header = dict(record.headers).get(HEADERS[field]) if record.headers else None
+        found = None if data is None else self.decode(field, data, header)
+        return None if found is None else (found.value,)
+
+
+def header_of(found: Found, field: str) -> bytes | None:
+    """The value of the header that may name the schema of the record's "key" or "value"."""
+    headers = {name.data: value.data for name, value in found.headers if value is not None}
+    return headers.get(HEADERS[field].encode())
+
+
+async def encoded(
+    visit: Visit, topic: str, field: str, text: bytes, recent: Sequence[Found]
+) -> tuple[bytes, str] | None:
+    """The JSON of a "key" or "value" in the topic's schema, and that schema's name. None if the
+    topic has none. That is the latest of its subject, or else the one of its newest record."""
+    given = [(each, getattr(each, field)) for each in recent if getattr(each, field) is not None]
+    frame = frame_of(given[0][1].data, header_of(given[0][0], field)) if given else None
+    is_number = bool(given) and readable.integer(given[0][1].data) is not None
+    try:
+        client = await client_of(visit)
+        work = partial(_encoded, client, topic, field, text, frame)
+        return await trio.to_thread.run_sync(work, abandon_on_cancel=True)
+    except Failed as error:
+        is_plain = is_number or (frame is None and bool(given))
+        if is_plain or (frame is None and not visit.target.registry.named):
+            return None
+        raise Refused(
+            f"Nothing was sent: the {field} may need a schema, and {error.reason.rstrip('.')}. To "
+            "send it as it is, choose Text.",
+            503,
+        ) from None
+
+
+def _encoded(
+    client: RegistryClient, topic: str, field: str, text: bytes, newest: Frame | None
+) -> tuple[bytes, str] | None:
+    entry = None
+    with suppress(NotFound):
+        entry = client.version(f"{topic}-{field}")
+    if entry is None and newest is not None:
+        with suppress(NotFound):
+            wanted = newest.schema
+            entry = client.by_id(wanted) if isinstance(wanted, int) else client.by_guid(str(wanted))
+    if entry is None:
+        return None
+    if entry.id is None:
+        raise Failed("the registry tells no id for the schema of its newest record")
+    message = None
+    if newest is not None and entry.type == "PROTOBUF":  # A file may have several messages.
+        with suppress(InvalidData):
+            message = Decoder(client).decode(topic, field, newest).name
+    encode = encoder(client, topic, field, f"id:{entry.id}", message)
+    try:
+        return encode(_as_json(text)), f"{_NAMES[entry.type]} schema {entry.id}"
+    except ValueError as error:
+        raise Refused(f"Nothing was sent: {error}") from None
+
+
+def _as_json(text: bytes) -> bytes:
+    """A bare word is meant as a string."""
+    try:
+        json.loads(text)
+    except (ValueError, RecursionError):
+        if not text.lstrip().startswith((b"{", b"[", b'"')):
+            return json.dumps(text.decode()).encode()
+    return text
 
 
 def _decoded(decoder: Decoder, topic: str, field: str, frame: Frame) -> BySchema:

@@ -7,6 +7,41 @@
   const NO_CONSOLE = "The console does not respond. This page shows what it last knew.";
   const LIMIT_MS = 30000;
 
+  // --- times: in the browser's zone, unless the reader has chosen UTC
+
+  const ownZone = Intl.DateTimeFormat().resolvedOptions().timeZone ?? "UTC";
+  const zone = localStorage.getItem("zone") === "UTC" ? "UTC" : ownZone;
+  // Swedish writes dates as ISO 8601 does.
+  const DAY_AND_TIME = new Intl.DateTimeFormat("sv-SE", { timeZone: zone, dateStyle: "short", timeStyle: "medium" });
+  const ZONE = new Intl.DateTimeFormat("en", { timeZone: zone, timeZoneName: "short" });
+  const zoneAt = (ms) => ZONE.formatToParts(ms).find(({ type }) => type === "timeZoneName").value;
+
+  function localize(root) {
+    for (const time of root.querySelectorAll("time[data-ms]")) {
+      const ms = Number(time.dataset.ms);
+      const rest = "exact" in time.dataset ? `.${String(ms % 1000).padStart(3, "0")}` : ` ${zoneAt(ms)}`;
+      time.textContent = DAY_AND_TIME.format(ms) + rest;
+      time.title = new Date(ms).toISOString();
+    }
+  }
+
+  localize(document);
+  document.addEventListener("fetched", ({ detail }) => localize(detail));
+  // A time that is typed means what the page shows.
+  for (const field of document.querySelectorAll("form[method=get] [name=zone]")) {
+    field.value = zone === "UTC" ? zone : `${zone} ${-new Date().getTimezoneOffset()}`;
+  }
+  if (one("#zone")) {
+    const other = one("#zone-switch");
+    one("#zone").textContent = `Times are in ${zone}`;
+    other.textContent = `Use ${zone === "UTC" ? ownZone : "UTC"}`;
+    other.hidden = ownZone === "UTC";
+    other.addEventListener("click", () => {
+      localStorage.setItem("zone", zone === "UTC" ? "own" : "UTC");
+      location.reload();
+    });
+  }
+
   // --- updates
 
   const keyOf = (node) => (node.nodeType === Node.ELEMENT_NODE && (node.id || node.dataset.key)) || "";
@@ -69,12 +104,13 @@
     const status = one("main").dataset.status;
     const isWhole = status === "503" || one("[data-live]");
     try {
-      const response = await fetch(isWhole ? location.href : "/status", {
+      const response = await fetch(isWhole ? location.href : document.body.dataset.statusUrl, {
         headers: { "X-Live": "1" },
         signal: AbortSignal.timeout(LIMIT_MS),
       });
       const page = new DOMParser().parseFromString(await response.text(), "text/html");
       if (turn !== asked) return;
+      localize(page);
       if (response.status === 401 || (status === "503" && response.status !== 503)) {
         return location.reload();
       }
@@ -128,8 +164,10 @@
     const result = await act(form, event.submitter);
     form.ariaBusy = null;
     const refusal = one(".refusal", form);
-    if (result.error && refusal) {
-      refusal.textContent = result.error;
+    // A dialog would hide a toast.
+    if (refusal && (result.error || (form.closest("dialog") && event.submitter?.hasAttribute("data-stays")))) {
+      refusal.textContent = result.error ?? result.message;
+      refusal.classList.toggle("good", !result.error);
       refusal.hidden = false;
     } else if (result.error || event.submitter?.hasAttribute("data-stays")) {
       toast(result.error ?? result.message);
@@ -183,7 +221,7 @@
     const box = plot.getBoundingClientRect();
     const distance = ([share]) => Math.abs(box.left + share * box.width - clientX);
     const [share, ms, text] = JSON.parse(plot.dataset.tips).reduce((a, b) => (distance(b) < distance(a) ? b : a));
-    tip.textContent = `${new Date(ms).toISOString().slice(11, 19)} UTC: ${text}`;
+    tip.textContent = `${DAY_AND_TIME.format(ms).slice(11)} ${zoneAt(ms)}: ${text}`;
     const left = box.left + share * box.width - tip.offsetWidth / 2;
     tip.style.left = `${Math.max(4, Math.min(left, innerWidth - tip.offsetWidth - 20))}px`;
     tip.style.top = `${box.top - tip.offsetHeight}px`;

@@ -95,10 +95,15 @@
         error.isFinal = response.status !== 503;
         throw error;
       }
+      document.dispatchEvent(new CustomEvent("fetched", { detail: page }));
       const found = [...byId("records", page).rows];
       if (isLive) rows.prepend(...found.reverse());
       else rows.append(...found);
       while (isLive && rows.rows.length > LIVE_ROWS) rows.lastElementChild.remove();
+      // What an earlier step could not search is still missing from the result.
+      for (const notice of byId("problems").querySelectorAll("[data-stays]")) {
+        if (!byId("problems", page).querySelector("[data-stays]")) byId("problems", page).append(notice);
+      }
       for (const id of ["status", "problems", "more"]) byId(id).replaceWith(byId(id, page));
       passed += Number(byId("status").dataset.passed);
     }

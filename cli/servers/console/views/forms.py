@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Collection, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from datetime import UTC, timedelta, timezone, tzinfo
 from typing import Any, Final, TypeVar
+from zoneinfo import ZoneInfo
 
 from cli.servers.console.paging import Paged
 from cli.servers.console.routes import Data, Refused
@@ -66,11 +69,26 @@ def whole(text: str, what: str, low: int, high: int) -> int:
 
 
 def moment(visit: Visit, text: str) -> int:
-    """A time as the commands take it, in ms since 1970."""
+    """A time as the commands take it, in ms since 1970. The field `zone` names the zone in which
+    the page shows times."""
+    zone = _zone(visit.text("zone"))
     try:
-        return moment_ms(text, visit.client.network.wall_ms())
+        return moment_ms(text, visit.client.network.wall_ms(), zone)
     except ValueError as error:
         raise Refused(f"{text[:80]!r} is not a time: {error}.", 400) from None
+
+
+def _zone(text: str) -> tzinfo:
+    """A name, and after a space its present offset in minutes. That counts if this machine does not
+    know the name: browsers use some old ones."""
+    name, _, minutes = text.partition(" ")
+    if name in ("", "UTC"):
+        return UTC
+    with suppress(ValueError, LookupError, OSError):
+        return ZoneInfo(name)
+    if not re.fullmatch("-?[0-9]{1,3}", minutes):
+        raise Refused(f"The console does not know the zone {name[:80]!r}.", 400)
+    return timezone(timedelta(minutes=int(minutes)))
 
 
 def pairs(visit: Visit, name: str) -> list[tuple[str, str]]:

@@ -2,78 +2,72 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 from cli.errors import Denied, Failed, TimedOut, Unavailable
 from cli.kafka import groups
-from cli.kafka.connecting import told
 from cli.kafka.groups import LOCKED, REDELIVERED
 from cli.kafka.topic_partitions import PartitionSelection
 from cli.servers.console.routes import Data, Done, Refused, Routes, url
-from cli.servers.console.views import forms
+from cli.servers.console.views import forms, lags
 from cli.servers.console.visit import Visit
-from partitions.client import Client, ClientError, TopicPartition
+from partitions.client import TopicPartition
 from partitions.client.groups import descriptions
-from partitions.client.groups.descriptions import Group, Kind, Listed
-from partitions.client.groups.progress import Progress, progress_of_all
+from partitions.client.groups.descriptions import Kind
 from partitions.client.groups.resets import Goal
 from partitions.errors import ErrorCode
 
 GOALS: Final = ("earliest", "latest", "time", "offset", "shift")
-KINDS: Final = {kind.value: kind for kind in Kind}
 
 routes = Routes()
 
 
 @routes.page("/groups", "groups.html")
 async def listing(visit: Visit) -> Data:
-    """All groups that the user may describe. Only those of the page are asked for their lag."""
-    found, missing = await visit.shared(("groups",), partial(groups.listing, visit.client))
-    page = visit.paged(forms.searched(visit, found, lambda x: f"{x.group} {x.state} {x.type}"))
-    rows = await visit.shared(("lags", *page.rows), partial(_rows, visit.client, page.rows))
-    return {"groups": forms.with_rows(page, rows), "missing": [x.reason for x in missing]}
-
-
-async def _rows(client: Client, listed: Sequence[Listed]) -> list[Data]:
-    kinds = {each.group: KINDS.get(each.type, Kind.CLASSIC) for each in listed}
-    progress = await progress_of_all(client, kinds)
-    active = [
-        x.group for x in listed if x.state != "Empty" and isinstance(progress[x.group], Progress)
-    ]
-    described = await client.gather(
-        {name: descriptions.describe(client, name, [kinds[name]]) for name in active}
-    )
-    rows: list[Data] = []
-    for each in listed:
-        own, group = progress[each.group], described.get(each.group)
-        members = len(group.members) if isinstance(group, Group) else None
-        read = [*own.partitions] if isinstance(own, Progress) else []
-        for member in group.members if isinstance(group, Group) else ():
-            read += member.assignment
-        rows.append(
-            {
-                "group": each.group,
-                "state": each.state,
-                "type": each.type,
-                "members": 0 if each.state == "Empty" else members,
-                "topics": sorted({place.topic for place in read}),
-                "lag": own.lag if isinstance(own, Progress) else None,
-                "problem": told(own) if isinstance(own, ClientError) else None,
-            }
-        )
-    return rows
+    """All groups that the user may describe. Only those of the page are asked for their lag, unless
+    the order needs all."""
+    listed, missing = await lags.listed(visit)
+    found = forms.searched(visit, listed, lambda x: f"{x.group} {x.state} {x.type}")
+    if visit.sorts_by("lag", "members"):
+        return {"groups": visit.paged(await lags.rows_of_all(visit, found)), "missing": missing}
+    page = visit.paged(found)
+    work = partial(lags.rows, visit.client, page.rows, await lags.sizes_of(visit))
+    rows = await visit.shared(("lags", *page.rows), work)
+    return {"groups": forms.with_rows(page, rows), "missing": missing}
 
 
 async def _described(visit: Visit, group: str) -> Data:
     async def describe() -> Data:
         try:
-            return await groups.describe(visit.client, group, with_locks=False)
+            document = await groups.describe(visit.client, group, with_locks=False)
         except groups.NoSuchGroup:
             raise Refused(f"There is no group {group}.", 404) from None
+        if document["type"] == Kind.SHARE:
+            return document | {"uncommitted": 0}
+        return document | await _with_uncommitted(visit, document["offsets"])
 
     return await visit.shared(("group", group), describe)
+
+
+async def _with_uncommitted(visit: Visit, offsets: list[dict[str, Any]]) -> dict[str, Any]:
+    """A row for each partition of the group's topics, and their lag."""
+    rows = {TopicPartition(row["topic"], row["partition"]): row for row in offsets}
+    committed = {place for place, row in rows.items() if row["offset"] is not None}
+    others = lags.uncommitted(
+        {place.topic for place in rows}, committed, await lags.sizes_of(visit)
+    )
+    held = await lags.held_in(visit.client, others)
+    nobody = dict.fromkeys(("offset", "end", "lag", "member", "client_id", "host", "metadata"))
+    for place in others:
+        known = {"end": held[place].end, "lag": held[place].records} if place in held else {}
+        rows[place] = rows.get(place, place._asdict() | nobody) | known
+    return {
+        "offsets": [rows[place] for place in sorted(rows)],
+        "lag": lags.total(rows[place]["lag"] for place in {*committed, *others}),
+        "uncommitted": sum(each.records for each in held.values()),
+    }
 
 
 def _head(document: Data) -> Data:
@@ -125,7 +119,7 @@ async def preview(visit: Visit, group: str) -> Data:
         return {"group": head, "moves": None}
     with forms.beside_form({"group": head}):
         goal, chosen = _goal(visit), _selection(visit)
-        plan = partial(groups.reset, visit.client, group, chosen, goal, execute=False)
+        plan = partial(groups.reset, visit.client, group, chosen, goal, False, whole_topics=True)
         try:
             rows = await visit.shared(("preview", group, goal, *chosen), plan)
         except Failed as error:
@@ -138,6 +132,7 @@ async def preview(visit: Visit, group: str) -> Data:
         "group": head,
         "moves": visit.paged(rows),
         "fields": fields | {"at": str(goal.number)},  # "1h" would be another time later
+        "uncommitted": len(rows) - len(shifts),
         "again": -sum(each for each in shifts if each < 0),
         "skipped": sum(each for each in shifts if each > 0),
     }
@@ -147,7 +142,8 @@ async def preview(visit: Visit, group: str) -> Data:
 async def reset(visit: Visit, group: str) -> Done:
     """Move the offsets of a group without members."""
     forms.required(visit, "to", "the new place of the offsets")
-    rows = await groups.reset(visit.client, group, _selection(visit), _goal(visit), execute=True)
+    chosen, goal = _selection(visit), _goal(visit)
+    rows = await groups.reset(visit.client, group, chosen, goal, True, whole_topics=True)
     if failed := [row for row in rows if row["error"]]:
         first: Mapping[str, object] = failed[0]
         raise Refused(

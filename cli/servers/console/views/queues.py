@@ -15,9 +15,9 @@ from cli.kafka.connecting import told
 from cli.kafka.groups import LOCKED
 from cli.kafka.queues import letters
 from cli.kafka.queues.stats import PREFIX, among, stats
+from cli.records.filters import Filter
 from cli.servers.console.records import sending
 from cli.servers.console.records.chunks import Field, Found, Wanted
-from cli.servers.console.records.filters import Filter
 from cli.servers.console.records.scan import Span
 from cli.servers.console.routes import Data, Done, Refused, Routes, url
 from cli.servers.console.views import forms, records
@@ -92,7 +92,7 @@ async def _letters(visit: Visit, queue: str) -> tuple[records.Search, dict[int, 
 async def one(visit: Visit, queue: str) -> Data:
     """A queue with its newest dead letters."""
     search, spans = await _letters(visit, queue)
-    found, scan = await search.step(spans)
+    found, scan, _ = await search.step(spans)
     rows = []
     for each in found:
         origin = letters.origin(_headers(each))

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import base64
 import json
-import random
-from collections.abc import AsyncIterator, Callable, Iterable, Mapping
+from collections.abc import AsyncIterator, Iterable, Mapping
 from functools import partial
 from typing import Final, NamedTuple
 from weakref import WeakKeyDictionary
@@ -13,15 +11,15 @@ from weakref import WeakKeyDictionary
 import trio
 from starlette.responses import Response, StreamingResponse
 
+from cli.errors import Failed
 from cli.kafka.connecting import told
+from cli.records.filters import Filter, InvalidPattern
 from cli.records.rendering import json_value
-from cli.schemas import serdes
-from cli.servers.console.records import cursors, decoding, sending
+from cli.servers.console.records import cursors, decoding, schemas
 from cli.servers.console.records.chunks import Field, Found, Wanted
 from cli.servers.console.records.cursors import Cursor
-from cli.servers.console.records.filters import Filter, InvalidPattern
 from cli.servers.console.records.scan import Scan, Span
-from cli.servers.console.routes import Data, Done, Refused, Routes, url
+from cli.servers.console.routes import Data, Refused, Routes
 from cli.servers.console.views import forms
 from cli.servers.console.views.topics import leader_of, partitions_of, summary
 from cli.servers.console.visit import Visit
@@ -30,7 +28,7 @@ from partitions import wire
 from partitions.client import Client, ClientError, TopicPartition, records
 from partitions.client.offsets import EARLIEST, LATEST, MAX_TIMESTAMP, Offset, list_offsets
 from partitions.errors import ErrorCode
-from partitions.records import Codec, Record
+from partitions.records import Codec
 
 STARTS: Final = ("newest", "oldest", "offset", "time", "live")
 FILTERS: Final = ("q", "key", "value", "header")
@@ -47,11 +45,7 @@ OFFSETS_AGE_S: Final = 1.0
 HEADERS_SHOWN: Final = 500
 HEADER_BYTES: Final = 1024
 """Few headers get more: one may have the stack trace of a dead letter."""
-ENCODINGS: Final[Mapping[str, Callable[[str], bytes]]] = {
-    "text": lambda text: text.replace("\r\n", "\n").encode(),  # forms have CRLF
-    "hex": bytes.fromhex,
-    "base64": lambda text: base64.b64decode("".join(text.split()), validate=True),
-}
+_UNDECODED: Final = "Records with a schema were only searched as they are stored"
 
 routes = Routes()
 _cursors: Final = WeakKeyDictionary[User, dict[str, str]]()
@@ -66,8 +60,11 @@ class Search:
         self.start = forms.choice(visit, "start", STARTS)
         self.limit = visit.number("room", visit.number("limit", LIMIT, 1, LIMIT_MAX), 1, LIMIT_MAX)
         """`room` is what a page still lacks after its earlier steps."""
+        self.decoder = schemas.TopicDecoder(topic)
+        self._fields = [text for text in visit.texts("field") if text.strip()]
+        texts, regex = map(visit.text, FILTERS), visit.flag("regex")
         try:
-            wanted = Filter(*map(visit.text, FILTERS), regex=visit.flag("regex"))
+            wanted = Filter(*texts, fields=self._fields, regex=regex, decode=self.decoder)
         except InvalidPattern as error:
             raise Refused(str(error), 400) from None
         self.wanted = Wanted(wanted, visit.flag("aborted"), backward=self.start == "newest")
@@ -79,6 +76,8 @@ class Search:
     async def look(self, only: str) -> None:
         """Ask for the offsets of all partitions, or of the one with this number."""
         parts = await partitions_of(self.visit, self.topic)
+        if not self.wanted.filter.is_empty or self.visit.flag("decode"):
+            await self.decoder.connect(self.visit)
         if only:
             parts = [parts[forms.whole(only, "The partition", 0, len(parts) - 1)]]
         leaderless = ClientError.of(ErrorCode.LEADER_NOT_AVAILABLE, "it has no leader")
@@ -119,7 +118,8 @@ class Search:
         if cursor is None:
             raise Refused("This search has expired. Start it again.", 410)
         lows = await self._lows([number for number in self.ends if number in cursor.unknown])
-        spans = {number: Span(low, self._end(number)) for number, low in lows.items()}
+        highs = await self._highs(list(lows))
+        spans = {number: Span(lows[number], high) for number, high in highs.items()}
         total = cursor.total + sum(span.size for span in spans.values())
         spans |= {n: span for n, span in cursor.spans.items() if n in self.failures}
         for number in sorted(self.ends.keys() - cursor.unknown):
@@ -141,6 +141,15 @@ class Search:
         low = forms.whole(at, "The offset", 0, forms.OFFSET_MAX) if self.start == "offset" else 0
         return {number: max(low, self.firsts[number]) for number in numbers}
 
+    async def _highs(self, numbers: list[int]) -> dict[int, int]:
+        """As with `consume --until`, a partition ends before its first record from that time on."""
+        if not (until := self.visit.text("until").strip()):
+            return {number: self._end(number) for number in numbers}
+        if self.start == "live":
+            raise Refused("A live tail has no end: leave the end time empty.", 400)
+        found = _offsets(await self._at(numbers, forms.moment(self.visit, until)))
+        return {n: self._end(n) if at < 0 else min(at, self._end(n)) for n, at in found.items()}
+
     def scan(self, spans: Mapping[int, Span], wanted: Wanted, client: Client | None = None) -> Scan:
         """Without the partitions that have failed. By default with the visit's client."""
         own = {number: span for number, span in spans.items() if number not in self.failures}
@@ -151,7 +160,7 @@ class Search:
     async def step(self, spans: Mapping[int, Span]) -> Step:
         """Tabs that are at the same place share it."""
         asked = [self.visit.text(name) for name in (*FILTERS, "regex", "aborted")]
-        key = ("step", self.topic, self.start, self.limit, *asked, *spans.items())
+        key = ("step", self.topic, self.start, self.limit, *asked, *self._fields, *spans.items())
         return await self.visit.shared(key, partial(self._step, spans))
 
     async def _step(self, spans: Mapping[int, Span]) -> Step:
@@ -163,7 +172,7 @@ class Search:
             times = {n: x.timestamp for n, x in said.items() if isinstance(x, Offset)}
         seconds = STEP_S if self.wanted.filter.is_empty else SEARCH_STEP_S
         with trio.move_on_after(STEP_MAX_S):
-            return Step(await scan.step(self.limit, seconds, times), scan)
+            return Step(await scan.step(self.limit, seconds, times), scan, self.decoder.failure)
         raise Refused(
             f"One batch took more than {STEP_MAX_S:g} s to fetch and search. Is a broker slow, or "
             "would a simpler pattern do?",
@@ -176,6 +185,8 @@ class Step(NamedTuple):
 
     found: list[Found]
     scan: Scan
+    undecoded: Failed | None
+    """Why records with a schema could not be decoded for the filter."""
 
 
 def _offsets(found: Mapping[int, Offset]) -> dict[int, int]:
@@ -215,7 +226,7 @@ async def _listing(visit: Visit, topic: str) -> Data:
     if is_live and search.wanted.filter.is_empty:  # it stays live on a topic of any speed
         recent = {n: Span(max(x.low, x.high - search.limit), x.high) for n, x in spans.items()}
         passed, spans = sum(recent[n].low - spans[n].low for n in spans), recent
-    found, scan = await search.step(spans)
+    found, scan, undecoded = await search.step(spans)
     failures = search.failures | scan.failures
     _refuse_without_right(topic, failures)
     spans = {n: span for n, span in (spans | scan.spans).items() if span.size or is_live}
@@ -233,6 +244,7 @@ async def _listing(visit: Visit, topic: str) -> Data:
         "bytes_read": scan.bytes,
         "is_stalled": bool(failures) and all(n in failures for n in spans if spans[n].size),
         "problems": _problems({n: told(e) for n, e in failures.items()} | scan.skipped),
+        "undecoded": undecoded and f"{_UNDECODED}: {undecoded.reason.rstrip('.')}.",
     }
 
 
@@ -255,8 +267,7 @@ async def shown(visit: Visit, topic: str, found: Found, view: str, characters: i
     async def decoded(name: str, field: Field | None) -> Data | None:
         if field is None:
             return None
-        headers = {key.data: value.data for key, value in found.headers if value is not None}
-        header = headers.get(serdes.HEADERS[name].encode())
+        header = schemas.header_of(found, name)
         text = await decoding.decode(visit, topic, name, field, view, header)
         integer = decoding.integer(field) if view == "auto" and text.kind == "hex" else None
         return text.within(characters)._asdict() | {"integer": integer}
@@ -335,7 +346,10 @@ async def field(visit: Visit, topic: str, partition: str, offset: str, field: st
     found = await _one(visit, topic, partition, offset)
     name = f"{topic}-{found.partition}-{found.offset}"
     if field == "json":
-        line = await trio.to_thread.run_sync(_lines, topic, [found])
+        decoder = schemas.TopicDecoder(topic) if visit.flag("decode") else None
+        if decoder is not None:
+            await decoder.connect(visit)
+        line = await trio.to_thread.run_sync(_lines, topic, [found], decoder)
         return Response(line, headers=attachment(f"{name}.json"))
     data = {"key": found.key, "value": found.value}.get(field)
     if data is None:
@@ -358,7 +372,7 @@ def attachment(name: str) -> dict[str, str]:
 @routes.raw("/topics/{topic}/download")
 async def download(visit: Visit, topic: str) -> Response:
     """All records of a search, whole, by partition and offset. Each `range`, such as `0:5-9`,
-    limits it to these offsets of a partition."""
+    limits it to these offsets of a partition. With `decode`, they are decoded by their schemas."""
     search = Search(visit, topic)
     await search.look(visit.text("partition").strip())
     spans = (await search.cursor()).spans
@@ -373,14 +387,23 @@ async def download(visit: Visit, topic: str) -> Response:
             raise error
     wanted = search.wanted._replace(whole=True, backward=False)
     chunks = search.scan(spans, wanted, visit.account.writer).everything()  # it outlasts elections
-    first = await anext(chunks, None)  # a refusal can still be a page
+    decoder = search.decoder if visit.flag("decode") else None
+
+    async def next_lines() -> bytes | None:
+        if (found := await anext(chunks, None)) is None:
+            return None
+        text = await trio.to_thread.run_sync(_lines, topic, found, decoder)
+        if search.decoder.failure is not None:  # Matches may be missing.
+            raise search.decoder.failure
+        return text
+
+    first = await next_lines()  # a refusal can still be a page
 
     async def lines() -> AsyncIterator[bytes]:
-        found = first
-        while found is not None:
-            if found:
-                yield await trio.to_thread.run_sync(_lines, topic, found)
-            found = await anext(chunks, None)
+        text = first
+        while text is not None:
+            yield text
+            text = await next_lines()
 
     return StreamingResponse(lines(), headers=attachment(f"{topic}.jsonl"))
 
@@ -394,11 +417,19 @@ def _range(text: str) -> tuple[int, Span]:
     return found[0], Span(found[1], found[2] + 1)
 
 
-def _lines(topic: str, some: Iterable[Found]) -> bytes:
+def _lines(topic: str, some: Iterable[Found], decoder: schemas.TopicDecoder | None) -> bytes:
     """As `quorate consume --output json` prints them, and `quorate produce` takes them."""
 
     def value(field: Field | None) -> object:
         return json_value(None if field is None else field.data)
+
+    def decoded(found: Found, name: str, field: Field | None) -> Data:
+        if decoder is None or field is None:
+            return {}
+        own = decoder.decode(name, field.data, schemas.header_of(found, name))
+        if decoder.failure is not None:
+            raise decoder.failure
+        return {} if own is None else {name: own.value, f"{name}_schema": own.description}
 
     documents = (
         {
@@ -409,39 +440,11 @@ def _lines(topic: str, some: Iterable[Found]) -> bytes:
             "key": value(each.key),
             "value": value(each.value),
             "headers": [[value(name), value(data)] for name, data in each.headers],
+            **decoded(each, "key", each.key),
+            **decoded(each, "value", each.value),
             **({"state": each.state} if each.state else {}),
         }
         for each in some
     )
-    return "".join(json.dumps(each, ensure_ascii=False) + "\n" for each in documents).encode()
-
-
-# --- sending
-
-
-@routes.action("/topics/{topic}/records")
-async def send(visit: Visit, topic: str) -> Done:
-    """Send one record. An empty key is null, and so is the value of a `tombstone`."""
-    count = len(await partitions_of(visit, topic))
-    key = _bytes(visit, "key") or None
-    value = None if visit.flag("tombstone") else _bytes(visit, "value")
-    headers = tuple((name, text.encode()) for name, text in forms.pairs(visit, "headers"))
-    if given := visit.text("partition").strip():
-        number = forms.whole(given, "The partition", 0, count - 1)
-    elif key is None:
-        number = random.randrange(count)
-    else:
-        hashed = sending.PARTITIONERS[forms.choice(visit, "partitioner", sending.PARTITIONERS)]
-        number = await trio.to_thread.run_sync(hashed, key) % count
-    one = Record(key=key, value=value, headers=headers)
-    offset = await sending.send(visit.client, TopicPartition(topic, number), [one])
-    text = f"The record is at offset {offset} of partition {number}."
-    return Done(text, url("/topics/{}/records", topic))
-
-
-def _bytes(visit: Visit, name: str) -> bytes:
-    encoding = forms.choice(visit, f"{name}_encoding", ENCODINGS)
-    try:
-        return ENCODINGS[encoding](visit.text(name))
-    except ValueError as error:
-        raise Refused(f"The {name} is not {encoding}: {error}.", 400) from None
+    lines = [json.dumps(each, ensure_ascii=False) + "\n" for each in documents]
+    return "".join(lines).encode(errors="backslashreplace")

@@ -7,21 +7,27 @@ from typing import Final
 from cli.servers.console.views import (
     access,
     activity,
+    brokers,
     consensus,
     groups,
     overview,
     queues,
     records,
+    schemas,
+    sending,
     store,
     topics,
 )
 
 ALL: Final = (
     overview.routes,
+    brokers.routes,
     consensus.routes,
     topics.routes,
     records.routes,
+    sending.routes,
     groups.routes,
+    schemas.routes,
     queues.routes,
     activity.routes,
     access.routes,

@@ -11,8 +11,11 @@ from cli.kafka import configs, log_dirs
 from cli.kafka.configs import TOPIC, Change, Owner, plain_value
 from cli.kafka.connecting import told
 from cli.kafka.tiering.states import State, states, tiered
+from cli.servers.console import history, plots
+from cli.servers.console.paging import Paged
+from cli.servers.console.plots import Plot
 from cli.servers.console.routes import Data, Done, Refused, Routes, url
-from cli.servers.console.views import forms
+from cli.servers.console.views import forms, lags
 from cli.servers.console.views.overview import brokers
 from cli.servers.console.visit import Visit
 from metadata.input.units import unit_of
@@ -26,6 +29,10 @@ Partition = wire.metadata.MetadataResponsePartition
 
 COUNTED_MAX: Final = 1000
 """Partitions whose offsets and sizes one page of the list asks for."""
+SORTED_MAX: Final = 10_000
+"""The same for a list that is sorted by them."""
+SORTED_S: Final = 10.0
+"""How long they are kept then."""
 PARTITIONS_MAX: Final = 100_000
 POLICY: Final = "cleanup.policy"
 
@@ -57,7 +64,8 @@ async def partitions_of(visit: Visit, topic: str) -> list[Partition]:
         if code == ErrorCode.LEADER_NOT_AVAILABLE:
             raise ClientError.of(code, f"topic {topic} is being created")
         raise Refused(f"There is no topic {topic}.", 404)
-    return sorted(metadata.topics[0].partitions, key=lambda each: each.partition_index)
+    parts = (await visit.health()).corrected(topic, metadata.topics[0].partitions)
+    return sorted(parts, key=lambda each: each.partition_index)
 
 
 def leader_of(part: Partition) -> int | None:
@@ -107,22 +115,37 @@ async def listing(visit: Visit) -> Data:
     """All topics that the user may describe."""
     everything = {each.name or "": each.partitions for each in (await visit.metadata()).topics}
     own = [name for name in everything if visit.flag("internal") or not name.startswith("__")]
-    page = visit.paged(forms.searched(visit, sorted(own), str))
-    shown = {name: everything[name] for name in page.rows}
-    rows = await visit.shared(("topics", *shown), partial(_rows, visit.client, shown))
+    health = await visit.health()
+    names = forms.searched(visit, sorted(own), str)
+    parts = {name: health.corrected(name, everything[name]) for name in names}
+    if visit.sorts_by("offsets", "bytes"):
+        work = partial(_rows, visit.client, parts, SORTED_MAX)
+        rows = await visit.shared(("all topics", *names), work, SORTED_S)
+        has_uncounted = sum(map(len, parts.values())) > SORTED_MAX
+        return {"topics": visit.paged(rows), "has_uncounted": has_uncounted}
+    page = visit.paged([_head(name, parts[name]) for name in names])
+    shown = {row["name"]: parts[row["name"]] for row in page.rows}
+    rows = await visit.shared(("topics", *shown), partial(_rows, visit.client, shown, COUNTED_MAX))
     return {
         "topics": forms.with_rows(page, rows),
         "has_uncounted": sum(map(len, shown.values())) > COUNTED_MAX,
     }
 
 
-async def _rows(client: Client, shown: Mapping[str, Sequence[Partition]]) -> list[Data]:
-    """The smallest topics are counted first, as far as COUNTED_MAX allows."""
+def _head(name: str, parts: Sequence[Partition]) -> Data:
+    """What is known without asking the leaders. The worst `trouble` is the lowest."""
+    found = summary(parts)
+    trouble = -2 if found["without_leader"] else -1 if found["under_replicated"] else 0
+    return {"name": name, **found, "trouble": trouble}
+
+
+async def _rows(client: Client, shown: Mapping[str, Sequence[Partition]], most: int) -> list[Data]:
+    """The smallest topics are counted first, up to `most` partitions."""
     if not shown:
         return []
     by_size = sorted(shown, key=lambda name: len(shown[name]))
     sums = accumulate(len(shown[name]) for name in by_size)
-    counted = {name for name, total in zip(by_size, sums, strict=True) if total <= COUNTED_MAX}
+    counted = {name for name, total in zip(by_size, sums, strict=True) if total <= most}
     parts = {TopicPartition(t, each.partition_index): each for t in counted for each in shown[t]}
     usage = await _usage(client, parts)
     settings = await describe(client, TOPIC, shown, [POLICY], accept=ALL_ERRORS)
@@ -132,18 +155,13 @@ async def _rows(client: Client, shown: Mapping[str, Sequence[Partition]]) -> lis
         policy = settings.get(name, {}).get(POLICY)
         rows.append(
             {
-                "name": name,
-                **summary(own),
+                **_head(name, own),
                 "cleanup_policy": None if policy is None else policy.value,
-                "offsets": _sum([each.offsets for each in used]),
-                "bytes": _sum([max(each.sizes.values(), default=None) for each in used]),
+                "offsets": lags.total([each.offsets for each in used]),
+                "bytes": lags.total([max(each.sizes.values(), default=None) for each in used]),
             }
         )
     return rows
-
-
-def _sum(numbers: Sequence[int | None]) -> int | None:
-    return None if not numbers or None in numbers else sum(filter(None, numbers))
 
 
 # --- one topic
@@ -153,9 +171,8 @@ def _sum(numbers: Sequence[int | None]) -> int | None:
 async def partitions(visit: Visit, topic: str) -> Data:
     """The partitions of a topic, with their replicas."""
     parts = await partitions_of(visit, topic)
-    page = visit.paged(parts)
+    page, usage = await _page_of_partitions(visit, topic, parts)
     shown = {TopicPartition(topic, each.partition_index): each for each in page.rows}
-    usage = await visit.shared(("usage", *shown), partial(_usage, visit.client, shown))
     behind = {
         (node, int(labels["partition"]), int(labels["replica"])): int(value)
         for node, samples in (await visit.metrics()).items()
@@ -168,7 +185,62 @@ async def partitions(visit: Visit, topic: str) -> Data:
         {**_partition(part, usage[place], behind, down), "tiers": tiers.get(place)}
         for place, part in shown.items()
     ]
-    return {"topic": topic, "summary": summary(parts), "partitions": forms.with_rows(page, rows)}
+    return {
+        "topic": topic,
+        "summary": summary(parts),
+        "partitions": forms.with_rows(page, rows),
+        "plots": _plots(visit, topic),
+    }
+
+
+async def _page_of_partitions(
+    visit: Visit, topic: str, parts: list[Partition]
+) -> tuple[Paged[Partition], Mapping[TopicPartition, Usage]]:
+    """Only those of the page are asked for their offsets and sizes, unless the order needs all."""
+    places = {TopicPartition(topic, each.partition_index): each for each in parts}
+    usage: Mapping[TopicPartition, Usage] = {}
+    if visit.sorts_by("first_offset", "next_offset", "bytes"):
+        if len(parts) > SORTED_MAX:
+            raise Refused(f"More than {SORTED_MAX:,} partitions cannot be sorted by this.", 400)
+        work = partial(_usage, visit.client, places)
+        usage = await visit.shared(("usage", topic, len(parts)), work, SORTED_S)
+    unknown = Usage(None, None, {}, None)
+    page = visit.paged([_place(part, usage.get(place, unknown)) for place, part in places.items()])
+    shown = {at: places[at] for at in [TopicPartition(topic, x["partition"]) for x in page.rows]}
+    usage = usage or await visit.shared(("usage", *shown), partial(_usage, visit.client, shown))
+    return forms.with_rows(page, list(shown.values())), usage
+
+
+def _plots(visit: Visit, topic: str) -> list[Plot]:
+    def own(kind: str) -> list[float | None]:
+        return visit.site.metrics.history.total(kind, lambda _, name: name == topic)
+
+    flow = {"in": own(history.IN), "out": own(history.OUT)}
+    return [
+        visit.plot("Throughput", plots.BYTES_PER_SECOND, flow),
+        visit.plot("Records a second", "records", {"in": own(history.RECORDS)}),
+    ]
+
+
+@routes.page("/topics/{topic}/groups", "topic_groups.html")
+async def readers(visit: Visit, topic: str) -> Data:
+    """The groups with offsets or members in a topic. Only all groups together can tell."""
+    parts = await partitions_of(visit, topic)
+    listed, missing = await lags.listed(visit)
+    rows = await lags.rows_of_all(visit, listed)
+    names = ("group", "state", "type", "members")
+    own = [
+        {name: row[name] for name in names} | {"lag": row["lags"][topic]}
+        for row in rows
+        if topic in row["lags"]
+    ]
+    return {
+        "topic": topic,
+        "summary": summary(parts),
+        "groups": visit.paged(own),
+        "missing": missing,
+        "unknown": sum(bool(row["problem"]) for row in rows),
+    }
 
 
 async def _tiers(
@@ -179,6 +251,18 @@ async def _tiers(
     return await states(client, {place: leader_of(part) for place, part in parts.items()})
 
 
+def _place(part: Partition, usage: Usage) -> Data:
+    leader = leader_of(part)
+    return {
+        "partition": part.partition_index,
+        "leader": leader,
+        "term": part.leader_epoch if part.leader_epoch >= 0 else None,
+        "first_offset": usage.first,
+        "next_offset": usage.end,
+        "bytes": None if leader is None else usage.sizes.get(leader),
+    }
+
+
 def _partition(
     part: Partition, usage: Usage, behind: Mapping[tuple[int, int, int], int], down: set[int]
 ) -> Data:
@@ -186,12 +270,7 @@ def _partition(
     leader, number, sizes = leader_of(part), part.partition_index, usage.sizes
     whole = None if leader is None else sizes.get(leader)
     return {
-        "partition": number,
-        "leader": leader,
-        "term": part.leader_epoch if part.leader_epoch >= 0 else None,
-        "first_offset": usage.first,
-        "next_offset": usage.end,
-        "bytes": whole,
+        **_place(part, usage),
         "problem": usage.problem,
         "replicas": [
             {
@@ -216,12 +295,13 @@ async def settings(visit: Visit, topic: str) -> Data:
     rows = await visit.shared(
         ("settings", topic), partial(configs.describe, visit.client, Owner(TOPIC, topic))
     )
-    found = [_setting(row) for row in forms.searched(visit, rows, lambda row: row["name"])]
+    found = [setting_row(row) for row in forms.searched(visit, rows, lambda row: row["name"])]
     found.sort(key=lambda row: (row["source"] != "topic", row["source"] == "default"))
     return {"topic": topic, "summary": summary(parts), "settings": found}
 
 
-def _setting(row: Mapping[str, Any]) -> Data:
+def setting_row(row: Mapping[str, Any]) -> Data:
+    """A setting with its default and its unit."""
     others = [each["value"] for each in row["given"] if each["source"] == "default"]
     unit = unit_of(row["name"])
     return {

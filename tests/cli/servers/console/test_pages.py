@@ -3,14 +3,21 @@
 from __future__ import annotations
 
 import json
+import re
 from collections import Counter
+from datetime import datetime
+from zlib import crc32
+from zoneinfo import ZoneInfo
 
 import pytest
 
 from cli.records.parsing import _record
+from cli.servers.console import paging
 from cli.servers.console.records import decoding
 from cli.servers.console.records.chunks import Field
+from cli.servers.console.records.sending import murmur2
 from cli.servers.console.routes import url
+from cli.servers.console.views import lags
 from cli.servers.console.views.table import ALL
 from metadata.cluster.access_rules import Operation, ResourceType
 from partitions.client import TopicPartition, offsets, topics
@@ -178,12 +185,46 @@ async def test_a_sent_record_is_downloaded_exactly(tab):
     assert (await tab.get(f"{RECORDS}/1/2")).status == 404
 
 
+async def test_a_key_goes_to_its_records_and_a_new_one_where_its_producers_would_put_it(tab):
+    keys = [key for key in (b"k%d" % n for n in range(40)) if crc32(key) % 2 != murmur2(key) % 2]
+    for key in keys[:5]:
+        await write(tab.client, "t", Record(key=key, value=b"1"), partition=crc32(key) % 2)
+    await write(tab.client, "t", Record(key=keys[5], value=b"1"), partition=murmur2(keys[5]) % 2)
+    for key, placed in ((keys[0], crc32), (keys[5], murmur2), (keys[6], crc32)):
+        said = await done(tab, RECORDS, key=key, tombstone="1")
+        assert f"of partition {placed(key) % 2}." in said
+    await done(tab, RECORDS, key=keys[0], partitioner="murmur2")
+    assert "partitions 0, 1" in await refused(tab, RECORDS, key=keys[0], tombstone="1")
+
+
+async def test_a_number_is_sent_like_the_others(tab):
+    await write(tab.client, "t", Record(key=(42).to_bytes(8), value=b"7"))
+    assert "offset 1 of partition 0" in await done(tab, RECORDS, key="42", value="8")
+    assert (await tab.get(f"{RECORDS}/0/1/key")).body == (42).to_bytes(8)
+    assert (await tab.get(f"{RECORDS}/0/1/value")).body == b"8"
+    assert "not int32" in await refused(tab, RECORDS, value=str(2**40), value_encoding="int32")
+
+
+async def test_a_search_ends_at_a_time_of_the_pages_zone(tab):
+    now_ms = tab.client.network.wall_ms() // 1000 * 1000
+    await write(
+        tab.client, "t", *[Record(-1, now_ms + n * 1000, None, b"v%d" % n) for n in range(3)]
+    )
+    local = datetime.fromtimestamp(now_ms // 1000 + 2, ZoneInfo("Asia/Tokyo"))
+    until = {"until": f"{local:%Y-%m-%d %H:%M:%S}", "zone": "Asia/Tokyo"}
+    assert values(await tab.data(url(RECORDS, **until))) == ["v1", "v0"]
+    assert len(values(await tab.data(url(RECORDS, until=until["until"])))) == 3
+    assert values(await tab.data(url(RECORDS, **until | {"zone": "Edo 540"}))) == ["v1", "v0"]
+    for wrong in ({"zone": "../x"}, {"zone": "Mars"}, {"start": "live"}):
+        assert (await tab.get(url(RECORDS, **until | wrong))).status == 400
+
+
 async def test_numbers_and_long_headers_can_be_read(tab):
     trace, minus = "at a.b\n" * 1000, (-2).to_bytes(4, signed=True)
     headers = (("attempt", minus), ("trace", trace.encode()))
     await write(tab.client, "t", Record(key=(42).to_bytes(8), value=b"text", headers=headers))
     assert "int64</span> 42" in (await tab.get(RECORDS)).text
-    assert "int64" not in (await tab.get(f"{RECORDS}?view=hex")).text
+    assert "int64</span>" not in (await tab.get(f"{RECORDS}?view=hex")).text
     record = (await tab.data(f"{RECORDS}/0/0"))["record"]
     assert record["value"]["integer"] is None
     assert record["headers"] == [["attempt", r"\xff\xff\xff\xfe (int32 -2)"], ["trace", trace]]
@@ -265,11 +306,99 @@ async def test_offsets_are_reset_after_a_preview(tab, name):
     assert (await tab.get(page)).status == 404
 
 
+async def test_partitions_without_a_commit_have_lag_and_are_reset_with_all(tab):
+    async def offsets_and_lags():
+        page, (row,) = await tab.data("/groups/g"), (await tab.data("/groups"))["groups"]["rows"]
+        (of_topic,) = (await tab.data("/topics/t/groups"))["groups"]["rows"]
+        assert page["group"]["lag"] == row["lag"] == of_topic["lag"]
+        return [(each["offset"], each["lag"]) for each in page["offsets"]["rows"]]
+
+    for number in (0, 1):
+        await write(tab.client, "t", *[b"v"] * 5, partition=number)
+    await offsets.commit(tab.client, "g", {TopicPartition("t", 0): 4})
+    assert await offsets_and_lags() == [(4, 1), (None, 5)]
+    assert "no commit" in (await tab.get("/groups/g")).text
+    await done(tab, "/groups/g/reset", confirm="g", to="latest")
+    assert await offsets_and_lags() == [(5, 0), (5, 0)]
+
+
+async def test_lists_are_sorted_over_all_their_pages(tab, monkeypatch):
+    async def first(path, name):
+        return (await tab.data(path))[name]["rows"][0]
+
+    await topics.create(tab.client, "wide", paging.ROWS + 1, 1)
+    await write(tab.client, "wide", b"v", partition=paging.ROWS)
+    for name, offset in (("a", 1), ("b", 0)):
+        await offsets.commit(tab.client, name, {TopicPartition("wide", paging.ROWS): offset})
+    for order in ("-partitions", "-offsets", "-bytes", "-name"):
+        assert (await first(f"/topics?sort={order}", "topics"))["name"] == "wide"
+    for path, name in (
+        ("/topics/wide?sort=-bytes", "partitions"),
+        ("/groups/b?sort=-lag", "offsets"),
+    ):
+        assert (await first(path, name))["partition"] == paging.ROWS
+    assert (await first("/groups?sort=-lag", "groups"))["group"] == "b"
+    assert (await first("/groups?sort=__class__", "groups"))["group"] == "a"
+    assert not (await tab.data("/topics/t/groups"))["groups"]["rows"]
+    monkeypatch.setattr(lags, "ASKED_MAX", 1)
+    assert (await tab.get("/groups?sort=lag")).status == 400
+    assert paging.ordered([{"a": None}, {"a": 1}, {"a": 2}], "-a") == [
+        {"a": 2},
+        {"a": 1},
+        {"a": None},
+    ]
+
+
+async def test_a_broker_has_a_page(tab):
+    await write(tab.client, "t", b"v", partition=1)
+    rows = (await tab.data("/brokers/1?sort=-bytes"))["replicas"]["rows"]
+    assert [(x["topic"], x["partition"], x["role"]) for x in rows[:1]] == [("t", 1, "leader")]
+    assert "node.id" in (await tab.get("/brokers/1/settings")).text
+    assert [(await tab.get(f"/brokers/{n}")).status for n in (1, 2)] == [200, 404]
+
+
+async def test_below_a_path_every_address_has_it(tab):
+    await write(tab.client, "t", b' href="/as-it-is"')
+    tab.site.base_path = "/a/kafka"
+    for path in ("", "/topics/t", RECORDS, "/groups", "/consensus", "/brokers/1", "/nothing"):
+        page = (await tab.get(f"/a/kafka{path}")).text
+        addresses = re.findall(r"""(?<!shortcuts)=["'](/[^"']*)""", page)
+        assert addresses and all(each.startswith("/a/kafka/") for each in addresses), path
+    assert "&#34;/as-it-is" in (await tab.get(f"/a/kafka{RECORDS}")).text
+    assert (await tab.get("/a/kafka/static/console.js")).status == 200
+    assert (await tab.post("/a/kafka/topics", name="u")).json()["location"] == "/a/kafka/topics/u"
+    assert [(await tab.get(path)).status for path in ("/topics", "/a/kafkas")] == [404, 404]
+
+
 async def test_a_name_that_ends_with_a_space_shows_it_and_can_be_confirmed(tab):
     await join(tab.client, "billing ", {"t": [0]})
     assert ">billing </bdi>”" in (await tab.get("/groups")).text
     said = await refused(tab, url("/groups/{}/delete", "billing "), confirm="billing")
     assert "still has members" in said
+
+
+@pytest.mark.parametrize("console", [SMALL], indirect=True)
+async def test_without_a_majority_pages_agree_and_plots_keep_their_past(console):
+    async def plotted():
+        plot = next(each for each in (await console.data("/"))["plots"] if each["title"] == "Lag")
+        return plot["lines"]["all groups"]
+
+    await topics.create(console.client, "t", 3, 3)
+    await write(console.client, "t", *[b"v"] * 5)
+    await offsets.commit(console.client, "g", {TopicPartition("t", 0): 0})
+    await console.wait(1)
+    assert await plotted() == [5]
+    last = console.cluster.leader("__consumer_offsets", 0)
+    others = [each for each in console.cluster.brokers.values() if each is not last]
+    for broker in (last, others[0]):
+        broker.crash()
+    await console.wait(10)
+    assert (await console.data("/topics"))["topics"]["rows"][0]["without_leader"] == 3
+    assert (await console.data("/topics/t"))["summary"]["without_leader"] == 3
+    assert await plotted() == [5, None]
+    others[1].crash()
+    await console.wait(10)
+    assert await plotted() == [5, None, None]
 
 
 @pytest.mark.soak

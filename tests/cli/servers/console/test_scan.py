@@ -7,10 +7,10 @@ from collections import Counter
 
 import pytest
 
+from cli.records.filters import Filter, InvalidPattern
 from cli.servers.console.records import chunks, cursors, scan
 from cli.servers.console.records.chunks import Wanted
 from cli.servers.console.records.cursors import Cursor
-from cli.servers.console.records.filters import Filter, InvalidPattern
 from cli.servers.console.records.scan import Scan, Span
 from cli.servers.console.records.sending import murmur2
 from partitions import wire

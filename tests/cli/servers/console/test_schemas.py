@@ -11,8 +11,8 @@ import pytest
 from cli.client_settings.registries import RegistrySettings
 from partitions.client import topics
 from partitions.records import Record
-from tests.cli.schemas.kit import TEA, prepared
-from tests.cli.servers.console.subjects import write
+from tests.cli.schemas.kit import PLACE, TEA, prepared
+from tests.cli.servers.console.subjects import MARKUP, write
 from tests.cli.servers.web.kit import PASSWORDS
 
 
@@ -56,3 +56,62 @@ async def test_the_registry_is_asked_as_the_user(secure, registry, is_accepted):
     assert {sent for _, sent, _ in registry.requests} == {None, login}
     assert record["value"]["kind"] == ("Avro 7" if is_accepted else "hex")
     assert ("does not accept the login" in (record["value"]["note"] or "")) != is_accepted
+
+
+async def test_a_search_and_a_download_decode(console, registry):
+    await shown(console, registry, b"hay", TEA)
+    for query in ("q=%22zip%22:%205", "field=to.zip%3E4"):
+        assert [x["offset"] for x in await shown(console, registry, query=f"&{query}")] == [1]
+    _, line = map(json.loads, (await console.get("/topics/t/download?decode=1")).text.splitlines())
+    assert (line["value"]["item"], line["value_schema"]["id"]) == ("tea", 7)
+    assert (await console.get("/topics/t/records/0/1/json?decode=1")).json() == line
+    registry.authorization = "nobody"
+    page = await console.data("/topics/t/records?field=to.zip=5")
+    assert not page["records"] and "only searched as they are stored" in page["undecoded"]
+    for query in ("decode=1", "field=to.zip=5"):
+        assert (await console.get(f"/topics/t/download?{query}")).status == 503
+
+
+async def test_a_sent_record_gets_the_topics_schema_or_is_refused(console, registry):
+    async def sent(**fields):
+        reply = await console.post("/topics/t/records", **fields)
+        return reply.json().get("error") or (await console.data("/topics/t/records"))["records"][0]
+
+    order = '{"item": "tea", "to": {"zip": 5}}'
+    registry.add("t-key", 8, '"string"')
+    await shown(console, registry, TEA)
+    record = await sent(key="ann", value=order)
+    assert (record["key"]["text"], record["value"]["kind"]) == ('"ann"', "Avro 7")
+    assert (await console.get("/topics/t/records/0/1/value")).body == TEA
+    assert "does not fit schema 7" in await sent(value='{"item": 5}')
+    del registry.responses["GET /subjects/t-value/versions/latest"]
+    assert (await sent(value=order))["value"]["kind"] == "Avro 7", "like the newest record"
+    registry.authorization = "nobody"
+    assert "Nothing was sent" in await sent(value=order)
+    assert (await sent(value=order, value_encoding="text"))["value"]["kind"] == "JSON"
+
+
+async def test_subjects_their_differences_and_changes(console, registry):
+    await shown(console, registry, TEA)
+    known, second = registry.responses, {"subject": "place", "version": 2, "id": 9}
+    second["schema"] = json.dumps(PLACE | {"doc": MARKUP})
+    known |= {"GET /subjects": ["t-value", "place"], "GET /schemas": [second]}
+    known |= {"GET /subjects/place/versions": [1, 2], "GET /subjects/place/versions/latest": second}
+    known["GET /config"] = {"compatibilityLevel": "BACKWARD"}
+    rows = (await console.data("/schemas?sort=-subject"))["subjects"]["rows"]
+    assert [(x["subject"], x["version"]) for x in rows] == [("t-value", None), ("place", 2)]
+    page = await console.data("/schemas/place")
+    assert (page["version"], page["against"], page["level"]) == (2, 1, "BACKWARD")
+    assert [kind for kind, line in page["differences"] if "doc" in line] == ["added"]
+    assert "<img src=x" not in (await console.get("/schemas/place")).text
+    assert 'href="/schemas/place?version=1"' in (await console.get("/schemas/t-value")).text
+    assert (await console.get("/schemas/other")).status == 404
+
+    verdict = {"is_compatible": False, "messages": ["zip is gone"]}
+    known["POST /compatibility/subjects/t-value/versions"] = verdict
+    assert "zip is gone" in (await console.post("/schemas/t-value/check", schema="{}")).text
+    known["POST /subjects/t-value/versions"] = {"id": 10, "version": 2}
+    done = (await console.post("/schemas/t-value/versions", schema="{\r\n}")).json()
+    assert done["location"] == "/schemas/t-value?version=2"
+    references = [{"name": "Place", "subject": "place", "version": 1}]
+    assert registry.requests[-1][2] == {"schema": "{\n}", "references": references}

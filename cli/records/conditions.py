@@ -1,0 +1,87 @@
+"""Conditions on the fields of a key or a value, such as `customer.country=DE` or `key.id>7`."""
+
+from __future__ import annotations
+
+import operator
+import re
+from collections.abc import Callable, Iterator
+from decimal import Decimal
+from typing import Any, Final
+
+_FORM: Final = re.compile(r"([^=!<>~]+)(!=|<=|>=|==|=|<|>|~)(.*)", re.DOTALL)
+_NUMBER: Final = re.compile(r"-?[0-9]{1,100}(\.[0-9]{1,400})?([eE][+-]?[0-9]{1,4})?")
+_ORDERS: Final[dict[str, Callable[[Any, Any], bool]]] = {
+    "<": operator.lt,
+    "<=": operator.le,
+    ">": operator.gt,
+    ">=": operator.ge,
+}
+_WORDS: Final = {True: "true", False: "false", None: "null"}
+_SIDES: Final = ("key", "value")
+
+
+class Condition:
+    """A path begins with `key` or `value`, which is the default. In a list, a number chooses an
+    item, and otherwise any item will do."""
+
+    def __init__(self, text: str) -> None:
+        """Raises ValueError, with a sentence."""
+        found = _FORM.fullmatch(text)
+        path = found[1].strip().split(".") if found else []
+        if found is None or not all(path):
+            raise ValueError(
+                f"{text[:80]!r} is no condition: give a field, one of = != < <= > >= ~, and a "
+                "value, such as customer.country=DE."
+            )
+        self.side = path.pop(0) if path[0] in _SIDES else "value"
+        self._path, self._operator, wanted = path, found[2], found[3].strip()
+        is_quoted = len(wanted) > 1 and wanted[0] == wanted[-1] and wanted[0] in "\"'"
+        self._text = wanted[1:-1] if is_quoted else wanted
+        self._number = _number(self._text)
+
+    def holds(self, document: object) -> bool:
+        """For JSON's types. No condition holds for a field that is missing, not even `!=`."""
+        values = list(self._values(document))
+        if self._operator == "!=":
+            return bool(values) and not any(map(self._equals, values))
+        return any(map(self._matches, values))
+
+    def _values(self, document: object) -> Iterator[object]:
+        """Without recursion: producers choose how deep their documents are."""
+        waiting = [(document, 0)]
+        while waiting:
+            node, depth = waiting.pop()
+            name = self._path[depth] if depth < len(self._path) else None
+            if isinstance(node, list):
+                if name is not None and re.fullmatch("[0-9]{1,9}", name):
+                    waiting += [(item, depth + 1) for item in node[int(name) : int(name) + 1]]
+                else:
+                    waiting += [(item, depth) for item in node]
+            elif isinstance(node, dict):
+                if name is not None and name in node:
+                    waiting.append((node[name], depth + 1))
+            elif name is None:
+                yield node
+
+    def _equals(self, value: object) -> bool:
+        if isinstance(value, str | bool) or value is None:
+            return _text(value) == self._text
+        return self._number is not None and _number(str(value)) == self._number
+
+    def _matches(self, value: object) -> bool:
+        if self._operator == "~":
+            return self._text.lower() in _text(value).lower()
+        if (order := _ORDERS.get(self._operator)) is None:
+            return self._equals(value)
+        if self._number is None:  # Texts are in order too, which suits dates.
+            return isinstance(value, str) and order(value, self._text)
+        number = _number(_text(value))  # Protobuf's JSON has large numbers as strings.
+        return number is not None and order(number, self._number)
+
+
+def _text(value: object) -> str:
+    return _WORDS[value] if value is None or isinstance(value, bool) else str(value)
+
+
+def _number(text: str) -> Decimal | None:
+    return Decimal(text) if _NUMBER.fullmatch(text) else None

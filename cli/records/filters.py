@@ -1,0 +1,233 @@
+"""Which records a search of the console, or `quorate consume`, wants.
+
+A key or value is searched as it is stored, and as people read it: decoded by its schema, as JSON
+without escapes, or as a number. Regular expressions are RE2's, whose time grows no faster than the
+text.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from typing import Final, Protocol
+
+from cli.errors import PreconditionFailed
+from cli.records import readable
+from cli.records.conditions import Condition
+from partitions.records import Record
+
+CHARACTERS_MAX: Final = 1000
+CONDITIONS_MAX: Final = 20
+PROGRAM_MAX: Final = 2000
+"""Instructions of a compiled regular expression. In the worst case, each sees every byte."""
+READ_BYTES_MAX: Final = 2 * 1024 * 1024
+"""A larger key or value is only searched as it is stored."""
+_MEMORY_BYTES: Final = 1024 * 1024
+_LATIN1: Final = 2
+"""In RE2's enum of encodings, which its stubs do not have."""
+_PUNCTUATION: Final = re.compile(r"([{}\[\]:,])")
+_JSON_STARTS: Final = (b"{", b"[", b'"')
+_FIRST_RECORD_BYTES: Final = 8
+"""The head of a batch's first record lies in these, and has three zeros in a row."""
+_MISSING: Final = object()
+
+Test = Callable[[bytes], object]
+Decode = Callable[[Record, str], tuple[object] | None]
+"""A record's "key" or "value" by its schema, as JSON's types. None if it has no schema."""
+
+
+class InvalidPattern(ValueError):
+    """`str` gives a sentence."""
+
+
+class Selector(Protocol):
+    """What a search asks about the records that it reads."""
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether it wants all records."""
+
+    def may_be_in(self, records: bytes, first: Record) -> bool:
+        """False if none of these encoded records is wanted. That is much faster than to decode
+        them."""
+
+    def wants(self, record: Record) -> bool:
+        """Whether this record is wanted."""
+
+
+class Filter:
+    """A record is wanted if it has all the given texts, and all conditions hold. Case is ignored,
+    except in regular expressions and in conditions. A header is searched as `name=value`."""
+
+    def __init__(
+        self,
+        anywhere: str = "",
+        key: str = "",
+        value: str = "",
+        header: str = "",
+        *,
+        fields: Sequence[str] = (),
+        regex: bool = False,
+        decode: Decode | None = None,
+    ) -> None:
+        """Raises InvalidPattern."""
+        texts = (anywhere, key, value, header)
+        if max(map(len, (*texts, *fields))) > CHARACTERS_MAX:
+            raise InvalidPattern(f"A filter may have at most {CHARACTERS_MAX:,} characters.")
+        if len(fields) > CONDITIONS_MAX:
+            raise InvalidPattern(f"A filter may have at most {CONDITIONS_MAX} conditions.")
+        try:
+            self._conditions = [Condition(text) for text in fields]
+        except ValueError as error:
+            raise InvalidPattern(str(error)) from None
+        tests = [(_pattern if regex else _text)(text) if text else None for text in texts]
+        self._anywhere, self._key, self._value, self._header = tests
+        self._decode = decode
+        self._words = [] if regex else [_longest_word(text) for text in texts if text]
+        self.is_empty = not any(texts) and not fields
+
+    def may_be_in(self, records: bytes, first: Record) -> bool:
+        """The words of a text are stored as they are, unless a record has a schema or a number. The
+        first record shows that, or the zeros that schemas' ids and numbers begin with."""
+        if not any(self._words) or first.value is None:
+            return True
+        if any(data and data[0] in (0, 0xFF) for data in (first.key, first.value)):
+            return True
+        if records.find(b"\0\0\0", _FIRST_RECORD_BYTES) >= 0 or b"_schema_id" in records:
+            return True
+        lowered = records.lower()
+        return all(word in lowered for word in self._words)
+
+    def wants(self, record: Record) -> bool:
+        """Whether the record has all the texts and fields."""
+        if self._header and not _in_headers(self._header, record):
+            return False
+        if self._key and not self._has(self._key, record, "key"):
+            return False
+        if self._value and not self._has(self._value, record, "value"):
+            return False
+        if (test := self._anywhere) and not (
+            self._has(test, record, "value")
+            or self._has(test, record, "key")
+            or _in_headers(test, record)
+        ):
+            return False
+        documents: dict[str, object] = {}
+        for condition in self._conditions:
+            if condition.side not in documents:
+                documents[condition.side] = self._document(record, condition.side)
+            document = documents[condition.side]
+            if document is _MISSING or not condition.holds(document):
+                return False
+        return True
+
+    def _has(self, test: Test, record: Record, side: str) -> bool:
+        data = record.key if side == "key" else record.value
+        return data is not None and any(map(test, self._forms(record, side, data)))
+
+    def _forms(self, record: Record, side: str, data: bytes) -> Iterator[bytes]:
+        yield data
+        if len(data) > READ_BYTES_MAX:
+            return
+        if self._decode is not None and (decoded := self._decode(record, side)):
+            data = json.dumps(decoded[0], ensure_ascii=False).encode(errors="backslashreplace")
+            yield data
+        elif (number := readable.integer(data)) is not None:
+            yield b"%d" % number
+        if b"\\" in data and data.lstrip().startswith(_JSON_STARTS):
+            text = data.decode(errors="replace")
+            for form in (readable.without_needless_escapes, readable.unescaped):
+                yield form(text).encode(errors="replace")
+
+    def _document(self, record: Record, side: str) -> object:
+        data = record.key if side == "key" else record.value
+        if data is None:
+            return None
+        if len(data) > READ_BYTES_MAX:
+            return _MISSING
+        if self._decode is not None and (decoded := self._decode(record, side)):
+            return decoded[0]
+        if (number := readable.integer(data)) is not None:
+            return number
+        text = data.decode(errors="replace")
+        with suppress(ValueError, RecursionError):
+            return json.loads(text)
+        return text
+
+
+def _in_headers(test: Test, record: Record) -> bool:
+    for name, value in record.headers:
+        start = name.encode(errors="surrogateescape") + b"="
+        number = readable.integer(value or b"")
+        if test(start + (value or b"")) or (number is not None and test(b"%b%d" % (start, number))):
+            return True
+    return False
+
+
+def _longest_word(text: str) -> bytes:
+    """Writers of JSON escape no letters and digits of ASCII."""
+    words: list[str] = re.findall("[A-Za-z0-9]+", text)
+    return max(words, key=len, default="").lower().encode()
+
+
+def _text(text: str) -> Test:
+    """Pages lay JSON out, so spaces around its punctuation make no difference there."""
+    wanted, compact = text.lower(), _compact(text.lower())
+    has_punctuation = bool(_PUNCTUATION.search(text))
+    word = _longest_word(text)
+
+    def test(data: bytes) -> bool:
+        if word not in data.lower():
+            return False
+        found = data.decode(errors="replace").lower()
+        if wanted in found:
+            return True
+        is_json = len(data) <= READ_BYTES_MAX and data.lstrip().startswith(_JSON_STARTS)
+        return has_punctuation and is_json and compact in _compact(found)
+
+    return test
+
+
+def _compact(text: str) -> str:
+    return "".join([part.strip() for part in _PUNCTUATION.split(text)])
+
+
+def _pattern(text: str) -> Test:
+    try:
+        import re2
+    except ImportError:
+        raise PreconditionFailed(
+            "regular expressions need the package google-re2", "install quorate[console]"
+        ) from None
+
+    def options() -> re2.Options:
+        chosen = re2.Options()
+        chosen.log_errors, chosen.never_capture, chosen.max_mem = False, True, _MEMORY_BYTES
+        return chosen
+
+    pattern = text.encode(errors="replace")
+    try:
+        compiled = re2.compile(pattern, options())
+    except re2.error as error:
+        reason = error.args[0].decode(errors="replace")
+        raise InvalidPattern(f"This is no regular expression in RE2's syntax: {reason}") from None
+    if compiled.programsize > PROGRAM_MAX:
+        raise InvalidPattern("This regular expression is too large: use fewer repetitions.")
+    # In UTF-8, no part of a pattern matches the other bytes of binary data, not even a dot.
+    of_bytes = options()
+    of_bytes.encoding, of_bytes.dot_nl = type(of_bytes.encoding)(_LATIN1), True
+    try:
+        bytewise = re2.compile(pattern, of_bytes)
+    except re2.error:  # it names a character that is no byte
+        return compiled.search
+    return lambda data: compiled.search(data) or (None if _is_utf8(data) else bytewise.search(data))
+
+
+def _is_utf8(data: bytes) -> bool:
+    try:
+        data.decode()
+    except UnicodeDecodeError:
+        return False
+    return True

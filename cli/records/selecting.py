@@ -1,0 +1,52 @@
+"""The filter of `quorate consume`, which is that of the console, for librdkafka's records."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from cli.errors import Invalid
+from cli.records.filters import Filter, InvalidPattern
+from cli.records.rendering import HeaderReader
+from cli.schemas.serdes import frame_of
+from cli.terminal.output import note
+from partitions.records import Record
+
+if TYPE_CHECKING:
+    from confluent_kafka import Message
+
+    from cli.records.decoding import Decoding
+
+
+class MessageFilter:
+    """Says whether a record is to be printed."""
+
+    def __init__(
+        self,
+        text: str,
+        fields: Sequence[str],
+        *,
+        regex: bool,
+        headers: HeaderReader,
+        decoding: Decoding | None,
+    ) -> None:
+        """Raises Invalid."""
+        self._headers, self._decoding = headers, decoding
+        self._topic, self._has_warned = "", False
+        try:
+            self._filter = Filter(text, fields=fields, regex=regex, decode=self._decode)
+        except InvalidPattern as error:
+            raise Invalid(str(error)) from None
+
+    def __call__(self, message: Message) -> bool:
+        self._topic = message.topic() or ""
+        headers = tuple(self._headers(message))
+        return self._filter.wants(Record(key=message.key(), value=message.value(), headers=headers))
+
+    def _decode(self, record: Record, field: str) -> tuple[object] | None:
+        if self._decoding is not None:
+            return self._decoding.for_filter(self._topic, record, field)
+        if not self._has_warned and field == "value" and frame_of(record.value or b""):
+            self._has_warned = True
+            note("quorate: warning: values seem to have a schema: --decode searches their fields")
+        return None

@@ -1,0 +1,83 @@
+"""Chooses the partition of a key: that of its records, whichever producer has written them.
+
+Producers' defaults differ, and a tombstone in another partition would delete nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from typing import Final, NamedTuple
+
+import trio
+
+from cli.servers.console.records.chunks import Found, Wanted
+from cli.servers.console.records.scan import Scan, Span
+from cli.servers.console.records.sending import PARTITIONERS
+from cli.servers.console.routes import Refused
+from partitions.records import Record
+
+SEARCH_S: Final = 5.0
+MakeScan = Callable[[Mapping[int, Span], Wanted], Scan]
+
+
+class WithKey(NamedTuple):
+    """The `Selector` of the records that have exactly this key."""
+
+    key: bytes
+    is_empty: bool = False
+
+    def may_be_in(self, records: bytes, first: Record) -> bool:
+        """A key is stored in one piece."""
+        return self.key in records
+
+    def wants(self, record: Record) -> bool:
+        """Whether it has the key."""
+        return record.key == self.key
+
+
+class Placed(NamedTuple):
+    """A partition, and why it is that one."""
+
+    partition: int
+    remark: str
+
+
+async def place(
+    key: bytes, count: int, spans: Mapping[int, Span], scan: MakeScan, recent: Iterable[Found]
+) -> Placed:
+    """`spans` has those of the `count` partitions that can be read, and `recent` some of their
+    records. Raises Refused if the key has records in several partitions."""
+    hashed = await trio.to_thread.run_sync(_likeliest_first, key, count, recent)
+    holders: list[int] = []
+    searched = 0
+    with trio.move_on_after(SEARCH_S):
+        for number in dict.fromkeys([*hashed.values(), *spans]):
+            if number in spans:
+                own = scan({number: spans[number]}, Wanted(WithKey(key), backward=True))
+                while own.spans[number].size and not own.failures and number not in holders:
+                    holders += [each.partition for each in await own.step(1, SEARCH_S, {})]
+                searched += not own.failures and not own.skipped
+    if len(holders) > 1:
+        numbers = ", ".join(map(str, sorted(holders)[:20]))
+        raise Refused(
+            f"Nothing was sent: this key has records in the partitions {numbers}. Choose one. To "
+            "delete the key, send a tombstone to each.",
+            409,
+        )
+    if holders:
+        return Placed(holders[0], "The key's other records are there.")
+    name, number = next(iter(hashed.items()))
+    found = (
+        "The key is new" if searched == count else "Not all records could be searched for the key"
+    )
+    return Placed(number, f"{found}, so {name} has placed it.")
+
+
+def _likeliest_first(key: bytes, count: int, recent: Iterable[Found]) -> dict[str, int]:
+    """The key's partition by each partitioner. The first one explains most of the records."""
+    known = [(each.key.data, each.partition) for each in recent if each.key and each.key.is_whole]
+
+    def misses(name: str) -> int:
+        return sum(PARTITIONERS[name](other) % count != number for other, number in known)
+
+    return {name: PARTITIONERS[name](key) % count for name in sorted(PARTITIONERS, key=misses)}

@@ -1,0 +1,105 @@
+"""The page of one broker: its state and plots, its replicas, and its settings."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from typing import Any
+
+from cli.kafka import configs, log_dirs
+from cli.kafka.configs import BROKER, Owner
+from cli.servers.console import history, plots
+from cli.servers.console.health import Health
+from cli.servers.console.plots import Plot
+from cli.servers.console.routes import Data, Refused, Routes
+from cli.servers.console.views import forms
+from cli.servers.console.views.overview import DISKS_S, brokers
+from cli.servers.console.views.topics import leader_of, setting_row
+from cli.servers.console.visit import Visit
+from metadata.cluster.access_rules import Operation
+from partitions.client import Address, Client
+
+routes = Routes()
+
+
+def _broker(health: Health, broker: str) -> dict[str, Any]:
+    for row in brokers(health):
+        if str(row["id"]) == broker:
+            racks = {node: rack for view in health.views for node, rack in view.racks.items()}
+            own = [each for each in health.summary.get("brokers", ()) if each["id"] == row["id"]]
+            return row | {"rack": racks.get(row["id"]), "reason": own[0]["reason"] if own else None}
+    raise Refused(f"There is no broker {broker}.", 404)
+
+
+@routes.page("/brokers/{broker}", "broker.html", when_down=True)
+async def replicas(visit: Visit, broker: str) -> Data:
+    """Its replicas of the topics that the user may describe. Sizes and plots need more rights."""
+    health = await visit.health()
+    about, sees_all = _broker(health, broker), Operation.DESCRIBE in health.rights
+    node, disk, sizes = about["id"], dict[str, Any](), dict[tuple[str, int], int]()
+    if sees_all and about["up"]:
+        work = partial(_disk, visit.client, node, health.addresses[node])
+        disk, sizes = await visit.shared(("disk", node), work, DISKS_S)
+    rows = [
+        {
+            "topic": topic.name,
+            "partition": part.partition_index,
+            "leader": leader_of(part),
+            "role": _role(
+                node, leader_of(part), part.isr_nodes, part.offline_replicas, about["up"]
+            ),
+            "bytes": sizes.get((topic.name or "", part.partition_index)),
+        }
+        for topic in ((await visit.metadata()).topics if health.views else ())
+        for part in health.corrected(topic.name or "", topic.partitions)
+        if node in part.replica_nodes
+    ]
+    rows.sort(key=lambda row: (str(row["topic"]).startswith("__"), row["topic"], row["partition"]))
+    found = forms.searched(visit, rows, lambda row: f"{row['topic']} {row['role']}")
+    return {
+        "broker": about | {name: disk.get(name) for name in ("bytes", "free_bytes")},
+        "replicas": visit.paged(found),
+        "plots": await _plots(visit, broker) if sees_all else [],
+    }
+
+
+def _role(
+    node: int, leader: int | None, in_sync: Sequence[int], offline: Sequence[int], up: bool
+) -> str:
+    if not up:
+        return "down"
+    if node in offline:
+        return "offline"
+    return "leader" if node == leader else "in sync" if node in in_sync else "out of sync"
+
+
+async def _disk(
+    client: Client, node: int, address: Address
+) -> tuple[dict[str, Any], dict[tuple[str, int], int]]:
+    (answer,) = (await client.gather({node: log_dirs.ask(client, address)})).values()
+    return log_dirs.row(node, address, answer, set()), log_dirs.sizes(answer)
+
+
+async def _plots(visit: Visit, broker: str) -> list[Plot]:
+    await visit.site.scrape(visit.account, await visit.health())
+
+    def own(kind: str) -> list[float | None]:
+        return visit.site.metrics.history.total(kind, lambda owner, _: owner == broker)
+
+    flow = {"in": own(history.IN), "out": own(history.OUT)}
+    stored = {"stored": [value or None for value in own(history.DISK)]}
+    return [
+        visit.plot("Throughput", plots.BYTES_PER_SECOND, flow),
+        visit.plot("Disk", plots.BYTES, stored),
+    ]
+
+
+@routes.page("/brokers/{broker}/settings", "broker_settings.html")
+async def settings(visit: Visit, broker: str) -> Data:
+    """Those that are not the default come first. Brokers do not tell secrets."""
+    about = _broker(await visit.health(), broker)
+    work = partial(configs.describe, visit.client, Owner(BROKER, broker))
+    rows = await visit.shared(("broker's settings", broker), work)
+    found = [setting_row(row) for row in forms.searched(visit, rows, lambda row: row["name"])]
+    found.sort(key=lambda row: row["source"] == "default")
+    return {"broker": about, "settings": found}

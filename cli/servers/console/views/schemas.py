@@ -1,0 +1,179 @@
+"""The schema registry: subjects, their versions and differences, compatibility, new versions."""
+
+from __future__ import annotations
+
+import difflib
+from collections.abc import Callable
+from functools import partial
+from http import HTTPStatus
+from typing import Final, TypeVar
+
+import trio
+
+from cli.errors import Invalid, NotFound
+from cli.schemas.client import NO_SUBJECT, Entry, RegistryClient, reasons_in
+from cli.schemas.client import Refused as RegistryRefused
+from cli.servers.console.records import decoding
+from cli.servers.console.records.chunks import Field
+from cli.servers.console.records.schemas import client_of
+from cli.servers.console.routes import Data, Done, Refused, Routes, url
+from cli.servers.console.views import forms
+from cli.servers.console.visit import Visit
+from partitions.registry.formats import LEVELS, TYPES
+
+T = TypeVar("T")
+
+LISTED_S: Final = 10.0
+"""How long the list is kept: the registry sends the text of every subject for it."""
+COMPARED_LINES_MAX: Final = 3000
+"""A comparison may take time with the square of this."""
+VERSIONS_SHOWN: Final = 200
+_SIGNS: Final = {"+": "added", "-": "removed", " ": "same", "@": "gap"}
+
+routes = Routes()
+
+
+async def _ask(visit: Visit, work: Callable[[RegistryClient], T]) -> T:
+    """The registry's client blocks."""
+    return await trio.to_thread.run_sync(work, await client_of(visit), abandon_on_cancel=True)
+
+
+@routes.page("/schemas", "schemas.html", when_down=True)
+async def listing(visit: Visit) -> Data:
+    """The subjects that the user may see, each with its latest version."""
+    try:
+        rows = await visit.shared("subjects", partial(_ask, visit, _subjects), LISTED_S)
+    except Invalid as error:
+        return {"subjects": None, "reason": error.reason}
+    found = forms.searched(visit, rows, lambda row: f"{row['subject']} {row['type'] or ''}")
+    return {"subjects": visit.paged(found), "types": list(TYPES)}
+
+
+def _subjects(client: RegistryClient) -> list[Data]:
+    latest = {e.subject: (e.type, e.version, e.id) for e in client.latest_versions()}
+    return [
+        {"subject": name, "type": kind, "version": version, "id": number}
+        for name in client.subjects()
+        for kind, version, number in [latest.get(name, (None, None, None))]
+    ]
+
+
+@routes.page("/schemas/{subject}", "schema.html", when_down=True)
+async def version(visit: Visit, subject: str) -> Data:
+    """A `version`, by default the latest, and how it differs from `against` or the one before."""
+    wanted, against = visit.number("version", 0, 1), visit.number("against", 0, 1)
+    work = partial(_ask, visit, partial(_version, subject, wanted, against))
+    found = await visit.shared(("subject", subject, wanted, against), work)
+    topic = subject.removesuffix("-value") if subject.endswith("-value") else subject[:-4]
+    has_topic = subject.endswith(("-value", "-key")) and topic in await visit.topics()
+    return {**found, "topic": topic if has_topic else None, "levels": list(LEVELS)}
+
+
+def _version(subject: str, wanted: int, against: int, client: RegistryClient) -> Data:
+    try:
+        numbers = client.versions(subject)
+    except NotFound:
+        raise Refused(f"There is no subject {subject}.", 404) from None
+    latest = client.version(subject)
+    entry = client.version(subject, wanted) if wanted else latest
+    against = against or max([n for n in numbers if n < (entry.version or 0)], default=0)
+    shown = _laid_out(entry)
+    former = _laid_out(client.version(subject, against)).text if against else None
+    return {
+        "subject": subject,
+        "versions": numbers[-VERSIONS_SHOWN:],
+        "version": entry.version,
+        "id": entry.id,
+        "type": entry.type,
+        "level": client.level(subject),
+        "schema": shown._asdict(),
+        "references": entry.references or [],
+        "latest": _editable(latest),
+        "against": against or None,
+        "differences": None if former is None else _differences(former, shown.text),
+    }
+
+
+def _laid_out(entry: Entry) -> decoding.Shown:
+    data = entry.schema.encode(errors="replace")
+    return decoding.plain(Field(data, len(data)), "text" if entry.type == "PROTOBUF" else "auto")
+
+
+def _editable(entry: Entry) -> str:
+    """The text that a new version begins with. It is never cut."""
+    shown = _laid_out(entry)
+    return shown.text if shown.kind == "JSON" and shown.text.isascii() else entry.schema
+
+
+def _differences(old: str, new: str) -> list[tuple[str, str]] | None:
+    """The lines around each change, with their kinds. None if the schemas are too long."""
+    before, after = old.splitlines(), new.splitlines()
+    if max(len(before), len(after)) > COMPARED_LINES_MAX:
+        return None
+    lines = list(difflib.unified_diff(before, after, lineterm="", n=4))[3:]
+    return [(_SIGNS[line[0]], "…" if line[0] == "@" else line) for line in lines]
+
+
+@routes.action("/schemas", when_down=True)
+async def create(visit: Visit) -> Done:
+    """The first version of a subject."""
+    subject = forms.required(visit, "subject", "the subject a name").strip()
+    new = Entry(_text(visit), forms.choice(visit, "type", TYPES))
+    return await _ask(visit, partial(_register, subject, new))
+
+
+@routes.action("/schemas/{subject}/versions", when_down=True)
+async def register(visit: Visit, subject: str) -> Done:
+    """A new version, which has the type and the references of the latest one."""
+    text = _text(visit)
+    return await _ask(visit, lambda own: _register(subject, _successor(own, subject, text), own))
+
+
+@routes.action("/schemas/{subject}/check", when_down=True)
+async def check(visit: Visit, subject: str) -> Done:
+    """Whether the registry would take a new version. Nothing is changed."""
+    text = _text(visit)
+    await _ask(visit, lambda own: _require_compatible(own, subject, _successor(own, subject, text)))
+    return Done("It is compatible. Nothing is registered yet.", url("/schemas/{}", subject))
+
+
+@routes.action("/schemas/{subject}/level", when_down=True)
+async def set_level(visit: Visit, subject: str) -> Done:
+    """Give the subject a level of compatibility of its own."""
+    forms.required(visit, "level", "a level")
+    level = forms.choice(visit, "level", LEVELS)
+    await _ask(visit, lambda client: client.set_level(subject, level))
+    return Done(f"The compatibility of {subject} is now {level}.", url("/schemas/{}", subject))
+
+
+def _text(visit: Visit) -> str:
+    return forms.required(visit, "schema", "the schema").replace("\r\n", "\n")
+
+
+def _successor(client: RegistryClient, subject: str, text: str) -> Entry:
+    latest = client.version(subject)
+    return Entry(text, latest.type, latest.references)
+
+
+def _require_compatible(client: RegistryClient, subject: str, new: Entry) -> None:
+    try:
+        verdict = client.check(subject, new, None, normalize=False)
+    except RegistryRefused as error:
+        if error.code != NO_SUBJECT:
+            raise
+        return
+    if not verdict.is_compatible:
+        reasons = reasons_in(verdict.messages or [])[:5]
+        raise Refused(" ".join(["It is not compatible.", *reasons])[:2000], 409)
+
+
+def _register(subject: str, new: Entry, client: RegistryClient) -> Done:
+    """The registry refuses what is not compatible, and names an equal version if there is one."""
+    try:
+        number, found = client.register(subject, new, normalize=False)
+    except RegistryRefused as error:
+        if error.status == HTTPStatus.CONFLICT:
+            _require_compatible(client, subject, new)  # Its reasons are easier to read.
+        raise
+    text = f"This is version {found} of {subject}, with id {number}."
+    return Done(text, url("/schemas/{}", subject, version=found))

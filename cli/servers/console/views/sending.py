@@ -1,0 +1,100 @@
+"""The form that produces a record. By default it is encoded and placed like the topic's others."""
+
+from __future__ import annotations
+
+import base64
+import random
+import re
+from collections.abc import Callable, Mapping, Sequence
+from typing import Final
+
+import trio
+from starlette.datastructures import QueryParams
+
+from cli.records import readable
+from cli.records.filters import Filter
+from cli.servers.console.records import placing, schemas, sending
+from cli.servers.console.records.chunks import Found, Wanted
+from cli.servers.console.records.scan import Span
+from cli.servers.console.routes import Done, Refused, Routes, url
+from cli.servers.console.views import forms
+from cli.servers.console.views.records import Search
+from cli.servers.console.views.topics import partitions_of
+from cli.servers.console.visit import Visit
+from partitions.client import TopicPartition
+from partitions.records import Record
+
+ENCODINGS: Final[Mapping[str, Callable[[str], bytes]]] = {
+    "text": lambda text: text.replace("\r\n", "\n").encode(),  # forms have CRLF
+    "hex": bytes.fromhex,
+    "base64": lambda text: base64.b64decode("".join(text.split()), validate=True),
+    "int32": lambda text: int(text).to_bytes(4, signed=True),
+    "int64": lambda text: int(text).to_bytes(8, signed=True),
+}
+AUTO: Final = "auto"
+"""Like the topic's other records: by its schema, as a number, or else as text."""
+RECENT: Final = 20
+"""The newest records, from which a form learns how a topic is encoded and partitioned."""
+RECENT_S: Final = 1.0
+
+routes = Routes()
+
+
+@routes.action("/topics/{topic}/records")
+async def send(visit: Visit, topic: str) -> Done:
+    """Send one record. An empty key is null, and so is the value of a `tombstone`."""
+    count = len(await partitions_of(visit, topic))
+    headers = tuple((name, text.encode()) for name, text in forms.pairs(visit, "headers"))
+    partitioner = forms.choice(visit, "partitioner", (AUTO, *sending.PARTITIONERS))
+    search = await _look(visit, topic)
+    spans = {n: Span(search.firsts[n], end) for n, end in search.ends.items()}
+    recent = await search.scan(spans, Wanted(Filter(), backward=True)).step(RECENT, RECENT_S, {})
+    key, value, remarks = None, None, list[str]()
+    if visit.text("key"):
+        key = await _encoded(visit, topic, "key", recent, remarks) or None
+    if not visit.flag("tombstone"):
+        value = await _encoded(visit, topic, "value", recent, remarks)
+    if given := visit.text("partition").strip():
+        number = forms.whole(given, "The partition", 0, count - 1)
+    elif key is None or count == 1:
+        number = random.randrange(count)
+    elif partitioner == AUTO:
+        number, remark = await placing.place(key, count, spans, search.scan, recent)
+        remarks.append(remark)
+    else:
+        number = await trio.to_thread.run_sync(sending.PARTITIONERS[partitioner], key) % count
+    one = Record(key=key, value=value, headers=headers)
+    offset = await sending.send(visit.client, TopicPartition(topic, number), [one])
+    text = " ".join([f"The record is at offset {offset} of partition {number}.", *remarks])
+    return Done(text, url("/topics/{}/records", topic))
+
+
+async def _look(visit: Visit, topic: str) -> Search:
+    """With the offsets as they are now, and like a page: it waits for no partition that is down."""
+    visit.account.forget()
+    search = Search(Visit(visit.site, visit.session, QueryParams()), topic)
+    await search.look("")
+    return search
+
+
+async def _encoded(
+    visit: Visit, topic: str, field: str, recent: Sequence[Found], remarks: list[str]
+) -> bytes:
+    text, encoding = visit.text(field), forms.choice(visit, f"{field}_encoding", (AUTO, *ENCODINGS))
+    if encoding == AUTO:
+        if found := await schemas.encoded(visit, topic, field, ENCODINGS["text"](text), recent):
+            remarks.append(f"The {field} has the {found[1]}.")
+            return found[0]
+        encoding = _like(recent, field) if re.fullmatch(r"-?[0-9]+", text.strip()) else "text"
+        remarks += [f"The {field} is an {encoding}, like the others."] * (encoding != "text")
+    try:
+        return ENCODINGS[encoding](text)
+    except (ValueError, OverflowError) as error:
+        raise Refused(f"The {field} is not {encoding}: {error}.", 400) from None
+
+
+def _like(recent: Sequence[Found], field: str) -> str:
+    """The encoding of a number: that of the recent records, if all of them have the same."""
+    given = [getattr(each, field).data for each in recent if getattr(each, field) is not None]
+    kinds = {"text" if readable.integer(x) is None else f"int{8 * len(x)}" for x in given}
+    return kinds.pop() if len(kinds) == 1 else "text"

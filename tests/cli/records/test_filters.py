@@ -1,0 +1,86 @@
+"""A filter finds what people read in a record, and its shortcut never hides a match."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from cli.records.filters import Filter, InvalidPattern
+from cli.records.readable import without_needless_escapes
+from partitions.records import HEADER_BYTES, Record, build_batch, iter_records
+
+ORDER = {
+    "name": "Müller 🙂",
+    "status": "PAID",
+    "total": 10.5,
+    "id": "9007199254740993",
+    "note": 'a "b"\nc',
+    "paid": True,
+    "left": None,
+    "items": [{"sku": "a"}, {"sku": "b"}],
+    "day": "2026-03-01",
+}
+PLAIN = Record(
+    key=(100599).to_bytes(8),
+    value=json.dumps(ORDER, separators=(",", ":")).encode(),
+    headers=(("attempt", (7).to_bytes(4)),),
+)
+FRAMED = PLAIN._replace(value=b"\0\0\0\0\7 packed")
+HAY = Record(key=b"k", value=b"hay")
+
+
+def decode(record: Record, field: str):
+    return (ORDER,) if field == "value" and record.value == FRAMED.value else None
+
+
+def finds(wanted: Filter, *records: Record) -> bool:
+    batch = bytes(build_batch(records, base_timestamp=0))
+    stored = list(iter_records(batch))
+    return wanted.may_be_in(batch[HEADER_BYTES:], stored[0]) and any(map(wanted.wants, stored))
+
+
+@pytest.mark.parametrize("record", [PLAIN, FRAMED], ids=["json", "schema"])
+def test_texts_are_found_as_they_are_shown(record: Record) -> None:
+    shown = ["MÜLLER", "ü", "🙂", '"status": "PAID"', '"status":"PAID"', '{ "sku": "b" }', "10.5"]
+    for text in [*shown, 'a "b"', r"a \"b\"", "100599", "attempt=7"]:
+        assert finds(Filter(text, decode=decode), HAY, record), text
+    for text in ("Möller", '"status": "OPEN"', "100598", "M üller"):
+        assert not finds(Filter(text, decode=decode), record), text
+    assert finds(Filter(value="M.ller", regex=True, decode=decode), record)
+    assert not finds(Filter(key="PAID", decode=decode), record)
+
+
+@pytest.mark.parametrize("record", [PLAIN, FRAMED], ids=["json", "schema"])
+def test_conditions(record: Record) -> None:
+    true = ["status=PAID", 'status == "PAID"', "value.total=10.50", "total>9", "total<=10.5"]
+    true += ["id>9007199254740992", "paid=true", "left=null", "items.sku=b", "items.0.sku=a"]
+    true += ["name~müll", "status!=OPEN", "day>=2026-02", "key=100599", "key>5"]
+    false = ["status=paid", "total>11", "status>5", "items.1.sku=a", "items.sku!=a", "paid=1"]
+    false += ["missing!=1", "items=a", "total.a=1", "key.id=1"]
+    for text in (*true, *false):
+        assert finds(Filter(fields=[text], decode=decode), record) == (text in true), text
+    assert not finds(Filter(fields=["total>9", "paid=false"], decode=decode), record)
+
+
+def test_no_value_is_too_odd_for_a_condition() -> None:
+    for value in (None, b"", b"[" * 100_000, b"9" * 5000, b'{"a":NaN}', b'{"a":1e999}', b"\xff{"):
+        assert not Filter(fields=["a>1"]).wants(Record(value=value))
+
+
+@pytest.mark.parametrize("text", ["status", "=1", "a..b=1", "a" * 1000 + "=1"])
+def test_a_wrong_condition_gets_a_sentence(text: str) -> None:
+    with pytest.raises(InvalidPattern, match=r"no condition|at most"):
+        Filter(fields=[text])
+
+
+def test_plain_batches_without_the_word_are_passed_over() -> None:
+    batch = bytes(build_batch([HAY] * 300, base_timestamp=0))
+    assert not Filter("needle").may_be_in(batch[HEADER_BYTES:], HAY)
+
+
+def test_json_keeps_its_meaning_without_needless_escapes() -> None:
+    text = json.dumps(["ü🙂/", "\\u00fc", '"\n\u202e\ud800']).replace("/", r"\/")
+    shown = without_needless_escapes(text)
+    assert shown == r"""["ü🙂/", "\\u00fc", "\"\n\u202e\ud800"]"""
+    assert json.loads(shown) == json.loads(text)
