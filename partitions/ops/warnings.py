@@ -62,7 +62,7 @@ def of_refusals(refusals: Iterable[tuple[int, Refusal]]) -> Iterator[HealthWarni
             yield HealthWarning(
                 Cause.OLD_COPY,
                 f"broker {node} was started on an old copy of its directory, which counts as a "
-                f"lost disk; format a new one, and run `quorate broker refill {node}`",
+                f"lost disk; format a new one, and run `quorate broker refill {node:d}`",
             )
         else:
             yield HealthWarning(
