@@ -12,6 +12,7 @@ from collections.abc import Sequence
 import click
 
 from cli.errors import Failed, Invalid
+from cli.input.former_spellings import Spelling
 from metadata.input.text import is_utf8
 
 _SECRETS = (
@@ -52,7 +53,7 @@ def require_text(ctx: click.Context, arguments: Sequence[str]) -> None:
         ctx = click.Context(command, ctx, arguments[0], **command.context_settings)
         values, arguments, _ = command.make_parser(ctx).parse_args(list(arguments[1:]))
         for parameter in command.params:
-            if not takes_bytes(parameter):
+            if not takes_bytes(parameter) and not isinstance(parameter, Spelling):
                 _check(parameter, values.get(parameter.name or ""), variables)
 
 

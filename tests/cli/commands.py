@@ -17,6 +17,7 @@ ARGUMENTS = {
     "meta auth status": (),
     "meta status": (),
     "registry serve": ("--listen=0", "--timeout=0.3"),
+    "schema check-topic": (),
     "queue work": ("thumbnails", "--", "true"),
 }
 """For commands whose example in the help names other machines, or files that do not exist."""
