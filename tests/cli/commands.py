@@ -12,10 +12,15 @@ import click
 from cli.main import cli
 
 ARGUMENTS = {
+    "backup create": ("backups",),
+    "backup restore": ("backups",),
     "debug bundle": (),
     "meta auth disable": (),
     "meta auth status": (),
     "meta status": (),
+    "mirror promote": ("--force",),
+    "mirror run": (),
+    "mirror status": (),
     "registry serve": ("--listen=0", "--timeout=0.3"),
     "schema check-topic": (),
     "queue work": ("thumbnails", "--", "true"),

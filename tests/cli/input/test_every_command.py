@@ -16,7 +16,11 @@ from cli.kafka import clients
 from tests.cli.commands import ALL, OF_CLUSTERS, OF_STORES, Command
 
 TLS_HANDSHAKE = b"\x16"
-of_clusters = pytest.mark.parametrize("command", OF_CLUSTERS, ids=lambda each: each.name)
+NEED_MORE = ("backup restore", "mirror run")
+"""These connect only once they have a backup or a source. They share their options with others."""
+of_clusters = pytest.mark.parametrize(
+    "command", [x for x in OF_CLUSTERS if x.name not in NEED_MORE], ids=lambda each: each.name
+)
 
 
 @pytest.fixture
