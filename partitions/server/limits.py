@@ -17,8 +17,8 @@ class SessionLimits:
     request_bytes_max: int = 100 * MIB
     """socket.request.max.bytes: the largest frame, without its size prefix."""
     control_request_bytes_max: int = 10 * MIB
-    """The largest request of any API but Produce that is served. Its strings are copied and may be
-    sent back, unlike Produce's records."""
+    """The largest request of a served API that has no records. Its strings are copied and may be
+    sent back, unlike the records of Produce and ImportBatches."""
     in_flight_max: int = 100
     """Requests being processed."""
     unsent_bytes_max: int = 8 * MIB

@@ -146,7 +146,7 @@ def test_every_request_past_a_limit_gets_an_error_code_except_in_a_login(
     topic_id = services.add_topic("t")[0].topic_id
     for api, version in ordinary.EVERY_VERSION:
         client = Client(services, SessionLimits(control_request_bytes_max=0))
-        if api.key is not wire.ApiKey.PRODUCE:
+        if api.key not in (wire.ApiKey.PRODUCE, wire.ApiKey.IMPORT_BATCHES):
             client.send(api.key, version, ordinary.request(api.key, version, topic_id))
             codes = [ordinary.error_codes(body) for _, body in client.receive()]
             assert (client.session.close_reason is None) == (api.key not in LOGIN_APIS)

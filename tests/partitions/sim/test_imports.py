@@ -21,6 +21,9 @@ from partitions.client import (
     users,
 )
 from partitions.client.configs import ResourceType
+from partitions.client.groups import progress
+from partitions.client.groups.descriptions import Kind
+from partitions.client.groups.share_consumer import ACCEPT, ShareConsumer
 from partitions.client.imports import SOURCE, Filled, Piece
 from partitions.records import Record, build_batch, imported, iter_records, split_batches
 from partitions.replicas.replica import PartitionReplica
@@ -228,6 +231,24 @@ def test_compaction_keeps_the_latest_of_batches_that_were_compacted_before():
     cluster.run(compaction.request(client, "t"))
     wait(cluster, 3)
     assert [each.offset for each in cluster.run(read(client))] == [2, 30, 2**33, 2**33 + 8]
+
+
+def test_a_queue_passes_over_gaps():
+    cluster, client = started(nodes=3)
+    wanted = [2**33 + n for n in (1, 4, 9000, 2**32)]
+    fill(cluster, client, 0, batch(*wanted[:2]) + batch(wanted[2]) + batch(wanted[3]), 2**34, 2**33)
+
+    async def work():
+        earliest = {"q": {"share.auto.offset.reset": "earliest"}}
+        await configs.alter(client, ResourceType.GROUP, earliest)
+        worker, found = ShareConsumer(client, "q", "worker", "t", lambda error: None), []
+        while (await progress.positions(client, "q", Kind.SHARE)).get(PLACE, [0])[0] < 2**34:
+            for message in await worker.fetch(1, 0.2):
+                found.append(message.record.offset)
+                await worker.acknowledge(message, ACCEPT)
+        return found
+
+    assert cluster.run(work()) == wanted
 
 
 def test_only_super_users_export_credentials_and_an_import_keeps_them():
