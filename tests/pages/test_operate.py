@@ -102,7 +102,6 @@ def test_tiered_storage(site):
         page.repeat("topic describe")
 
 
-@pytest.mark.guard
 def test_a_new_secret_and_new_addresses(site):
     desk, brokers = deploy(site, checkout(site.directory / "checkout"))
     desk.run("quorate topic create orders --partitions 6")
