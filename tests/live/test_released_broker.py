@@ -1,0 +1,46 @@
+"""Today's commands against a broker of the last release, which lacks our own requests."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from cli.exits import ExitCode
+from tests.live.conftest import command
+from tests.live.waiting import wait_for
+from tests.releases import LAST_LEVEL, last_release
+from tests.releases.broker import PATIENCE_S, Broker
+from tests.releases.write_directories import format_directory
+
+
+@pytest.mark.guard
+def test_commands_take_the_former_ways_or_say_what_is_lacking(tmp_path):
+    broker = Broker(tmp_path / "data", LAST_LEVEL, last_release(tmp_path / "former"))
+    broker.bucket.mkdir()
+    broker.settings["remote.log.storage.url"] = f"file://{broker.bucket}"
+    format_directory(broker, broker)
+
+    def ask(line, stdin=b""):
+        result = command(str(broker.address), *line.split(), stdin=stdin, QUORATE_OUTPUT="json")
+        assert result.code == ExitCode.OK, result
+        return json.loads(result.out or "null")
+
+    with broker.running():
+        ask("topic create table -c cleanup.policy=compact")
+        ask("topic create old -c remote.storage.enable=true -c local.retention.ms=1000")
+        for topic in ("table", "old"):
+            ask(f"produce {topic} -K :", b"k:1\nk:2\n")
+        (replica,) = ask("topic compact table --now")
+        assert replica["compacted"] and (replica["dirty_ratio"], replica["error"]) == (0, None)
+
+        def planned():
+            is_uploaded = ask("topic describe old")[0]["tiers"]["remote_end"] == 2
+            return (
+                is_uploaded and ask("topic restore old --as new --dry-run")[0]["next_offset"] == 2
+            )
+
+        wait_for(planned, PATIENCE_S, "the upload")
+        assert ask("topic restore old --as new")[0]["state"] == "restored"
+        refused = command(str(broker.address), "mirror", "run", "--from", str(broker.address))
+        assert refused.code == ExitCode.FAILED and "lacks ImportBatches" in refused.err
