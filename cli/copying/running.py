@@ -19,9 +19,6 @@ from partitions.client.trio_sockets import TrioSockets, gather
 from partitions.copy import model
 from partitions.copy.copier import Copier
 from partitions.copy.metrics import exposition
-from partitions.ops import http
-from partitions.ops.endpoints import Answer, text_answer
-from partitions.server.host.admin import AdminPort
 from raftlog.errors import Misconfigured
 from raftlog.host import Complaints, TrioReactor
 from raftlog.host.peer_listener import listen
@@ -101,14 +98,17 @@ def progress_of(copier: Copier) -> str | None:
 
 async def serve_metrics(copier: Copier, address: Address | None) -> None:
     """Serve /metrics for ever, if there is an address."""
+    if address is None:
+        return
+    from partitions.ops import http
+    from partitions.ops.endpoints import Answer, text_answer
+    from partitions.server.host.admin import AdminPort
 
     async def respond(request: http.Request) -> Answer:
         if request.path != "/metrics":
             return text_answer(404, "there is only /metrics\n")
         return Answer(200, TEXT, iter([exposition(copier.progress, reactor.wall_ms())]))
 
-    if address is None:
-        return
     reactor = TrioReactor()
     try:
         listener = await listen(address.host, address.port, "--metrics")

@@ -27,7 +27,10 @@ T = TypeVar("T")
 LISTENER: Final = "store.listener"
 UNCHANGED_S: Final = 300.0
 """A store whose revision is the same is saved again after this time, for its users and leases."""
-_ADVICE: Final = "give its address with --store and its login in QUORATE_META_*, or use --no-store"
+_ADVICE: Final = (
+    "--store gives its address, QUORATE_META_CACERT and QUORATE_META_USER its TLS and login, and "
+    "--no-store leaves it out"
+)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -10,14 +10,11 @@ from partitions.copy.model import Chunk
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import (
     HEADER_BYTES,
-    BatchHeader,
     crc_matches,
-    decompress,
-    encode_batch,
     with_visibility,
 )
 from partitions.records.header import LENGTH_PREFIX_BYTES
-from partitions.records.record import invalid, read_varint, write_varint
+from partitions.records.imported import cut_batch
 from raftlog.types import Buffer
 
 
@@ -53,7 +50,7 @@ def chunk_of(
             break
         if is_visible and header.records_count:
             is_inside = start <= header.base_offset and after <= end
-            if part := batch if is_inside else _cut(header, batch, start, end):
+            if part := batch if is_inside else cut_batch(header, batch, start, end):
                 kept.append(part)
                 times.append(header.max_timestamp)
         at, epoch = min(after, end), header.leader_epoch
@@ -61,39 +58,6 @@ def chunk_of(
             break
     extremes = (min(times), max(times)) if times else (-1, -1)
     return Chunk(start, at, b"".join(kept), epoch, is_compacted, extremes)
-
-
-def _cut(header: BatchHeader, batch: Buffer, start: int, end: int) -> Buffer:
-    """The records of a batch that are between two offsets. This is the only place that compresses:
-    a log that was trimmed, and a restore to a time, may begin or end inside a batch."""
-    data = decompress(header.codec, memoryview(batch)[HEADER_BYTES:])
-    base, last = max(start, header.base_offset), min(end - 1, header.last_offset)
-    kept, times, at = bytearray(), [], 0
-    try:
-        for _ in range(header.records_count):
-            size, begin = read_varint(data, at)
-            time, middle = read_varint(data, begin + 1)
-            delta, rest = read_varint(data, middle)
-            if (at := begin + size) < rest or at > len(data):
-                raise IndexError
-            if base <= header.base_offset + delta <= last:
-                record = bytearray(data[begin:middle])
-                write_varint(record, header.base_offset + delta - base)
-                record += data[rest:at]
-                write_varint(kept, len(record))
-                kept += record
-                times.append(header.base_timestamp + time)
-    except IndexError:
-        raise invalid(f"the batch at offset {header.base_offset} is malformed") from None
-    if not times:
-        return b""
-    cut = header._replace(
-        base_offset=base,
-        last_offset_delta=last - base,
-        records_count=len(times),
-        max_timestamp=header.max_timestamp if header.append_time else min(max(times), 2**63 - 1),
-    )
-    return encode_batch(cut, kept)
 
 
 def fingerprint(batch: Buffer) -> int:

@@ -292,7 +292,8 @@ class Copier:
         if kept_ms is None or not chunk.is_compacted or position.offset == position.first:
             return None
         behind_ms = self._network.wall_ms() - position.since_ms
-        if behind_ms < kept_ms:
+        # Where tombstones go faster than the partition is read, no copy would ever end.
+        if behind_ms < kept_ms or task.anew == ANEW_MAX:
             return None
         text = (
             f"{offsets_text(chunk.start, chunk.end)} may have lost tombstones: they are compacted, "

@@ -12,10 +12,11 @@ from collections.abc import Iterator
 from typing import Final
 
 from partitions.errors import ErrorCode, KafkaError
-from partitions.records.batch import build_batch, encode_batch, iter_records
-from partitions.records.compression import LAST_CODEC
+from partitions.records.batch import build_batch, encode_batch
+from partitions.records.compression import LAST_CODEC, decompress
 from partitions.records.header import (
     ATTRIBUTES_AT,
+    HEADER_BYTES,
     KNOWN_ATTRIBUTES,
     NO_TIMESTAMP,
     TRANSACTIONAL,
@@ -23,7 +24,7 @@ from partitions.records.header import (
     parse_header,
     plausible,
 )
-from partitions.records.record import encode_record
+from partitions.records.record import invalid, read_varint, write_varint
 from partitions.records.validation import crc_matches, write_crc
 from raftlog.types import Buffer
 
@@ -120,17 +121,37 @@ def rest_of_batch(batch: Buffer, offset: int) -> bytearray:
     """A batch from one of its offsets on, for a log that ends there. Raises KafkaError."""
     header = parse_header(batch)
     _check(header, memoryview(batch), 0, OFFSET_MAX)
-    kept = [each for each in iter_records(batch) if each.offset >= offset]
-    data = bytearray()
-    for record in kept:
-        encode_record(
-            data, record, record.offset - offset, record.timestamp - header.base_timestamp
-        )
-    latest = max([record.timestamp for record in kept], default=NO_TIMESTAMP)
-    rest = header._replace(
-        base_offset=offset,
-        last_offset_delta=header.last_offset - offset,
-        max_timestamp=latest,
-        records_count=len(kept),
+    return cut_batch(header, batch, offset, header.next_offset)
+
+
+def cut_batch(header: BatchHeader, batch: Buffer, start: int, end: int) -> bytearray:
+    """A batch with the records between two offsets, or nothing. This alone compresses: a log that
+    was trimmed, and a restore to a time, may begin or end inside a batch. Raises KafkaError."""
+    data = decompress(header.codec, memoryview(batch)[HEADER_BYTES:])
+    base, last = max(start, header.base_offset), min(end - 1, header.last_offset)
+    kept, times, at = bytearray(), [], 0
+    try:
+        for _ in range(header.records_count):
+            size, begin = read_varint(data, at)
+            time, middle = read_varint(data, begin + 1)
+            delta, rest = read_varint(data, middle)
+            if (at := begin + size) < rest or at > len(data):
+                raise IndexError
+            if base <= header.base_offset + delta <= last:
+                record = bytearray(data[begin:middle])
+                write_varint(record, header.base_offset + delta - base)
+                record += data[rest:at]
+                write_varint(kept, len(record))
+                kept += record
+                times.append(header.base_timestamp + time)
+    except IndexError:
+        raise invalid(f"the batch at offset {header.base_offset} is malformed") from None
+    if not times:
+        return bytearray()
+    cut = header._replace(
+        base_offset=base,
+        last_offset_delta=last - base,
+        records_count=len(times),
+        max_timestamp=header.max_timestamp if header.append_time else min(max(times), 2**63 - 1),
     )
-    return encode_batch(rest, data)
+    return encode_batch(cut, kept)

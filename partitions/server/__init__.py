@@ -10,8 +10,16 @@ Start reading at `session`.
 
 from __future__ import annotations
 
-from partitions.server.limits import SessionLimits
-from partitions.server.request_budget import RequestBudget
-from partitions.server.session import Session, SessionStatistics
+from typing import TYPE_CHECKING
+
+from raftlog.lazy_exports import from_modules
+
+if TYPE_CHECKING:
+    from partitions.server.limits import SessionLimits
+    from partitions.server.request_budget import RequestBudget
+    from partitions.server.session import Session, SessionStatistics
 
 __all__ = ["RequestBudget", "Session", "SessionLimits", "SessionStatistics"]
+
+if not TYPE_CHECKING:  # `quorate backup` only needs the object stores
+    __getattr__ = from_modules(__name__, "limits request_budget session", frozenset(__all__))

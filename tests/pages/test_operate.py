@@ -161,6 +161,6 @@ def test_backup_drill(site):
         page.start("quorate dev --store --registry")
         page.take("backup prune")
         before = page.machine.run("cat before")
-    for text in ('"refunded"', '"n": 100', '"offset": 60', "alice", "compact"):
+    for text in ('"value": "refunded"', '"n": 100', '"offset": 60', "alice", "compact"):
         assert text in before
-    assert "refused" not in before
+    assert '"value": "refused"' not in before

@@ -49,8 +49,8 @@ def passphrase_option(command: Command) -> Command:
     def passphrase(given: dict[str, Any]) -> str | None:
         file: Path | None = given.pop("passphrase_file")
         if file is None:
-            return os.environ.get(BACKUP_PASSPHRASE_VARIABLE) or None
-        if not (text := next(files.text_lines(file, files.PASSWORDS), "")):
+            return os.environ.get(BACKUP_PASSPHRASE_VARIABLE, "").strip() or None
+        if not (text := next(files.text_lines(file, files.PASSWORDS), "").strip()):
             raise Invalid(f"{file} has no passphrase in its first line")
         return text
 

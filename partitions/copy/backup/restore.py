@@ -204,6 +204,9 @@ class Restore:
         settings.accepted(
             survey.settings, broker_definition, acting, lambda t: target.differs(f"cluster: {t}")
         )
+        known = {key for topic in survey.topics for key in topic.effective} | {*survey.settings}
+        if unknown := {*acting} - known:
+            raise Refused(f"--with-setting {min(unknown)}: what is restored has no such setting")
         defaults, brokers = await target.defaults()
         self.replicas = {topic.name: target.replicas_of(topic, brokers) for topic in survey.topics}
         for topic in survey.topics:
@@ -250,9 +253,12 @@ class Restore:
                 self.additions.update(history.for_all())
                 if count := history.state.skipped:
                     self.target.differs(f"{count} records of {SCHEMAS} cannot be used")
-        for topic in [] if is_whole else topics:
+        self.additions.check(self._registry)
+        for topic in topics:
             origin = self.plan.origins[topic.id]
-            if origin.topic.name != SCHEMAS and (history := await self._history(origin)):
+            history = None if origin.topic.name == SCHEMAS else await self._history(origin)
+            # Records may also name a schema that the source has deleted.
+            if history and (not is_whole or history.clashes_with(self._registry)):
                 used = await self._used(topic, history)
                 self.additions.update(history.for_topic(origin.topic.name, topic.name, used))
         self._adds_schemas = bool([*self.additions.lacking(self._registry, self.target.differs)])

@@ -55,6 +55,11 @@ class History:
         every = (each.schema for own in self.ever.values() for each in own.values())
         return all((there := _find(state, each)) and is_same(there, each) for each in every)
 
+    def clashes_with(self, state: State) -> bool:
+        """Is one of the ids another schema in this registry?"""
+        every = (each.schema for own in self.ever.values() for each in own.values())
+        return any((there := _find(state, each)) and not is_same(there, each) for each in every)
+
     def known(self) -> set[int | bytes]:
         """The ids and guids of all its schemas."""
         every = [each.schema for own in self.ever.values() for each in own.values()]
@@ -236,17 +241,20 @@ async def add(client: Client, additions: Additions, differs: Callable[[str], Non
         with closing(own):
             reader = Reader(client, SCHEMAS, nullcontext(), await topic.prepare(client, SCHEMAS))
             writing = writer.Writer(own, reader, nullcontext())
-            while await writing.write(partial(_change, additions, differs)):
-                pass
+            before: list[Record] = []
+            while written := await writing.write(partial(_change, additions, differs)):
+                if written == before:
+                    raise Refused(f"the registry does not take {written[0].key!r}")
+                before = written
     except Refusal as error:
         raise Unavailable(str(error)) from error
 
 
 def _change(
     additions: Additions, differs: Callable[[str], None], state: State
-) -> writer.Change[bool]:
+) -> writer.Change[list[Record]]:
     some = list(_up_to(additions.lacking(state, differs), CHANGE_BYTES))
-    return writer.Change(bool(some), some)
+    return writer.Change(some, some)
 
 
 def _up_to(found: Iterable[Record], size: int) -> Iterator[Record]:

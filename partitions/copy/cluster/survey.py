@@ -72,7 +72,7 @@ async def survey(client: Client, wanted: Callable[[str], bool], *, with_users: b
     # Offsets are asked for by name, so they may be those of another topic if the id has changed.
     ids = {id_of(topic) for topic in after.topics}
     listed = schemas | {name: topic for name, topic in listed.items() if id_of(topic) in ids}
-    entries = await described(client, ResourceType.TOPIC, listed)
+    entries = await client.retrying(lambda: described(client, ResourceType.TOPIC, listed))
     topics = [_topic(listed[name], entries[name], spans) for name in listed if entries.get(name)]
     settings = await _optional(cluster_settings(client), "the cluster's settings", omitted) or {}
     omitted += [f"the secret setting {k} cannot be read" for k, v in settings.items() if v is None]

@@ -6,6 +6,14 @@ There is no logic of Kafka or Raft here. `run_broker` runs a broker process from
 
 from __future__ import annotations
 
-from partitions.server.host.process import run_broker
+from typing import TYPE_CHECKING
+
+from raftlog.lazy_exports import from_modules
+
+if TYPE_CHECKING:
+    from partitions.server.host.process import run_broker
 
 __all__ = ["run_broker"]
+
+if not TYPE_CHECKING:  # `quorate backup` only needs the object stores
+    __getattr__ = from_modules(__name__, "process", frozenset(__all__))

@@ -310,6 +310,17 @@ async def a_missed_tombstone_does_not_bring_its_key_back(site):
     assert latest(await visible(site.new, "t")) == latest(await visible(site.old, "t"))
 
 
+@story
+async def a_topic_that_keeps_no_tombstones_is_still_saved(site):
+    await site.topic("t", 1, COMPACTED | {"delete.retention.ms": "0"})
+    for key in (b"a", b"b", b"c", b"c", b"d", b"e"):
+        await site.write("t", Record(key=key, value=bytes(900)))
+    await site.sleep(3 * SECOND_US)
+    assert {fault.kind for fault in (await site.backup(rate=1024)).faults} == {Kind.TOMBSTONES}
+    await site.restore()
+    assert await visible(site.new, "t") == await visible(site.old, "t")
+
+
 async def _lose_the_last_records(site, copy):
     """The source's broker goes back to an old copy of its disk, and takes other records."""
     broker = site.source.brokers[1]
@@ -522,6 +533,33 @@ async def schemas_are_added_unless_their_ids_clash(site):
     texts = {schema_id: each.value.schema for schema_id, each in state.schemas.items()}
     assert texts == {1: '"theirs"', 2: '"base"', 3: '"own"', 4: '"hidden"'}
     assert [each.schema.id for each in state.versions("theirs")] == [1]
+
+
+@story
+async def the_id_of_a_deleted_schema_clashes_too(site):
+    await site.topic("t")
+    await site.register("t-value", 1, 1, '"ours"')
+    await site.write("t", framed(1))
+    await site.register("t-value", 1, 1, None)
+    await site.backup()
+    await site.register("theirs", 1, 1, '"theirs"', client=site.new)
+    with pytest.raises(Refused, match="schema id 1"):
+        await site.restore()
+
+
+@story
+async def a_setting_that_acts_comes_back_on_request(site):
+    url, tiered = "remote.log.storage.url", "remote.storage.enable"
+    await configs.alter(site.old, ResourceType.BROKER, {"": {url: "s3://bucket"}})
+    await site.topic("t", 1, {tiered: "true"})
+    await site.write("t", b"a")
+    await site.backup()
+    assert len((await site.restore()).differences) == 2
+    assert (await settings_of(site.new, "t"))[tiered] == "false"
+    await topics.delete(site.new, "t")
+    assert (await site.restore(options=Options(acting=[url, tiered]))).differences == []
+    assert await settings_of(site.new, "t") == await settings_of(site.old, "t")
+    assert await values(site.new, "t") == [b"a"]
 
 
 @story
