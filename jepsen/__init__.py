@@ -9,7 +9,8 @@ reads all data again, and checks the history of the clients. Start reading at `r
 - `clients`: how each kind of system executes these operations.
 - `workers`: the life of a client during a run.
 - `systems`: how to start, kill and stop the systems under test.
-- `adapter`: the public names for adapters of other systems; `options` has their options.
+- `adapter`: the public names for adapters of other systems; `options` has their options,
+  and `user_errors` words their mistakes.
 - `hosts`: the machine of a node, and its processes. `remote`: nodes on other machines, over SSH.
 - `links`: network links between nodes and to clients, which can be cut and slowed.
 - `faults`: the faults, and their schedule.

@@ -5,6 +5,7 @@
 - A system is a subclass of `Processes`, or implements `System`. `Option` declares its options.
 - A client implements `Client`. It raises `Failed` or `Unknown`. For a key-value store, it is enough
   to implement `Keys`: `KEY_VALUE_CLIENTS` has the clients on top of it by their kinds.
+  `KafkaClients` makes those for a broker with Kafka's protocol.
 - A workload implements `Workload`: it gets a history of `Op`, and returns a `Verdict`.
 """
 
@@ -18,6 +19,7 @@ from jepsen.histories.operation import FAIL, INFO, INVOKE, NEMESIS, OK, Op, call
 from jepsen.hosts.host import Host
 from jepsen.links.links import Links
 from jepsen.options import Option
+from jepsen.systems.kafka_clients import KafkaClients
 from jepsen.systems.processes import Processes
 from jepsen.systems.system import System
 from jepsen.workloads.workload import Workload
@@ -40,6 +42,7 @@ __all__ = [
     "Set",
     "Registers",
     "Counter",
+    "KafkaClients",
     "Workload",
     "Verdict",
     "Op",

@@ -21,11 +21,18 @@ class Option(Generic[V]):
         replicas = Option(3, "copies of each key")
 
     `self.replicas` is then the value, of the default's type, already in `__init__`. On the command
-    line, `-` stands for `_`. A `secret` value is not recorded with the run.
+    line, `-` stands for `_`. A `secret` value is not recorded with the run. `name` is the name on
+    the command line, if that of the attribute is taken.
     """
 
     def __init__(
-        self, default: V, help: str = "", *, choices: Collection[V] = (), secret: bool = False
+        self,
+        default: V,
+        help: str = "",
+        *,
+        choices: Collection[V] = (),
+        secret: bool = False,
+        name: str = "",
     ) -> None:
         if type(default) not in (str, *_KINDS):
             raise Unsuitable(f"an option's default is a text, a number or a boolean: {default!r}")
@@ -33,6 +40,7 @@ class Option(Generic[V]):
         self.help = help
         self.choices: Collection[V] = choices
         self.secret = secret
+        self.name = name
 
     def __get__(self, instance: object, owner: type | None = None) -> V:
         return self.default
@@ -54,8 +62,14 @@ class Option(Generic[V]):
 
 def declared(adapter: type) -> dict[str, Option[Any]]:
     """The options by their names on the command line."""
-    attributes = {name: it for base in reversed(adapter.__mro__) for name, it in vars(base).items()}
-    return {name.replace("_", "-"): it for name, it in attributes.items() if isinstance(it, Option)}
+    return {name: option for name, (_, option) in _attributes(adapter).items()}
+
+
+def _attributes(adapter: type) -> dict[str, tuple[str, Option[Any]]]:
+    """The same with the names of their attributes."""
+    found = {name: it for base in reversed(adapter.__mro__) for name, it in vars(base).items()}
+    options = ((name, it) for name, it in found.items() if isinstance(it, Option))
+    return {it.name or name.replace("_", "-"): (name, it) for name, it in options}
 
 
 def described(adapter: type) -> str:
@@ -85,7 +99,8 @@ def configured(adapter: type[T], given: Mapping[str, str]) -> type[T]:
     """A subclass whose options have the given values. Raises Unsuitable."""
     if not given:
         return adapter
-    values = {name.replace("-", "_"): value for name, value in _values(adapter, given).items()}
+    attributes = _attributes(adapter)
+    values = {attributes[name][0]: value for name, value in _values(adapter, given).items()}
     return cast(type[T], type(adapter.__name__, (adapter,), values))
 
 

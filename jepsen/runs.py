@@ -30,9 +30,12 @@ from jepsen.options import configured, recorded
 from jepsen.remote.logins import Ssh
 from jepsen.reports.report import report
 from jepsen.systems import SYSTEMS
+from jepsen.systems.brokers import Brokers, Login
+from jepsen.systems.processes import Processes
 from jepsen.systems.quorate import Quorate
 from jepsen.systems.quorate_nodes import QuorateNodes
 from jepsen.systems.system import NODES, System
+from jepsen.user_errors import explained
 from jepsen.workloads import WORKLOADS, judging
 from jepsen.workloads.workload import Workload
 from metadata.input.files import REPORT as REPORT_KIND
@@ -48,7 +51,9 @@ NO_FAULT: Final = "none of the requested faults is supported"
 NO_EFFECT: Final = "no fault had an effect"
 ADMINISTRATION: Final = "administration"
 """Counts, by kind, what the simulation's operators did that was accepted and had work to do."""
+LEFT_BEHIND: Final = "left behind"
 OF_THE_RUN: Final = (
+    LEFT_BEHIND,
     "not injectable",
     "faults",
     "effects",
@@ -80,6 +85,8 @@ class RunOptions(NamedTuple):
     """See `jepsen.options`."""
     ssh: Ssh | None = None
     """The machines of the nodes; None if they run here."""
+    login: Login | None = None
+    """For brokers that the suite does not configure."""
 
 
 def adapter_of(system: str, system_options: Mapping[str, str]) -> type[System]:
@@ -145,14 +152,16 @@ def make(options: RunOptions, directory: Path, watch: Watch) -> Verdict:
     Raises Unsuitable.
     """
     write_results(directory, options, None)
+    users = SYSTEMS[options.system], WORKLOADS[options.workload]
     try:
-        with _links(options) as links:
+        with explained(users, directory), _links(options) as links:
             options = options._replace(links=links.kind)
             left_out, seen = _run(options, directory, links, watch)
     except BaseException as error:
         write_results(directory, options, None, str(error) or type(error).__name__)
         raise
-    verdict = judge(history_of(directory), options.workload, options.consistency_model)
+    with explained(users, directory):
+        verdict = judge(history_of(directory), options.workload, options.consistency_model)
     if left_out:
         verdict.figures["not injectable"] = left_out
     verdict.figures |= seen
@@ -170,7 +179,9 @@ def make(options: RunOptions, directory: Path, watch: Watch) -> Verdict:
 
 
 def _links(options: RunOptions) -> AbstractContextManager[Links]:
-    wanted = set(filter(None, (kind_of(name).effect for name in options.plan.faults)))
+    adapter = adapter_of(options.system, options.system_options)
+    faults = [name for name in options.plan.faults if not _refusal(adapter, name)]
+    wanted = set(filter(None, (kind_of(name).effect for name in faults)))
     if options.ssh is None:
         return open_links(options.links, options.nodes, wanted) if wanted else nullcontext(Links())
     from jepsen.remote.machines import open_machines  # it needs an extra
@@ -178,6 +189,11 @@ def _links(options: RunOptions) -> AbstractContextManager[Links]:
     if len(options.ssh.logins) != options.nodes:
         raise Unsuitable(f"{options.system} needs {options.nodes} machines, one for each node")
     return open_machines(options.ssh, wanted)
+
+
+def _refusal(adapter: type[System], fault: str) -> str:
+    """See `System`."""
+    return adapter.refuses(fault.partition(":")[0]) if hasattr(adapter, "refuses") else ""
 
 
 def _doubt_faults(verdict: Verdict, faults: Sequence[str]) -> None:
@@ -211,7 +227,7 @@ def draw(directory: Path) -> bytes:
 
 def injectable(plan: Plan, system: System, workload: Workload) -> tuple[Plan, dict[str, str]]:
     """The plan with the faults that the system supports, and the reasons against the others."""
-    reasons = {name: prepare(name, system) for name in plan.faults}
+    reasons = {name: _refusal(type(system), name) or prepare(name, system) for name in plan.faults}
     if getattr(workload, "needs_all_nodes", False):
         for name in crashes.FOR_EVER.intersection(reasons):
             reasons[name] = "it can damage a node permanently, and the workload needs all nodes"
@@ -231,6 +247,10 @@ def _run(
     system = adapter(directory, links, range(1, options.nodes + 1))
     if isinstance(system, QuorateNodes):
         system.mutants = options.mutants
+    if isinstance(system, Brokers) and options.login is not None:
+        system.login = options.login
+    if isinstance(system, Processes) and options.plan.start_timeout_s is not None:
+        system.start_timeout_s = options.plan.start_timeout_s
     try:
         plan, left_out = injectable(options.plan, system, workload)
         system.start()
@@ -246,6 +266,10 @@ def _run(
                 system.dump()
     finally:
         system.stop()
+        if left_behind := list(getattr(system, "left_behind", ())):
+            log.warning("left behind: %s", "; ".join(left_behind))
+    if left_behind:
+        seen[LEFT_BEHIND] = left_behind
     return left_out, seen
 
 

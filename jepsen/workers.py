@@ -28,6 +28,7 @@ class RunContext(ABC):
         self.rate = rate
         self.healed = False
         """All nodes are up, and there will be no more faults."""
+        self.recovery_s = RECOVERY_S
         self._note = note
         self._processes = 0
 
@@ -83,7 +84,7 @@ class Worker:
         while not context.healed:
             await self._do(self._next())
             await context.rest(self._random.expovariate(context.rate))
-        give_up_ns = context.now_ns() + RECOVERY_S * 1e9
+        give_up_ns = context.now_ns() + context.recovery_s * 1e9
         while context.now_ns() < give_up_ns:
             wanted = self._next()
             if await self._do(wanted) and written(*wanted):

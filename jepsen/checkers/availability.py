@@ -32,7 +32,7 @@ WHOLE: Final = "the system"
 OF_WHOLE: Final = frozenset(
     [
         *("add", "open", "transfer", "acquire", "join", "change", "generate"),
-        *("create", "delete", "grow", "set", "register"),
+        *("create", "delete", "grow", "set", "register", "enqueue"),
     ]
 )
 """Writes without their own key."""

@@ -17,8 +17,9 @@ WRITE, READ, OTHER = 1, 2, 4
 both."""
 ROLES: Final = {
     **dict.fromkeys(("write", "cas", "add", "send", "append", "w", "transfer", "commit"), WRITE),
-    **dict.fromkeys(("change", "create", "delete", "grow", "set", "register"), WRITE),
+    **dict.fromkeys(("change", "create", "delete", "grow", "set", "register", "enqueue"), WRITE),
     **dict.fromkeys(("read", "r", "poll", "fetch", "look", "watch", "use"), READ),
+    **dict.fromkeys(("dequeue", "drain"), READ),
     **dict.fromkeys(("assign", "subscribe", "crash", "trim", "open", "join", "leave", "late"), 0),
     **dict.fromkeys(("release", "acknowledge", "letters", "copy", "rebalance"), 0),
     "acquire": WRITE | OTHER,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Final
+from typing import Any, Final
 
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import HEAL, NEMESIS, Op
@@ -26,7 +26,7 @@ def judge(history: Iterable[Op]) -> Verdict:
         if healed:
             excused.clear()
         healed = op.f == HEAL and op.value is not None
-        for node, how in op.error or ():
+        for node, how in _ended(op):
             excused.add(node)  # it is recorded again until it is restarted
             if node not in spared:
                 found.append(f"node {node} {how}, as was noticed at {op.time / 1e9:.6f} s")
@@ -35,3 +35,11 @@ def judge(history: Iterable[Op]) -> Verdict:
         elif op.value is not None and op.f in FOR_EVER:
             damaged.add(op.value[0])
     return Verdict(not found, {"ended": found} if found else {})
+
+
+def _ended(op: Op) -> list[Any]:
+    """The nodes and reasons in a line of our heal. Other programs' lines may have any error."""
+    if op.f != HEAL or not isinstance(op.error, list):
+        return []
+    pairs = (each for each in op.error if isinstance(each, list | tuple) and len(each) == 2)
+    return [each for each in pairs if isinstance(each[0], int) and isinstance(each[1], str)]

@@ -5,31 +5,42 @@ changes after a revision. The result has the events (revision, key and value), a
 to which they are complete. The next watch continues there, possibly over a new connection.
 
 Each change has its own revision, higher than those of all changes completed before it began.
+
+After the last change, processes watch until they have its revision. Until one has, the verdict is
+unknown; one that watches in vain for a long time has lost the rest.
 """
 
 from __future__ import annotations
 
 from bisect import bisect
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from itertools import accumulate, chain, pairwise
-from typing import Any
+from math import inf
+from typing import Any, Final
 
 from jepsen.checkers.verdict import Found, Verdict, collected
 from jepsen.histories.operation import FAIL, INVOKE, OK, Op, named, spans
 
 Event = tuple[int, str, Any]
 """Revision, key and value."""
+IDLE_WATCHES: Final = 50
+"""A process that gets no further in so many watches, while nothing is changed, never will."""
 
 
 def judge(history: Iterable[Op]) -> Verdict:
     """Check a history. A change with an unknown outcome took effect if any watch has it."""
     seen = _Seen(history)
     heard = chain.from_iterable(map(seen.judge, filter(seen.differs, seen.watches)))
-    anomalies, count = collected(chain(seen.shared, _too_low(history), heard))
+    anomalies, count = collected(
+        chain(seen.shared, _too_low(history), heard, seen.progress(), seen.unseen())
+    )
     events = sum(len(end.value["events"]) for _, end in seen.watches)
     figures = {"revisions": len(seen.changed), "events": events, "anomalies": count}
-    return Verdict(False if count else bool(events) or None, anomalies, figures)
+    verdict = Verdict(False if count else bool(events) or None, anomalies, figures)
+    if verdict.valid and all(end.value["revision"] < seen.newest for _, end in seen.watches):
+        verdict.doubt("no watch has reached the last change")
+    return verdict
 
 
 class _Seen:
@@ -43,12 +54,18 @@ class _Seen:
         self.shared: list[Found] = []
         """Revisions that were returned for several changes."""
         self.watches: list[tuple[Op, Op]] = []
+        self._idle = Counter[int | str]()
+        """The consecutive watches of each process without news, since the last change."""
         for _, _, _, invoke, end in spans(history):
+            if invoke.f == "change":
+                self._idle.clear()
             if end is not None and end.type == OK:
                 if invoke.f == "change":
                     self._acknowledge(end, invoke.value)
                 else:
                     self.watches.append((invoke, end))
+                    is_idle = end.value["revision"] <= invoke.value
+                    self._idle[end.process] = self._idle[end.process] + 1 if is_idle else 0
             elif invoke.f == "change" and (end is None or end.type != FAIL):
                 self._written.update(dict.fromkeys(invoke.value.values(), invoke.value))
         for _, end in self.watches if self._written else ():
@@ -56,6 +73,7 @@ class _Seen:
                 if value in self._written and revision not in self.changed:
                     self.changed[revision] = self._forget(self._written[value])
         self._revisions = sorted(self.changed)
+        self.newest = max(self._revisions, default=0)
         self._all = [
             [revision, key, value]
             for revision in self._revisions
@@ -76,6 +94,34 @@ class _Seen:
         for value in values.values():
             self._written.pop(value, None)
         return values
+
+    def progress(self) -> Iterator[Found]:
+        """Watches that end before their start, or at a revision that no change can have had."""
+        highest = self._highest()
+        for invoke, end in self.watches:
+            until = end.value["revision"]
+            if until < invoke.value:
+                yield "progress-order", f"{named(invoke)} went back from {invoke.value} to {until}"
+            elif until > max(highest, invoke.value):
+                said = f"has all events up to {until}, but the last change has at most {highest}"
+                yield "future-progress", f"{named(invoke)} {said}"
+
+    def _highest(self) -> float:
+        """The highest possible revision, if the system counts its changes. If it takes times as
+        revisions, there are gaps, and any progress is possible that no later change contradicts."""
+        known = len(self._revisions)
+        changes = known + len({id(values) for values in self._written.values()})
+        if known < 2 or self.newest - self._revisions[0] >= changes:
+            return inf
+        return self._revisions[0] + changes - 1
+
+    def unseen(self) -> Iterator[Found]:
+        """Processes whose watches stay silent although there are later changes."""
+        for process, end in {end.process: end for _, end in self.watches}.items():
+            until = end.value["revision"]
+            if until < self.newest and self._idle[process] >= IDLE_WATCHES:
+                said = f"is still at revision {until} of {self.newest}"
+                yield "unseen", f"{named(end)} {said}, after {self._idle[process]} tries"
 
     def differs(self, watch: tuple[Op, Op]) -> bool:
         """False if a watch has just the expected events, which is fast to see."""

@@ -9,6 +9,8 @@ from typing import Any, Final, TypeVar
 from jepsen.clients.client import AsyncClient, Failed, Unknown
 from jepsen.clients.protocol import new_client
 from partitions.client import Address, Client, ClientError, Failure, Network
+from partitions.client.security import Security
+from partitions.client.socket_base import NO_SECURITY
 from partitions.client.sockets import Sockets, run
 
 T = TypeVar("T")
@@ -19,9 +21,9 @@ CHANGE_S: Final = 2.0
 RESPONSE_BYTES_MAX: Final = 1 << 20
 
 
-def sockets() -> Network:
+def sockets(security: Security = NO_SECURITY) -> Network:
     """The network of a client in live runs."""
-    return Sockets("jepsen", response_bytes_max=RESPONSE_BYTES_MAX)
+    return Sockets("jepsen", security, response_bytes_max=RESPONSE_BYTES_MAX)
 
 
 class Blocking:

@@ -28,7 +28,10 @@ SEND_S: Final = 5.0
 """After this time, the outcome of a record is unknown."""
 POLL_S: Final = 0.1
 POLLED_MAX: Final = 500
-TOPICS: Final = "jepsen-"
+NAME: Final = "jepsen"
+"""What the names of topics and groups begin with, unless a cluster has other users too."""
+ONCE: Final = {"acks": 1, "enable.idempotence": False, "retries": 0}
+"""A producer that is content with the leader's copy."""
 PARTITIONS: Final = 2
 """Partitions per topic: keys 0 and 1 are the partitions of the first topic."""
 REPLICAS_MAX: Final = 7
@@ -36,20 +39,23 @@ REPLICAS_MAX: Final = 7
 _NEVER_SENT: Final = frozenset(
     [KafkaError._PURGE_QUEUE, KafkaError.MSG_SIZE_TOO_LARGE, KafkaError._QUEUE_FULL]
 )
+_HOPELESS: Final = frozenset(
+    [KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.INVALID_CONFIG, KafkaError.POLICY_VIOLATION]
+)
 
 silent = logging.getLogger("jepsen.librdkafka")
 silent.addHandler(logging.NullHandler())
 silent.propagate = False
 
 
-def place(key: int) -> tuple[str, int]:
+def place(key: int, name: str = NAME) -> tuple[str, int]:
     """The topic and partition of a key."""
-    return f"{TOPICS}{key // PARTITIONS}", key % PARTITIONS
+    return f"{name}-{key // PARTITIONS}", key % PARTITIONS
 
 
 def key_at(topic: str, partition: int) -> int:
     """The key of a partition."""
-    return int(topic.removeprefix(TOPICS)) * PARTITIONS + partition
+    return int(topic.rpartition("-")[2]) * PARTITIONS + partition
 
 
 def create_topics(
@@ -58,35 +64,44 @@ def create_topics(
     replicas: int,
     timeout_s: float,
     configs: Mapping[str, str] | None = None,
+    *,
+    name: str = NAME,
+    settings: Mapping[str, str] | None = None,
 ) -> None:
     """Create the topics of all keys. Retries until the cluster accepts them."""
-    settings: dict[str, Any] = {"bootstrap.servers": bootstrap, "logger": silent}
-    admin = AdminClient(settings)
-    names = sorted({place(key)[0] for key in keys})
+    ours: dict[str, Any] = {"bootstrap.servers": bootstrap, "logger": silent}
+    admin = AdminClient({**(settings or {}), **ours})
+    names = sorted({place(key, name)[0] for key in keys})
     replicas = min(replicas, REPLICAS_MAX)
     topics = [NewTopic(name, PARTITIONS, replicas, config=dict(configs or {})) for name in names]
     deadline = time.monotonic() + timeout_s
     while topics:
         futures = admin.create_topics(topics, operation_timeout=5, request_timeout=5)
-        topics = [topic for topic in topics if not _is_there(futures[topic.topic])]
-        if topics and time.monotonic() > deadline:
-            raise Unsuitable(f"creating topics failed for {timeout_s:g} s: see the nodes' logs")
+        errors = {topic: error for topic, made in futures.items() if (error := _error(made))}
+        topics = [topic for topic in topics if topic.topic in errors]
+        for topic, error in errors.items():
+            if error.code() in _HOPELESS or time.monotonic() > deadline:
+                raise Unsuitable(f"the topic {topic} could not be created: {error.str()}")
+        time.sleep(POLL_S if topics else 0)
 
 
-def _is_there(created: Future[None]) -> bool:
+def _error(created: Future[None]) -> KafkaError | None:
     try:
         created.result()
-    except KafkaException as error:
-        return bool(error.args[0].code() == KafkaError.TOPIC_ALREADY_EXISTS)
-    return True
+    except KafkaException as raised:
+        error: KafkaError = raised.args[0]
+        return None if error.code() == KafkaError.TOPIC_ALREADY_EXISTS else error
+    return None
 
 
 class KafkaClient:
     """See `Client`. A new client reads each assigned partition from the beginning."""
 
-    def __init__(self, bootstrap: str, **more: Any) -> None:
-        """`more`: additional settings of the producer or the consumer."""
+    def __init__(self, bootstrap: str, name: str = NAME, **more: Mapping[str, Any]) -> None:
+        """`more`: additional settings of the `producer`, of the `consumer`, and `common` ones."""
+        self._name = name
         settings: dict[str, Any] = {
+            **more.get("common", {}),
             "bootstrap.servers": bootstrap,
             "logger": silent,
             "socket.timeout.ms": 1000,  # then it retries: this tests idempotence
@@ -104,7 +119,7 @@ class KafkaClient:
         )
         self._settings = {
             **settings,
-            "group.id": "jepsen",
+            "group.id": name,
             "session.timeout.ms": 6000,
             "heartbeat.interval.ms": 500,
             "enable.auto.commit": False,
@@ -170,7 +185,7 @@ class KafkaClient:
 
         try:
             for position, (key, value) in enumerate(records):
-                topic, partition = place(key)
+                topic, partition = place(key, self._name)
                 told = partial(ended, position)
                 self._producer.produce(topic, str(value), partition=partition, on_delivery=told)
             self._producer.flush(2 * SEND_S)
@@ -190,12 +205,13 @@ class KafkaClient:
             self._consumer = Consumer(self._settings)
             self._member, self._moved, self._next = False, [], {}
         self._keys = keys
-        self._consumer.assign([TopicPartition(*place(k), self._next.get(k, 0)) for k in keys])
+        places = {key: place(key, self._name) for key in keys}
+        self._consumer.assign([TopicPartition(*places[k], self._next.get(k, 0)) for k in keys])
         return keys
 
     def _subscribe(self, keys: list[int]) -> list[int]:
         """Subscribe to the keys' topics. Members commit, and the next owner continues there."""
-        topics = sorted({place(key)[0] for key in keys})
+        topics = sorted({place(key, self._name)[0] for key in keys})
         self._consumer.unassign()
         self._consumer.subscribe(
             topics, on_assign=self._move, on_revoke=self._move, on_lost=self._move

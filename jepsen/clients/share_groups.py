@@ -19,10 +19,6 @@ FIRST_MEMBER: Final = "first"
 LETTERS: Final = "dlq.jepsen"
 """The topic of dead letters. Brokers create it, with one partition."""
 LETTERS_KEY: Final = -1
-CONFIGS: Final = {
-    "share.auto.offset.reset": "earliest",
-    "errors.deadletterqueue.topic.name": LETTERS,
-}
 HEADERS: Final = "__dlq.errors."
 """The prefix of the headers that say which record has failed."""
 WAIT_MS: Final = 100
@@ -46,12 +42,18 @@ class ShareClient:
     """See `AsyncClient`. `checkers.share_groups` describes the operations, except for `subscribe`,
     which creates the group. No request is repeated."""
 
-    def __init__(self, group: Group, member: str, *, compacted: bool = False) -> None:
+    def __init__(
+        self, group: Group, member: str, *, compacted: bool = False, letters: str = LETTERS
+    ) -> None:
         """`member`: an id that no other client has. `compacted`: is the topic? Then batches also
         get records that compaction removes, and no offset without a record may be acquired."""
         self._compacted = compacted
         self._group = group
-        self._places = {**group.places, LETTERS_KEY: (LETTERS, 0)}
+        self._places = {**group.places, LETTERS_KEY: (letters, 0)}
+        self._settings = {
+            "share.auto.offset.reset": "earliest",
+            "errors.deadletterqueue.topic.name": letters,
+        }
         self._member = member
         self._leaders: dict[int, _Leader] = {}
         """A connection for each key that was used."""
@@ -83,7 +85,7 @@ class ShareClient:
         name, topics = self._group.name, sorted({self._group.places[key][0] for key in keys})
         try:
             with closing(self._group.client()) as client:
-                await configs.alter(client, configs.ResourceType.GROUP, {name: CONFIGS})
+                await configs.alter(client, configs.ResourceType.GROUP, {name: self._settings})
                 await heartbeat(client, name, FIRST_MEMBER, JOINS, topics)
         except ClientError as error:
             raise Failed(name_of(error)) from error

@@ -31,14 +31,16 @@ class SubprocessClient:
     """A `Client` that runs another one in a process, and talks to it in Python literals."""
 
     def __init__(self, client: str, *arguments: str, limit_s: int = LIMIT_S) -> None:
-        """`client` is `module:class`; `limit_s` is the time limit of an operation."""
+        """`client` is `module:class`; `limit_s` is the time limit of an operation. The
+        arguments may hold a password, so they go through the pipe."""
         self._process = subprocess.Popen(
-            launcher.command(__name__, str(limit_s), client, *arguments),
+            launcher.command(__name__, str(limit_s), client),
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,
             start_new_session=True,  # Ctrl-C only reaches the run, which closes this client
         )
+        self._unsent = f"{arguments!r}\n"
         self._pause: subprocess.Popen[bytes] | None = None
 
     @property
@@ -76,7 +78,8 @@ class SubprocessClient:
         assert self._process.stdout is not None
         line = ""
         with suppress(BrokenPipeError):
-            self._process.stdin.write(f"{(f, value)!r}\n")
+            self._process.stdin.write(f"{self._unsent}{(f, value)!r}\n")
+            self._unsent = ""
             self._process.stdin.flush()
             line = self._process.stdout.readline()
         if not line:
@@ -88,13 +91,19 @@ class SubprocessClient:
 
     def close(self) -> None:
         """Close the input, which ends the process."""
-        self._process.communicate()
+        self._process.communicate(self._unsent)
 
 
-def main(limit_s: str, client_class: str, *arguments: str) -> None:
+def main(limit_s: str, client_class: str) -> None:
     """Run the client. SIGALRM ends the process after the time limit, even if Python is blocked."""
     signal.alarm(START_S)
-    client = resolve_name(client_class)(*arguments)
+    create = resolve_name(client_class)
+    signal.alarm(0)
+    arguments = literal_eval(sys.stdin.readline() or "None")
+    if arguments is None:  # the run has ended
+        return
+    signal.alarm(START_S)
+    client = create(*arguments)
     signal.alarm(0)
     for line in sys.stdin:
         signal.alarm(int(limit_s))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any, Final
 
 from jepsen.clients.client import Failed, Unknown
@@ -15,11 +16,10 @@ PARTITIONS: Final = 2
 """Record keys are spread over them."""
 PADDING: Final = bytes(100)
 """Makes segments full early."""
-CONFIGS: Final = {
-    "cleanup.policy": "compact",
-    "segment.bytes": "2000",
-    "min.cleanable.dirty.ratio": "0.01",
-}
+_COMPACTED: Final = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0.01"}
+BY_SIZE: Final = _COMPACTED | {"segment.bytes": "2000"}
+BY_TIME: Final = _COMPACTED | {"segment.ms": "1000"}
+"""For brokers that refuse small segments, as Kafka does."""
 
 
 class TableClient:
@@ -28,7 +28,15 @@ class TableClient:
     No request is repeated.
     """
 
-    def __init__(self, network: Network, broker: Address, replicas: int) -> None:
+    def __init__(
+        self,
+        network: Network,
+        broker: Address,
+        replicas: int,
+        topic: str = TOPIC,
+        settings: Mapping[str, str] = BY_SIZE,
+    ) -> None:
+        self._topic, self._settings = topic, settings
         self._client = new_client(network, [broker])
         self._replicas = replicas
 
@@ -48,10 +56,12 @@ class TableClient:
         """Connect to the leaders. If there is no topic, create it for the next operation."""
         try:
             for partition in range(PARTITIONS):
-                await self._client.connect(Leader(TOPIC, partition))
+                await self._client.connect(Leader(self._topic, partition))
         except ClientError as error:
             if error.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-                await topics.create(self._client, TOPIC, PARTITIONS, self._replicas, CONFIGS)
+                await topics.create(
+                    self._client, self._topic, PARTITIONS, self._replicas, self._settings
+                )
             raise
 
     async def _write(self, key: int, value: int | None) -> int:
@@ -59,14 +69,16 @@ class TableClient:
         text = None if value is None else b"%d" % value
         record = Record(key=b"%d" % key, value=text, headers=(("padding", PADDING),))
         batch = bytes(build_batch([record], base_timestamp=self._client.network.wall_ms()))
-        return await records.produce(self._client, TopicPartition(TOPIC, key % PARTITIONS), batch)
+        return await records.produce(
+            self._client, TopicPartition(self._topic, key % PARTITIONS), batch
+        )
 
     async def _read(self, partition: int) -> list[Any]:
         """All records of a partition: [offset, key, value]. Reads up to the end that the last
         response has: a compaction may have replaced a record by one after the first end."""
         found, offset, end = [], 0, 1
         while offset < end:
-            part = await records.fetch(self._client, TopicPartition(TOPIC, partition), offset)
+            part = await records.fetch(self._client, TopicPartition(self._topic, partition), offset)
             end = part.high_watermark
             if offset < end and not part.records:
                 raise Unknown(f"no records at offset {offset}")

@@ -28,7 +28,9 @@ REFUSALS: Final = frozenset(
 class TopicsClient:
     """See `AsyncClient`. The value of a change is the topic's resulting state."""
 
-    def __init__(self, network: Network, broker: Address, replicas: int) -> None:
+    def __init__(self, network: Network, broker: Address, replicas: int, prefix: str = "") -> None:
+        """On the brokers, `prefix` is before the name of each topic."""
+        self._prefix = prefix
         self._network = network
         self._broker = broker
         self._replicas = replicas
@@ -38,7 +40,7 @@ class TopicsClient:
             try:
                 if f == "look":
                     return await self._look(client)
-                await self._change(client, f, value[0], *(value[1] or (0, 0)))
+                await self._change(client, f, self._prefix + value[0], *(value[1] or (0, 0)))
             except ClientError as error:
                 raise (
                     Failed(name_of(error)) if f == "look" else outcome(error, REFUSALS)
@@ -59,10 +61,11 @@ class TopicsClient:
     async def _look(self, client: Client) -> dict[str, list[int]]:
         """The topics that this broker knows."""
         counts = {t.name or "": len(t.partitions) for t in await all_topics(client, self._broker)}
-        names = [name for name in counts if name.startswith(PREFIX)]
+        names = [name for name in counts if name.startswith(self._prefix + PREFIX)]
         found = await configs.describe(client, ResourceType.TOPIC, names, [RETENTION], self._broker)
         return {
-            name: [counts[name], int(own[RETENTION].value or "")] for name, own in found.items()
+            name.removeprefix(self._prefix): [counts[name], int(own[RETENTION].value or "")]
+            for name, own in found.items()
         }
 
     async def close(self) -> None:

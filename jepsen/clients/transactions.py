@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import secrets
 from typing import Any, Final
 
 from confluent_kafka import KafkaException
 
 from jepsen.clients.client import Failed, Unknown
-from jepsen.clients.kafka import KafkaClient
+from jepsen.clients.kafka import NAME, KafkaClient
 
 END_S: Final = 5.0
 """The time limit for each step at the end of a transaction."""
@@ -21,13 +22,15 @@ ABORTED_EVERY: Final = 10
 class TransactionClient(KafkaClient):
     """See `Client`. Polls only return committed records."""
 
-    def __init__(self, bootstrap: str) -> None:
+    def __init__(self, bootstrap: str, name: str = NAME, common: str = "{}") -> None:
+        """`common` has the settings of both producer and consumer, as JSON."""
         producer = {
-            "transactional.id": f"jepsen-{secrets.token_hex(8)}",
+            "transactional.id": f"{name}-{secrets.token_hex(8)}",
             "transaction.timeout.ms": TIMEOUT_MS,
         }
+        consumer = {"isolation.level": "read_committed"}
         super().__init__(
-            bootstrap, producer=producer, consumer={"isolation.level": "read_committed"}
+            bootstrap, name, common=json.loads(common), producer=producer, consumer=consumer
         )
         self._begun = False
         self._sends = 0

@@ -1,9 +1,9 @@
 """Faults, and their schedule.
 
 `schedule` draws faults from the seed. `processes` has faults of nodes, `network` those of links;
-`disks`, `clocks`, `transfers`, `reassignments` and `replacements` are named after their faults.
-`targets` selects the affected nodes. `end` and `System.heal` end a fault. Each fault checks its
-effect, and returns it as `evidence`.
+`disks`, `clocks`, `transfers`, `reassignments`, `replacements` and `commands` are named after their
+faults. `targets` selects the affected nodes. `end` and `System.heal` end a fault. Each fault
+checks its effect, and returns it as `evidence`.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from typing import Final
 
 from jepsen.faults.clients import ClientKill, ClientPause
 from jepsen.faults.clocks import Clock
+from jepsen.faults.commands import Command
 from jepsen.faults.disks import DiskError, DiskFull, DiskSlow, Power, Rot, Truncated
 from jepsen.faults.network import OF_CLIENTS, Flapping, Loss, Partition, Reorder, Slow, Swizzle
 from jepsen.faults.processes import Freeze, Kill, PartitionKill, Pause, PauseKill, Restart
@@ -49,6 +50,7 @@ FAULTS: Final[dict[str, type[Fault]]] = {
     "power": Power,
     "rot": Rot,
     "truncated": Truncated,
+    "command": Command,
 }
 
 

@@ -23,7 +23,9 @@ from jepsen.histories.operation import HEAL, INFO, INVOKE, NEMESIS, OK, Op
 from jepsen.live.nemesis import Nemesis
 from jepsen.live.periodic_check import check_periodically
 from jepsen.systems.system import System
-from jepsen.workers import RunContext, Worker
+from jepsen.user_errors import check_result
+from jepsen.workers import RECOVERY_S, RunContext, Worker
+from jepsen.workloads.results import Result, results_of
 from jepsen.workloads.workload import Invocation, Workload
 
 INVOKED_S: Final = 20.0
@@ -50,6 +52,8 @@ class Plan:
     """Stop at the first anomaly."""
     pace: float = 1.0
     """See `at_pace`."""
+    start_timeout_s: float | None = None
+    """How long a node may take to serve after a start, if not as long as the system says."""
 
 
 @dataclass(slots=True)
@@ -82,6 +86,7 @@ class Run(RunContext):
     ) -> None:
         """`note` stores the history, which is checked periodically if there is a directory."""
         super().__init__(workload, plan.rate / plan.clients, note)
+        self.recovery_s = max(RECOVERY_S, plan.start_timeout_s or 0)
         self.progress = Progress()
         self.stuck = False
         """A client could not write after the heal."""
@@ -178,7 +183,8 @@ class Run(RunContext):
         nodes, ended = self._system.nodes, self._ended()
         nodes = [node for node in nodes if node not in ended] or nodes
         node = self._nodes[number] = nodes[number % len(nodes)]
-        return _InThreads(partial(self._system.client, self.workload.client, node))
+        open_ = partial(self._system.client, self.workload.client, node)
+        return _InThreads(open_, results_of(self.workload))
 
     def is_stranded(self, number: int) -> bool:
         return self._nodes[number] in self._ended()
@@ -232,7 +238,8 @@ class Run(RunContext):
 class _InThreads:
     """A blocking client, called in threads. It is created by the first operation."""
 
-    def __init__(self, open_: Callable[[], Client]) -> None:
+    def __init__(self, open_: Callable[[], Client], results: Mapping[str, Result]) -> None:
+        self._results = results
         self._open = open_
         self._client: Client | None = None
 
@@ -242,12 +249,21 @@ class _InThreads:
                 self._client = await trio.to_thread.run_sync(self._open)
             try:
                 return await trio.to_thread.run_sync(
-                    partial(self._client.invoke, f, value), abandon_on_cancel=True
+                    self._invoke, self._client, f, value, abandon_on_cancel=True
                 )
             except trio.Cancelled:
                 self._client = None  # the thread is still using it
                 raise
         raise Unknown(f"the client did not return within {INVOKED_S:g} s")
+
+    def _invoke(self, client: Client, f: str, value: Any) -> Any:
+        result = client.invoke(f, value)
+        check_result(self._results, f, value, result)
+        return value if result is None and self._is_echo(f) else result
+
+    def _is_echo(self, f: str) -> bool:
+        """Whether the operation's result only repeats its value, and so may be left out."""
+        return f in self._results and self._results[f].request == self._results[f].example
 
     async def close(self) -> None:
         client, self._client = self._client, None

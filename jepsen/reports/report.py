@@ -59,6 +59,8 @@ def command(results: Mapping[str, Any]) -> str:
         "clients": results["clients"],
         "rate": f"{results['rate']:g}",
     }
+    if start_timeout_s := results.get("start_timeout_s"):
+        options["start-timeout"] = f"{start_timeout_s:g}"
     if machines := results.get("ssh") or ():
         options = {name: value for name, value in options.items() if name not in ("nodes", "links")}
     given = [*options.items(), *(("mutant", name) for name in results.get("mutants", ()))]

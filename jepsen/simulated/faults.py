@@ -26,6 +26,7 @@ RATE_PPM: Final = 4_000
 HANG_US: Final = 3_000_000
 ROOM_BYTES_MAX: Final = 100_000
 LIVE_ONLY: Final = (
+    "command",
     "freeze",
     "kill-clients",
     "pause-clients",

@@ -1,7 +1,7 @@
 """Systems under test. Each run starts a new system on this machine.
 
-`system` has the interface of an adapter, a class of at most 300 lines. `processes` is the base
-class of most systems, whose nodes are child processes.
+`system` has the interface of an adapter. `processes` is the base class of most systems, whose nodes
+are child processes.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from typing import Final
 from jepsen.plugins import Registry
 from jepsen.systems.etcd import Etcd
 from jepsen.systems.kafka import Kafka, KafkaAcksOne
+from jepsen.systems.kafka_compatible import KafkaCompatible
 from jepsen.systems.postgres import Postgres
 from jepsen.systems.quorate import Quorate
 from jepsen.systems.redis import Redis
@@ -28,6 +29,7 @@ SYSTEMS: Final[dict[str, type[System]]] = Registry(
         "etcd": Etcd,
         "kafka": Kafka,
         "kafka-acks-1": KafkaAcksOne,
+        "kafka-compatible": KafkaCompatible,
         "pysyncobj": PySyncObj,
         "redis": Redis,
         "postgres": Postgres,

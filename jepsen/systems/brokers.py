@@ -2,27 +2,34 @@
 
 from __future__ import annotations
 
-import secrets
 import socket
-from collections.abc import Callable, Collection, Hashable, Mapping
+from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
 from functools import cached_property, partial
 from random import Random
-from typing import ClassVar
+from types import MappingProxyType
+from typing import ClassVar, NamedTuple
 
-from jepsen.clients import kafka, reassignments
-from jepsen.clients.blocking import Blocking, ask_any, sockets
+from jepsen.clients import reassignments
+from jepsen.clients.blocking import ask_any
 from jepsen.clients.client import Client
-from jepsen.clients.groups import GroupClient, static_name
-from jepsen.clients.members import Group
-from jepsen.clients.share_groups import ShareClient
+from jepsen.clients.groups import static_name
 from jepsen.clients.subprocess_client import SubprocessClient
-from jepsen.clients.topics import TopicsClient
 from jepsen.links.kafka_relay import KafkaRelay, RequestFaults
 from jepsen.links.relay import PassThrough, Relay
-from jepsen.systems.processes import READY_S, Processes
-from jepsen.workloads.queue import KEYS
+from jepsen.systems.kafka_clients import KafkaClients
+from jepsen.systems.processes import Processes
 from partitions import wire
 from partitions.client import Address, TopicPartition
+from partitions.client.security import Security
+
+
+class Login(NamedTuple):
+    """TLS and the login of the clients, from `--client-config`."""
+
+    settings: Mapping[str, str] = MappingProxyType({})
+    """For librdkafka."""
+    security: Security = Security()
+    """The same for our own client."""
 
 
 class Brokers(Processes):
@@ -34,6 +41,9 @@ class Brokers(Processes):
     relay: Callable[[], Relay] = PassThrough
     """For the connections of clients."""
     no_reassignments = ""
+    login = Login()
+    left_behind: Sequence[str] = ()
+    """See `System`."""
     _scattered = False
     """Some partitions may have few replicas."""
 
@@ -52,7 +62,7 @@ class Brokers(Processes):
     def start(self) -> None:
         self.begin()
         self.wait_until(self.listens)
-        kafka.create_topics(self.bootstrap(), KEYS, len(self.nodes), READY_S, self.topic_configs())
+        self.kafka_clients().create_topics(self.addresses(1), self.start_timeout_s)
 
     def topic_configs(self) -> Mapping[str, str]:
         """Settings of the topics of the keys."""
@@ -102,19 +112,18 @@ class Brokers(Processes):
         ask_any(self.addresses(1), partial(reassignments.spread, nodes=self.nodes))
         self._scattered = False
 
+    def kafka_clients(self) -> KafkaClients:
+        """What makes the clients of this cluster."""
+        return KafkaClients(
+            replicas=len(self.nodes),
+            topic_settings=self.topic_configs(),
+            client_settings=self.login.settings,
+            security=self.login.security,
+        )
+
     def client(self, kind: str, node: int) -> Client:
-        if kind in ("offsets", "share"):
-            places = {key: kafka.place(key) for key in KEYS}
-            group = Group(f"jepsen-{kind}", sockets(), self.addresses(node), places)
-            if kind == "share":
-                return Blocking(ShareClient(group, secrets.token_hex(8)))
-            return Blocking(GroupClient(group, static_name(node, self.nodes)))
-        if kind == "admin":
-            return Blocking(TopicsClient(sockets(), self.addresses(node)[0], len(self.nodes)))
-        if kind == "txn":
-            client = SubprocessClient(
-                "jepsen.clients.transactions:TransactionClient", self.bootstrap(node)
-            )
+        instance = static_name(node, self.nodes)
+        client = self.kafka_clients().client(kind, self.addresses(node), instance)
+        if isinstance(client, SubprocessClient):
             self.client_processes.append(client)
-            return client
-        return kafka.KafkaClient(self.bootstrap(node))
+        return client

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import closing
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from types import MappingProxyType
@@ -13,7 +14,7 @@ from typing import Final
 from jepsen.clients import reassignments
 from jepsen.clients.blocking import ask_any
 from jepsen.clients.client import Client, Failed, Unknown, Unsuitable
-from jepsen.clients.kafka import KafkaClient
+from jepsen.clients.kafka import ONCE
 from jepsen.links.links import Links
 from jepsen.systems import kafka_jars as jars
 from jepsen.systems.brokers import Brokers
@@ -142,5 +143,5 @@ class KafkaAcksOne(Kafka):
     def client(self, kind: str, node: int) -> Client:
         if kind != "queue":
             return super().client(kind, node)
-        once = {"acks": 1, "enable.idempotence": False, "retries": 0}
-        return KafkaClient(self.bootstrap(node), producer=once)
+        clients = replace(self.kafka_clients(), producer_settings=ONCE)
+        return clients.client(kind, self.addresses(node))

@@ -45,6 +45,8 @@ class Processes:
     """Why partitions cannot move to other nodes; empty if they can."""
     stop_signal: ClassVar[signal.Signals] = signal.SIGTERM
     """Shuts a node down."""
+    start_timeout_s = READY_S
+    """How long nodes may take to serve after their start; `--start-timeout` sets it."""
 
     @classmethod
     def node_count(cls, asked: int | None) -> int:
@@ -94,11 +96,17 @@ class Processes:
     def prepare_frames(self) -> str:
         return "only requests of Kafka's protocol can be distinguished"
 
-    def _ports(self, relay: Callable[[], Relay] = PassThrough) -> dict[int, int]:
-        ports = dict(zip(self.nodes, free_ports.pick(len(self.nodes)), strict=True))
-        for node, port in ports.items():
-            self.links.publish(node, port, relay)
+    def _ports(self, relay: Callable[[], Relay] = PassThrough, port: int = 0) -> dict[int, int]:
+        """Free ports, or this one for all nodes."""
+        picked = [port] * len(self.nodes) if port else free_ports.pick(len(self.nodes))
+        ports = dict(zip(self.nodes, picked, strict=True))
+        for node, each in ports.items():
+            self.links.publish(node, each, relay)
         return ports
+
+    def free_port(self) -> int:
+        """One more port of this machine, which no fault affects."""
+        return free_ports.pick(1)[0]
 
     def for_clients(self, node: int) -> str:
         """Host and port for clients."""
@@ -134,11 +142,15 @@ class Processes:
 
     def wait_until(self, serves: Callable[[int], bool]) -> None:
         """Wait until all nodes serve. Raises Unsuitable."""
-        deadline = time.monotonic() + READY_S
+        deadline = time.monotonic() + self.start_timeout_s
         for node in self.nodes:
             while not serves(node):
-                if not self._runs(node) or time.monotonic() > deadline:
+                if not self._runs(node):
                     raise Unsuitable(f"node {node} does not serve: {self._last_words(node)}")
+                if time.monotonic() > deadline:
+                    waited = f"after {self.start_timeout_s:g} s (--start-timeout gives it more)"
+                    said = f"does not serve {waited}: {self._last_words(node)}"
+                    raise Unsuitable(f"node {node} {said}")
                 time.sleep(POLL_S)  # other processes have no event to wait for
 
     def _last_words(self, node: int) -> str:
@@ -242,10 +254,10 @@ class Processes:
         for node in self._lost.difference(but):
             self.repeat(partial(self.replace, node))
 
-    def repeat(self, change: Callable[[], None], limit_s: float = READY_S) -> None:
+    def repeat(self, change: Callable[[], None], limit_s: float | None = None) -> None:
         """Repeat a change until it succeeds: nodes may still be starting. Raises Failed and
         Unknown."""
-        deadline = time.monotonic() + limit_s
+        deadline = time.monotonic() + (limit_s or self.start_timeout_s)
         while True:
             try:
                 return change()

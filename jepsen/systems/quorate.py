@@ -8,19 +8,20 @@ import secrets
 import subprocess
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import closing, suppress
+from dataclasses import replace
 from functools import cached_property, partial
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from random import Random
 from typing import Final
 
-from jepsen.clients import reassignments
-from jepsen.clients.blocking import Blocking, ask, ask_any, sockets
-from jepsen.clients.client import Client, Failed, Unsuitable
-from jepsen.clients.tables import TableClient
+from jepsen.clients import reassignments, tables
+from jepsen.clients.blocking import ask, ask_any
+from jepsen.clients.client import Failed, Unsuitable
 from jepsen.links.links import Links
 from jepsen.options import Option
 from jepsen.systems.brokers import Brokers
+from jepsen.systems.kafka_clients import KafkaClients
 from jepsen.systems.processes import READY_S
 from jepsen.systems.quorate_nodes import QUORATE, QuorateNodes
 from jepsen.workloads import share
@@ -118,10 +119,8 @@ class Quorate(QuorateNodes, Brokers):
         )
         return next((int(part.leader_id) for part in parts if part.leader_id >= 0), None)
 
-    def client(self, kind: str, node: int) -> Client:
-        if kind == "table":
-            return Blocking(TableClient(sockets(), self.address(node), len(self.nodes)))
-        return super().client(kind, node)
+    def kafka_clients(self) -> KafkaClients:
+        return replace(super().kafka_clients(), table_settings=tables.BY_SIZE)
 
     def hand_over(self, node: int | None) -> None:
         ask_any(

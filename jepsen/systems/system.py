@@ -25,6 +25,10 @@ class System(Protocol):
 
     A system may lack `node_count` and `promised_model`, and the methods that show the effects of
     faults: `process_state`, `current_leaders` and `current_replicas`. `jepsen.options` has options.
+
+    It may also have the class method `refuses(fault)`, which returns why a fault must not be
+    injected, or ""; `own_fault(nodes, begins=...)`, which begins and ends the fault `command`; and
+    `left_behind`, sentences on what `stop` could not remove.
     """
 
     kinds: ClassVar[frozenset[str]]

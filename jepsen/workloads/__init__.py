@@ -1,9 +1,10 @@
 """Workloads: the operations of the clients, and the checkers for their histories.
 
-`workload` has the interface, `bases` what several share, and `judging` the checks of all. `queue`,
-`copy`, `offsets`, `share`, `table` and `admin` are for logs like Kafka's, `schemas` is for a schema
-registry, the others are for databases. Workloads are pure: the operations depend on the seed, and
-`jepsen.live` or a simulation executes them.
+`workload` has the interface, `bases` what several share, `results` what clients have to return, and
+`judging` the checks of all. `queue`, `copy`, `offsets`, `share`, `table` and `admin` are for logs
+like Kafka's, `total_queue` is for queues without offsets, `schemas` is for a schema registry, the
+others are for databases. Workloads are pure: the operations depend on the seed, and `jepsen.live`
+or a simulation executes them.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ from jepsen.workloads.schemas import Schemas
 from jepsen.workloads.set import Set
 from jepsen.workloads.share import Share
 from jepsen.workloads.table import Table
+from jepsen.workloads.total_queue import TotalQueue
 from jepsen.workloads.watch import Watch
 from jepsen.workloads.workload import Workload
 
@@ -51,6 +53,7 @@ WORKLOADS: Final[dict[str, Callable[[], Workload]]] = Registry(
         "counter": Counter,
         "unique-ids": UniqueIds,
         "schemas": Schemas,
+        "total-queue": TotalQueue,
     }
 )
 """Classes by name. Each run creates a new workload."""

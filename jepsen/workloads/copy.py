@@ -66,10 +66,8 @@ class Copy(Queue):
         if op.type == OK and op.f in ("send", "copy", "poll"):
             self._follow(op.value)
         if op.type == OK and op.f == "copy":
-            for what, found, *_ in op.value:
-                if what == "poll":
-                    for key, records in found.items():
-                        self._copied[key] = max(self._copied[key], records[-1][0] + 1)
+            for key, records in polled(op.value):
+                self._copied[key] = max(self._copied[key], records[-1][0] + 1)
 
     def _follow(self, parts: list[Any]) -> None:
         found = [(part[1], part[2][1]) for part in parts if part[0] == "send"]

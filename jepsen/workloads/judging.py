@@ -7,11 +7,12 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain, islice
 from typing import Final, Protocol
 
-from jepsen.checkers import availability, crashes
+from jepsen.checkers import answers, availability, crashes
 from jepsen.checkers.coverage import Coverage
 from jepsen.checkers.verdict import Verdict, merged
 from jepsen.garbage_collection import gc_disabled
 from jepsen.histories.operation import Op
+from jepsen.workloads.results import results_of
 
 UNDECIDED: Final = "the workload's checker cannot decide: see its figures"
 LINES_AT_ONCE: Final = 1000
@@ -27,8 +28,8 @@ class Judge(Protocol):
 def judge(
     history: Iterable[Op], workload: Judge, model: str | None = None, *, recovers: bool = True
 ) -> Verdict:
-    """Check the workload's guarantees, the recovery after the heal, and crashes of nodes. Say what
-    was checked, and how much.
+    """Check the workload's guarantees, that results answer their requests, the recovery after the
+    heal, and crashes of nodes. Say what was checked, and how much.
 
     `model` replaces the workload's `consistency_model`. Not `recovers`: the history may end during
     a fault, as those of other programs do.
@@ -36,10 +37,19 @@ def judge(
     if model is not None and hasattr(workload, "consistency_model"):
         workload.consistency_model = model
     coverage, recovery = Coverage(), availability.Recovery()
-    shared = _Shared(history, [coverage.read, recovery.read] if recovers else [coverage.read])
-    promises = workload.judge(history if isinstance(history, Sequence) else shared)
+    results = results_of(workload).items()
+    requests = answers.Requests({f: each.answers for f, each in results if each.answers})
+    shared = _Shared(history, [coverage.read, requests.read, *[recovery.read] * recovers])
+    try:
+        promises = workload.judge(history if isinstance(history, Sequence) else shared)
+    except ValueError:  # a checker may take a wrong answer for a history of another workload
+        shared.finish()
+        if not requests.count:
+            raise
+        promises = Verdict(None)
     shared.finish()
     verdict = merged([promises, recovery.verdict(), crashes.judge(coverage.faults)])
+    requests.add_to(verdict)
     checks = getattr(workload, "checks", None)
     said = {"checked": checks or f"the rules of {type(workload).__name__}"}
     verdict.figures = said | {"succeeded": coverage.figures()} | verdict.figures

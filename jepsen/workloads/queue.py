@@ -159,5 +159,5 @@ def _seen(value: Any) -> list[tuple[int, int]]:
         if what == "send":
             found.append((rest[0], rest[1][0]))
         elif what == "poll":
-            found += [(key, pairs[-1][0]) for key, pairs in rest[0].items()]
+            found += [(key, pairs[-1][0]) for key, pairs in rest[0].items() if pairs]
     return found

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -22,17 +23,23 @@ from cli.commands.jepsen.suite import (
     store_option,
     tell_no_effect,
 )
+from cli.errors import Failed
+from cli.input.paths import InputFile
 from cli.input.values import Seconds
 from cli.shared_options import Number, output_option
 from cli.terminal.output import emit_rows, note
+from metadata.input.files import InvalidFile
 
 if TYPE_CHECKING:
     from jepsen.checkers.verdict import Verdict
     from jepsen.live.runner import Plan, Progress, Watch
     from jepsen.remote.logins import Ssh
     from jepsen.runs import RunOptions
+    from jepsen.systems.brokers import Login
 
 WEEK_S: Final = 604_800
+LOGIN_S: Final = 10.0
+OF_SECURITY: Final = ("security.", "ssl.", "sasl.", "enable.ssl.", "enable.sasl.", "https.")
 time_limit_option: Final = partial(
     click.option, "--time-limit", type=Seconds(1, WEEK_S), default=30.0, show_default=True
 )
@@ -55,6 +62,39 @@ system_option: Final = click.option(
     help="An option of the system's adapter, such as isolation=read-committed for postgres. An "
     "unknown name lists the options. May be repeated.",
 )
+
+
+start_timeout_option: Final = click.option(
+    "--start-timeout",
+    "start_timeout_s",
+    type=Seconds(1, 3600),
+    help="Seconds that a node may take to serve, at first and after a fault. [default: 60]",
+)
+client_config_option: Final = click.option(
+    "--client-config",
+    type=InputFile(),
+    help="With --system kafka-compatible: the clients' TLS and login, in a file of Java's clients "
+    "or of librdkafka's. The brokers' addresses are not taken from it.",
+)
+
+
+def _login(path: Path | None, systems: Sequence[str]) -> Login | None:
+    """Only the settings of security are used: the others could spoil what a workload checks."""
+    if path is None:
+        return None
+    from cli.client_settings.client_files import read_client_file
+    from cli.client_settings.key_stores import with_contents
+    from cli.client_settings.security import parse
+    from jepsen.systems.brokers import Login
+
+    if list(systems) != ["kafka-compatible"]:
+        raise click.UsageError("--client-config is only for --system kafka-compatible.")
+    try:
+        found = with_contents(read_client_file(path).settings)
+        settings = {name: value for name, value in found.items() if name.startswith(OF_SECURITY)}
+        return Login(settings, parse(settings, LOGIN_S))
+    except (InvalidFile, Failed) as error:
+        raise click.BadParameter(str(error), param_hint="'--client-config'") from error
 
 
 def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> None:
@@ -106,6 +146,8 @@ def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> Non
     "what can do most of the faults here, `namespaces` if both can]",
 )
 @machine_options
+@client_config_option
+@start_timeout_option
 @time_limit_option(help="Seconds of random faults.")
 @click.option(
     "--each",
@@ -144,6 +186,8 @@ def run(
     links: str | None,
     nodes: int | None,
     ssh: Ssh | None,
+    client_config: Path | None,
+    start_timeout_s: float | None,
     time_limit: float,
     each_s: float | None,
     pace: float,
@@ -165,13 +209,16 @@ def run(
     if workload is None:
         raise click.UsageError(f"No workload is known to fit {system}: add --workload.")
     seed = random.getrandbits(32) if seed is None else seed
-    plan = Plan(_faults(nemeses), time_limit, seed, clients, rate, each_s, fail_fast, pace)
+    plan = Plan(
+        _faults(nemeses), time_limit, seed, clients, rate, each_s, fail_fast, pace, start_timeout_s
+    )
     options = _options(system, system_options, workload, plan, nodes)
     if model is None and (reason := _too_strict(options)):
         raise click.UsageError(f"{reason}. To run it anyway, add --consistency-model serializable.")
     check_model(workload, model)
     model = model or options.consistency_model
     options = options._replace(links=links, mutants=mutants, consistency_model=model, ssh=ssh)
+    options = options._replace(login=_login(client_config, [system]))
     results = JUnitFile(junit)
     try:
         directory = runs.new_directory(store, options)
@@ -260,6 +307,8 @@ def _named(anomalies: Mapping[str, int]) -> str:
 )
 @system_option
 @machine_options
+@client_config_option
+@start_timeout_option
 @time_limit_option(help="Seconds for each run.")
 @click.option(
     "--seed", type=int, help="Seed of the first run; the others count up from it. [default: random]"
@@ -272,6 +321,8 @@ def test_all(
     system_options: Mapping[str, str],
     nodes: int | None,
     ssh: Ssh | None,
+    client_config: Path | None,
+    start_timeout_s: float | None,
     time_limit: float,
     seed: int | None,
     junit: Path | None,
@@ -285,9 +336,12 @@ def test_all(
 
     seed = random.getrandbits(32) if seed is None else seed
     rows, verdicts, results = [], [], JUnitFile(junit)
-    for options in _all_runs(systems, system_options, nodes, time_limit, seed):
+    login = _login(client_config, systems)
+    for planned in _all_runs(systems, system_options, nodes, time_limit, seed):
+        plan = replace(planned.plan, start_timeout_s=start_timeout_s)
+        options = planned._replace(plan=plan, ssh=ssh, login=login)
         directory = runs.new_directory(store, options)
-        verdict = _make(options._replace(ssh=ssh), directory, lambda progress: None, results)
+        verdict = _make(options, directory, lambda progress: None, results)
         row = {"system": options.system, "workload": options.workload, "seed": options.plan.seed}
         note(f"{row['system']}, {row['workload']}, seed {row['seed']}: {WORDS[verdict.valid]}")
         tell_no_effect(verdict)

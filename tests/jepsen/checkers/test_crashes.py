@@ -37,3 +37,9 @@ def test_only_bad_disks_excuse_a_node(history: list[Op], nodes: list[int]) -> No
     verdict = judge(history)
     said = [f"node {node} ended with exit code 70, as was noticed at 0.000000 s" for node in nodes]
     assert (verdict.valid, verdict.anomalies) == (not nodes, {"ended": said} if nodes else {})
+
+
+@pytest.mark.parametrize("f", ["kill", "heal"])
+@pytest.mark.parametrize("error", ["timed out", 7, {"a": 1}, ["no-quorum"], [["n1", "down"]]])
+def test_the_nemesis_of_another_program_may_have_any_error(f, error) -> None:
+    assert judge([Op("info", "nemesis", f, None, 0, error)]).valid

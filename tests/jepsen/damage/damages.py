@@ -31,16 +31,32 @@ _LOGS = Shape(
         "offset": "poll|txn|copy =poll 1 * * 0",
         "value": "poll|txn|copy =poll 1 * * 1",
         "acknowledged offset": "send|txn|copy =send 2 0",
+        "acknowledged key": "send|txn =send 1",
+        "acknowledged value": "send|txn =send 2 1",
+        "part": "send|txn|poll",
     },
 )
+_PARTS = {"part": "txn", "key": "txn * 1"}
 SHAPES = {
+    "total-queue": Shape(
+        "enqueue", "dequeue", {"message": "dequeue", "acknowledged message": "enqueue"}
+    ),
     **dict.fromkeys(("queue", "subscribe", "txn", "copy", "copy-once"), _LOGS),
     "offsets": Shape(
         "commit late",
         "fetch",
-        {"key": "fetch", "offset": "fetch *", "generation": "join generation"},
+        {
+            "key": "fetch",
+            "offset": "fetch *",
+            "generation": "join generation",
+            "acknowledged number": "commit|late *",
+        },
     ),
-    "admin": Shape("create delete grow set", "look", {"topic": "look", "state": "look * *"}),
+    "admin": Shape(
+        "create delete grow set",
+        "look",
+        {"topic": "look", "state": "look * *", "acknowledged state": "create|grow|set 1 *"},
+    ),
     "table": Shape(
         "write",
         "read",
@@ -50,6 +66,8 @@ SHAPES = {
             "key": "read * 1",
             "value": "read * 2",
             "acknowledged offset": "write 1 0",
+            "acknowledged key": "write 0",
+            "acknowledged value": "write 1 1",
         },
     ),
     "share": Shape(
@@ -61,6 +79,8 @@ SHAPES = {
             "value": "poll records * 1",
             "count": "poll records * 2",
             "acknowledged offset": "send * 2 0",
+            "acknowledged key": "send * 1",
+            "key": "poll|acknowledge key",
             "letter": "letters",
             "letter's offset": "letters * 1",
         },
@@ -74,15 +94,25 @@ SHAPES = {
             "row": "read 1",
             "number": "read 1 * *",
             "schema": "look 1",
+            "key": "look 0",
+            "acknowledged schema": "register 1",
         },
     ),
-    "register": Shape("write cas", "read", {"value": "read 1"}),
-    "append": Shape("txn", "", {"element": "txn =r 2", "value": "txn =r 2 *"}),
-    **dict.fromkeys(("rw-register", "long-fork"), Shape("txn", "", {"value": "txn =r 2"})),
+    "register": Shape(
+        "write cas",
+        "read",
+        {"value": "read 1", "key": "read|write|cas 0", "acknowledged value": "write 1"},
+    ),
+    "append": Shape("txn", "", {"element": "txn =r 2", "value": "txn =r 2 *", **_PARTS}),
+    **dict.fromkeys(
+        ("rw-register", "long-fork"), Shape("txn", "", {"value": "txn =r 2", **_PARTS})
+    ),
     "counter": Shape("add", "read", {"sum": "read"}),
     "unique-ids": Shape("generate", "generate", {"id": "generate"}),
     "bank": Shape("transfer", "read", {"account": "read", "balance": "read *"}),
-    "set": Shape("add", "read", {"element": "read", "value": "read *"}),
+    "set": Shape(
+        "add", "read", {"element": "read", "value": "read *", "acknowledged element": "add"}
+    ),
     "lock": Shape("acquire", "use", {"token": "acquire|use|release"}),
     "watch": Shape(
         "change",
@@ -92,6 +122,7 @@ SHAPES = {
             "revision": "watch events * 0",
             "value": "watch events * 2",
             "acknowledged revision": "change revision",
+            "progress": "watch revision",
         },
     ),
 }
@@ -155,6 +186,8 @@ class Damage(NamedTuple):
             parent.insert(last, parent[last])
         elif self.kind == "reorder":
             parent[last - 1], parent[last] = parent[last], parent[last - 1]
+        elif self.kind == "lower":
+            parent[last] = self.invoke.value - 1
         else:
             parent[last] = INVENTED if self.kind == "invent" else (parent[last] or 0) + 1
         return root[0]
@@ -190,7 +223,10 @@ def _fitting(op: Op, shape: Shape) -> Iterator[tuple[str, str, tuple[Any, ...]]]
                     kinds = ("drop", "double", "reorder")[: 3 if place else 2]
                     yield from ((kind, part, (*path, place)) for kind in kinds)
             else:
-                yield from ((kind, part, path) for kind in ("change", "invent"))
+                yield from (
+                    (kind, part, path)
+                    for kind in ("change", "invent", "lower")[: 3 if part == "progress" else 2]
+                )
 
 
 def _walk(value: Any, steps: list[str], path: tuple[Any, ...]) -> Iterator[tuple[Any, Any]]:
@@ -206,3 +242,35 @@ def _walk(value: Any, steps: list[str], path: tuple[Any, ...]) -> Iterator[tuple
         keys = [int(step) if step.isdigit() else step]
     for key in keys:
         yield from _walk(value[key], rest, (*path, key))
+
+
+def silenced(history: list[Op]) -> list[Op]:
+    """From the middle on, streams deliver nothing, and reads return what they had returned last."""
+    found, asked, known = [], {}, {}
+    for index, op in enumerate(history):
+        if op.type == INVOKE:
+            asked[op.process] = op.value
+        elif op.type == OK and index <= len(history) // 2:
+            known[op.f, str(asked[op.process])] = op.value
+            known |= (
+                {part[1]: part[2] for part in op.value if part[0] == "r"} if op.f == "txn" else {}
+            )
+        elif op.type == OK:
+            found.append(op._replace(value=_stale(op, asked[op.process], known)))
+            continue
+        found.append(op)
+    return found
+
+
+def _stale(op: Op, request: Any, known: dict[Any, Any]) -> Any:
+    if op.f in ("read", "look", "fetch"):
+        is_subject = isinstance(request, list) and isinstance(request[0], str)
+        empty = type(op.value)() if request is None else request
+        return known.get((op.f, str(request)), [request[0], []] if is_subject else empty)
+    if op.f == "poll" and isinstance(op.value, dict):
+        return {**op.value, "records": []}
+    if op.f in ("poll", "txn", "copy"):
+        parts = [["poll", {}] if part[0] == "poll" else part for part in op.value]
+        return [["r", part[1], known.get(part[1])] if part[0] == "r" else part for part in parts]
+    empty = {"watch": {"revision": request, "events": []}, "dequeue": None, "letters": []}
+    return empty.get(op.f, op.value)

@@ -264,14 +264,46 @@ def _is_outermost(damage: Damage) -> bool:
     return sum(token >= damage.op.value for token in tokens) == 1
 
 
+def _has_all_parts(damage: Damage) -> bool:
+    done = damage.planted()[damage.ended].value
+    sends = [part for part in done if part[0] == "send"]
+    return sends == _parts(damage, "send") and len(done) >= len(damage.invoke.value)
+
+
+def _is_no_revision(damage: Damage) -> bool:
+    return all(op.value["revision"] != damage.at() + 1 for op in _ops(damage.history, "change"))
+
+
 def _has_unknown(f: str) -> Callable[[Damage], object]:
     return lambda damage: _ops(damage.history, f, INFO)
 
 
 LOGS = "queue|subscribe|txn|copy|copy-once"
 READS = "poll|read|fetch|look|watch|use|letters"
+NO_ECHO = "(?!.*(acknowledged|part of|(change|invent) key of)).*"
+"""All damage but that to what a result repeats of its request."""
 WHOLE = "(drop|double|fail|advance|delay|succeed)"
 HARMLESS = (
+    Harmless(
+        "txn|subscribe|copy.*",
+        "(reorder|double|drop) part of (txn|poll)",
+        "only polls differ, and none is missing",
+        _has_all_parts,
+    ),
+    Harmless(LOGS, "double part of poll", "an empty poll tells nothing", _found_nothing),
+    Harmless(
+        "total-queue", "(drop|double|fail|advance|delay) dequeue", "it was empty", _found_nothing
+    ),
+    Harmless(
+        "total-queue", "(double|delay) dequeue|advance enqueue", "at least once, in any order"
+    ),
+    Harmless(
+        "total-queue",
+        "change message of dequeue",
+        "it is a duplicate",
+        lambda damage: damage.op.value is None,
+    ),
+    Harmless("watch", "change progress of watch", "no change has this revision", _is_no_revision),
     Harmless(".*", f"(drop|double|fail) ({READS})", "a read changes nothing"),
     Harmless(".*", f"advance ({READS})", "nothing was there at first", _found_nothing),
     Harmless(
@@ -308,13 +340,15 @@ HARMLESS = (
         "nothing was written after it",
         lambda damage: not _ops(damage.history[damage.begun :], "write|add"),
     ),
-    Harmless("register|offsets", ".*", "all reads still have current values", _reads_are_current),
-    Harmless("rw-register", ".*", "all reads still have current values", _registers_are_current),
-    Harmless("long-fork", ".*", "only the order of the writes is promised", _reads_agree),
+    Harmless(
+        "register|offsets", NO_ECHO, "all reads still have current values", _reads_are_current
+    ),
+    Harmless("rw-register", NO_ECHO, "all reads still have current values", _registers_are_current),
+    Harmless("long-fork", NO_ECHO, "only the order of the writes is promised", _reads_agree),
     Harmless("counter", ".*", "additions that are concurrent or unknown explain it", _sums_fit),
     Harmless("unique-ids", ".*", "ids only have to differ", _ids_differ),
-    Harmless("schemas", ".*", "no other answer contradicts it", _schemas_fit),
-    Harmless("admin", ".*", "brokers only have to agree at the end", _last_looks_fit),
+    Harmless("schemas", NO_ECHO, "no other answer contradicts it", _schemas_fit),
+    Harmless("admin", NO_ECHO, "brokers only have to agree at the end", _last_looks_fit),
     Harmless("share", "change count of poll", "a response may have been lost"),
     Harmless("share", "drop record of poll", "it is delivered again", _is_unused),
     Harmless("share", f"{WHOLE} acknowledge", "a lock ends anyway, and an answer may be repeated"),

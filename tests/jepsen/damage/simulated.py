@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import json
 from functools import cache
+from random import Random
 
 from jepsen import runs
-from jepsen.histories.operation import Op
+from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
 from jepsen.simulated import run_seed
+from jepsen.workloads import WORKLOADS
 from partitions.testing.logs import quiet_logs
 from tests.jepsen.damage import store_runs
+from tests.jepsen.workloads.test_workloads import Loop, sound
 from tests.partitions.registry import runs as registry_runs
 
 SEED = 1
@@ -31,6 +34,9 @@ def history_of(workload: str) -> list[Op]:
     elif workload == "schemas":
         with quiet_logs():
             history = registry_runs.history_of(SEED)
+    elif workload == "total-queue":
+        ops = Loop(WORKLOADS[workload](), sound(workload)).run(Random(SEED))
+        history = [Op(INFO, NEMESIS, RUN), *ops, Op(INFO, NEMESIS, RUN, "done", ops[-1].time)]
     else:
         history = store_runs.history_of(workload, SEED)
     history = [Op(*each) for each in json.loads(json.dumps(history))]

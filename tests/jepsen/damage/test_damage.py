@@ -12,8 +12,8 @@ from jepsen import runs
 from jepsen.checkers.coverage import CUT
 from jepsen.checkers.logs import polled
 from jepsen.histories.operation import FAIL, INFO, OK, Op
-from jepsen.workloads import WORKLOADS
-from tests.jepsen.damage.damages import SHAPES, damages
+from jepsen.workloads import WORKLOADS, judging
+from tests.jepsen.damage.damages import SHAPES, damages, silenced
 from tests.jepsen.damage.harmless import excuse
 from tests.jepsen.damage.simulated import SEED, history_of
 from tests.jepsen.reports.links import assert_linked
@@ -21,11 +21,13 @@ from tests.soak import first
 
 QUICK = ("txn", "table", "share", "lock")
 NAMES = first(len(QUICK), dict.fromkeys([*QUICK, *SHAPES]))
+DELIVERING = [name for name in SHAPES if name not in ("bank", "lock", "unique-ids", "long-fork")]
+"""The others do not promise that a read has what was written."""
 
 
 def is_valid(history: list[Op], workload: str) -> bool:
     try:
-        verdict = WORKLOADS[workload]().judge(history)
+        verdict = judging.judge(history, WORKLOADS[workload](), recovers=False)
     except ValueError as error:
         if not re.search("twice|not a new value", str(error)):  # `analyze` refuses such a history
             raise
@@ -51,6 +53,11 @@ def test_damage_is_caught_or_harmless(workload: str, places: int) -> None:
         if is_valid(damage.planted(), workload) and not excuse(workload, name, damage)
     ]
     assert missed == []
+
+
+@pytest.mark.parametrize("workload", first(2, dict.fromkeys(["watch", "append", *DELIVERING])))
+def test_nothing_is_valid_whose_reads_get_nothing_new_in_the_second_half(workload: str) -> None:
+    assert not is_valid(silenced(history_of(workload)), workload)
 
 
 @pytest.mark.parametrize("workload", NAMES)

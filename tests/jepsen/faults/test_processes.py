@@ -12,7 +12,16 @@ from tests.jepsen.faults.test_network import LinkedSystem
 from tests.jepsen.memory import LEADER, MemorySystem
 
 NAMES = ("kill", "pause", "pause-kill")
-NEED_MORE = ("clock", "disk-full", "disk-slow", "disk-error", "power", "rot", "truncated")
+NEED_MORE = (
+    "clock",
+    "disk-full",
+    "disk-slow",
+    "disk-error",
+    "power",
+    "rot",
+    "truncated",
+    "command",
+)
 """Faults that a system in memory does not support."""
 
 

@@ -406,3 +406,22 @@ class Behind(Subjects):
 
     def versions(self, subject: str) -> list[int]:
         return self.subjects[subject][:-1]
+
+
+class Messages:
+    """A queue without offsets. It is its only client, too."""
+
+    def __init__(self) -> None:
+        self.waiting: list[int] = []
+
+    def client(self) -> Client:
+        return self
+
+    def invoke(self, f: str, value: Any) -> Any:
+        if f == "enqueue":
+            self.waiting.append(value)
+            return value
+        return self.waiting.pop(0) if self.waiting else None
+
+    def close(self) -> None:
+        """Nothing to close."""

@@ -10,8 +10,10 @@ import pytest
 from jepsen.checkers.deliveries import REJECT
 from jepsen.clients.client import Client, Failed
 from jepsen.histories.operation import FAIL, INVOKE, OK, Op
+from jepsen.user_errors import check_result
 from jepsen.workloads import WORKLOADS
 from jepsen.workloads.queue import KEYS, Queue
+from jepsen.workloads.results import results_of
 from jepsen.workloads.share import Share
 from jepsen.workloads.workload import Invocation, Workload
 from tests.jepsen.memory import (
@@ -39,6 +41,7 @@ from tests.jepsen.workloads.services import (
     Lazy,
     Leaky,
     Losing,
+    Messages,
     Partial,
     Repeating,
     Reusing,
@@ -49,7 +52,7 @@ from tests.jepsen.workloads.services import (
     Unlocked,
 )
 
-State = Memory | Logs | Group | Changes | Topics | Table | Jobs | Subjects
+State = Memory | Logs | Group | Changes | Topics | Table | Jobs | Subjects | Messages
 
 STATES: dict[str, Callable[[], State]] = {
     "queue": Logs,
@@ -61,6 +64,7 @@ STATES: dict[str, Callable[[], State]] = {
     "table": Table,
     "share": Jobs,
     "schemas": Subjects,
+    "total-queue": Messages,
 }
 """By kind of client."""
 CLIENTS = 4
@@ -102,6 +106,7 @@ class Loop:
         f, value = wanted
         try:
             value = self._clients[process].invoke(f, value)
+            check_result(results_of(self._workload), *wanted, value)
         except Failed:
             self._note(FAIL, process, wanted)
         else:

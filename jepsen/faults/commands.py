@@ -1,0 +1,29 @@
+"""A fault that the system's adapter, or a command of its user, injects."""
+
+from __future__ import annotations
+
+from random import Random
+
+from jepsen.faults.processes import NodeFault
+from jepsen.systems.system import System
+
+
+class Command(NodeFault):
+    """`System.own_fault` on some nodes. Only its author knows the effect."""
+
+    @classmethod
+    def prepare(cls, system: System) -> str:
+        return "" if hasattr(system, "own_fault") else "it has no fault of its own"
+
+    def __init__(self, random: Random, variant: str = "") -> None:
+        super().__init__(random, variant)
+        self._hit: list[int] = []
+
+    def inject(self, system: System, nodes: list[int]) -> None:
+        self._hit = nodes
+        system.own_fault(nodes, begins=True)  # type: ignore[attr-defined]
+
+    def end(self, system: System) -> None:
+        hit, self._hit = self._hit, []
+        if hit:
+            system.own_fault(hit, begins=False)  # type: ignore[attr-defined]

@@ -1,0 +1,139 @@
+"""The clients of all workloads for brokers that speak Kafka's protocol."""
+
+from __future__ import annotations
+
+import json
+import secrets
+from collections.abc import Mapping, Sequence
+from contextlib import closing
+from dataclasses import dataclass, field
+from typing import Any, ClassVar
+
+from jepsen.clients import kafka, tables
+from jepsen.clients.blocking import Blocking, sockets
+from jepsen.clients.client import Client
+from jepsen.clients.groups import GroupClient
+from jepsen.clients.members import Group
+from jepsen.clients.share_groups import ShareClient
+from jepsen.clients.subprocess_client import SubprocessClient
+from jepsen.clients.topics import TopicsClient
+from jepsen.workloads.queue import KEYS
+from partitions import client as protocol
+from partitions.client import Address, ClientError, topics
+from partitions.client.groups import descriptions
+from partitions.client.security import Security
+from partitions.client.sockets import Sockets, run
+from partitions.errors import ErrorCode
+from raftlog.addresses import join
+
+
+@dataclass(frozen=True)
+class KafkaClients:
+    """Makes the clients of one cluster. Brokers are pairs of host and port; a client prefers the
+    first one."""
+
+    kinds: ClassVar[frozenset[str]] = frozenset(
+        ["queue", "group", "txn", "offsets", "admin", "share", "table"]
+    )
+
+    replicas: int = 3
+    name: str = kafka.NAME
+    """What the names of topics, groups and transactional ids begin with."""
+    topic_settings: Mapping[str, str] = field(default_factory=dict)
+    """Of the topics that `create_topics` makes."""
+    table_settings: Mapping[str, str] = field(default_factory=lambda: tables.BY_TIME)
+    """Of the compacted topic."""
+    producer_settings: Mapping[str, Any] = field(default_factory=dict)
+    """librdkafka's, for the kinds `queue` and `group`."""
+    client_settings: Mapping[str, str] = field(default_factory=dict)
+    """TLS and the login, for librdkafka."""
+    security: Security = field(default_factory=Security)
+    """The same for the other clients."""
+
+    def create_topics(self, brokers: Sequence[tuple[str, int]], timeout_s: float = 60) -> None:
+        """Create the topics that the workloads need beforehand. Raises Unsuitable."""
+        kafka.create_topics(
+            _bootstrap(brokers),
+            KEYS,
+            self.replicas,
+            timeout_s,
+            self.topic_settings,
+            name=self.name,
+            settings=self.client_settings,
+        )
+
+    def client(
+        self, kind: str, brokers: Sequence[tuple[str, int]], instance: str | None = None
+    ) -> Client:
+        """A new client of one of the `kinds`. With `instance`, one of `offsets` is static."""
+        addresses, network = [Address(*each) for each in brokers], sockets(self.security)
+        if kind in ("offsets", "share"):
+            places = {key: kafka.place(key, self.name) for key in KEYS}
+            group = Group(f"{self.name}-{kind}", network, addresses, places)
+            if kind == "share":
+                return Blocking(ShareClient(group, secrets.token_hex(8), letters=self._letters))
+            return Blocking(GroupClient(group, instance))
+        if kind == "admin":
+            return Blocking(TopicsClient(network, addresses[0], self.replicas, f"{self.name}-"))
+        if kind == "table":
+            topic, settings = f"{self.name}-table", self.table_settings
+            return Blocking(
+                tables.TableClient(network, addresses[0], self.replicas, topic, settings)
+            )
+        if kind == "txn":
+            return SubprocessClient(
+                "jepsen.clients.transactions:TransactionClient",
+                *(_bootstrap(brokers), self.name, json.dumps(dict(self.client_settings))),
+            )
+        return kafka.KafkaClient(
+            _bootstrap(brokers),
+            name=self.name,
+            common=self.client_settings,
+            producer=self.producer_settings,
+        )
+
+    @property
+    def _letters(self) -> str:
+        return f"dlq.{self.name}"
+
+    def connect(self, brokers: Sequence[tuple[str, int]], timeout_s: float) -> protocol.Client:
+        """A client for administration, which repeats its requests for this long."""
+        addresses = [Address(*each) for each in brokers]
+        network = Sockets(kafka.NAME, self.security, doubts_settings=True)
+        return protocol.Client(network, addresses, timeout_s=timeout_s)
+
+    def remove(self, brokers: Sequence[tuple[str, int]], timeout_s: float = 30) -> list[str]:
+        """Delete the topics and groups of these clients. Returns what is left, with the reasons."""
+        with closing(self.connect(brokers, timeout_s)) as client:
+            try:
+                return run(self._remove(client))
+            except ClientError as error:
+                return [f"the topics and groups that begin with {self.name}: {error.reason}"]
+
+    async def _remove(self, client: protocol.Client) -> list[str]:
+        names = [each.name or "" for each in (await client.metadata()).topics]
+        deleted = await topics.delete_all(client, filter(self._is_own, names), idempotent=True)
+        left = [f"topic {name}: {error.reason}" for name, error in deleted.items() if error]
+        groups, silent = await descriptions.list_groups(client)
+        left += [f"groups of broker {node}: {error.reason}" for node, error in silent.items()]
+        own = [each.group for each in groups if self._is_own(each.group)]
+        deadline = client.network.now_s() + client.timeout_s
+        while own:  # members that did not leave stay until their sessions end
+            errors = await descriptions.delete(client, own)
+            is_late, own = client.network.now_s() > deadline, []
+            for name, error in errors.items():
+                if error is None or error.code is ErrorCode.GROUP_ID_NOT_FOUND:
+                    continue
+                if error.code is ErrorCode.NON_EMPTY_GROUP and not is_late:
+                    own.append(name)
+                else:
+                    left.append(f"group {name}: {error.reason}")
+            await client.network.sleep(1 if own else 0)
+        return left
+
+    def _is_own(self, name: str) -> bool:
+        return name in (self.name, self._letters) or name.startswith(f"{self.name}-")
+
+
+def _bootstrap(brokers: Sequence[tuple[str, int]]) -> str:
+    return ",".join(join(host, port) for host, port in brokers)

@@ -1,0 +1,74 @@
+"""Turns the mistakes of a user's adapter or workload into sentences."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+from traceback import extract_tb, format_exception
+from typing import Any, Final
+
+import msgspec
+
+from jepsen.checkers.answers import shown
+from jepsen.clients.client import Unsuitable
+from jepsen.workloads.results import Result
+
+TRACEBACK: Final = "error.txt"
+"""The file in a run's directory that has the traceback."""
+PAGE: Final = "docs/jepsen/adapters.md#results"
+
+
+def check_result(results: Mapping[str, Result], f: str, value: Any, result: Any) -> None:
+    """Raise Unsuitable unless a history can hold the result, and a checker can read it."""
+    expected = results.get(f)
+    if expected is not None and not expected.has_shape(result):
+        remark = f" ({expected.remark})" if expected.remark else ""
+        example = f"{f} of {expected.request!r} returns, for example, {expected.example!r}{remark}"
+        said = f"which has the wrong shape: {example}. See {PAGE}"
+        raise Unsuitable(f"{_came(f, value, result)}, {said}")
+    try:
+        msgspec.json.encode(result)
+    except (TypeError, ValueError, RecursionError, OverflowError) as error:
+        said = f"which a history in JSON cannot hold: {error}"
+        raise Unsuitable(f"{_came(f, value, result)}, {said}") from error
+
+
+def _came(f: str, value: Any, result: Any) -> str:
+    return f"the client's {f} of {shown(value)} returned {shown(result)}"
+
+
+@contextmanager
+def explained(classes: Iterable[Any], directory: Path) -> Iterator[None]:
+    """An exception that has passed through the module of one of these classes leaves the block as
+    Unsuitable, with its place there. Built-in classes do not count: their errors are our bugs."""
+    modules = (sys.modules.get(each.__module__) for each in classes)
+    ours = Path(__file__).parent
+    files = {Path(getattr(module, "__file__", None) or ours) for module in modules}
+    files = {path for path in files if not path.is_relative_to(ours)}
+    try:
+        yield
+    except Unsuitable:
+        raise
+    except Exception as error:
+        for leaf in _leaves(error):
+            frames = [
+                each for each in extract_tb(leaf.__traceback__) if Path(each.filename) in files
+            ]
+            if frames:
+                (directory / TRACEBACK).write_text("".join(format_exception(leaf)))
+                place = f"{Path(frames[-1].filename).name}:{frames[-1].lineno}"
+                said = f"{place}: {frames[-1].name} raised {type(leaf).__name__}: {leaf}"
+                if any(each.name == "invoke" for each in frames):
+                    said += ". A client raises Failed if it certainly had no effect, else Unknown"
+                raise Unsuitable(f"{said}. See {directory / TRACEBACK}") from error
+        raise
+
+
+def _leaves(error: BaseException) -> Iterator[BaseException]:
+    if isinstance(error, BaseExceptionGroup):
+        for each in error.exceptions:
+            yield from _leaves(each)
+    else:
+        yield error

@@ -1,0 +1,313 @@
+"""The results that each kind of client has to return.
+
+A result of the wrong shape is a mistake of the adapter, and ends a live run at once. One that has
+the shape but does not answer its request is an anomaly (`jepsen.checkers.answers`).
+
+    python -m jepsen.workloads.results
+
+prints the table of docs/jepsen/adapters.md.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Mapping
+from typing import Any, Final, NamedTuple
+
+from jepsen.checkers.answers import Answers
+from jepsen.workloads.shapes import (
+    Shape,
+    anything,
+    either,
+    fields,
+    many,
+    mapping,
+    number,
+    optional,
+    plain,
+    row,
+    text,
+    whole,
+    word,
+)
+
+
+class Result(NamedTuple):
+    """What one operation returns, with an example."""
+
+    request: Any
+    example: Any
+    has_shape: Shape = anything
+    answers: Answers | None = None
+    """None if the workload's own checker compares result and request, or if any result will do."""
+    remark: str = ""
+
+
+def _equal(request: Any, result: Any) -> bool:
+    return bool(request == result or _as_lists(request) == _as_lists(result))
+
+
+def _as_lists(value: Any) -> Any:
+    """A history that has not been through a file may have tuples."""
+    return list(map(_as_lists, value)) if isinstance(value, list | tuple) else value
+
+
+def _same_key(request: Any, result: Any) -> bool:
+    return bool(request[0] == result[0])
+
+
+def _same_parts(request: Any, result: Any) -> bool:
+    """A transaction has its parts in order, with their keys, and writes with their values."""
+    if len(request) != len(result):
+        return False
+    for (f, key, value), done in zip(request, result, strict=True):
+        if f != done[0] or key != done[1] or (f != "r" and value != done[2]):
+            return False
+    return True
+
+
+def _same_records(request: Any, result: Any) -> bool:
+    """The same records were sent, and no poll is missing. A rebalance splits a poll in two."""
+    (asked, polls), (sent, polled) = _sends_and_polls(request), _sends_and_polls(result)
+    return asked == sent and polls <= polled
+
+
+def _sends_and_polls(parts: Any) -> tuple[list[tuple[Any, Any]], int]:
+    sends, polls = [], 0
+    for part in parts:
+        if part[0] == "send":
+            sends.append((part[1], part[2][1] if isinstance(part[2], list | tuple) else part[2]))
+        elif part[0] == "poll":
+            polls += 1
+    return sends, polls
+
+
+def _same_write(request: Any, result: Any) -> bool:
+    return _equal(request, [result[0], result[1][1]])
+
+
+def _same_keys(request: Any, result: Any) -> bool:
+    return set(map(str, request)) == set(map(str, result))
+
+
+def _same_poll(request: Any, result: Any) -> bool:
+    return all(_equal(request[name], result[name]) for name in ("key", "done"))
+
+
+def _ignored(request: Any) -> Result:
+    return Result(request, request, remark="any result will do")
+
+
+def _echo(request: Any, shape: Shape, remark: str = "") -> Result:
+    return Result(request, request, shape, _equal, remark)
+
+
+_PAIR: Final = row(whole, whole)
+_SENT: Final = row(word("send"), whole, _PAIR)
+_PARTS: Final = many(
+    either(
+        _SENT,
+        row(word("poll"), mapping(whole, many(row(whole, plain)))),
+        row(word("rebalance"), many(whole)),
+    )
+)
+_SEND: Final = Result(
+    [["send", 0, 7]],
+    [["send", 0, [41, 7]]],
+    many(_SENT),
+    _same_records,
+    "each record of a key with its offset; a queue without offsets is for `total-queue`",
+)
+_QUEUE: Final = {
+    "assign": _ignored([0, 1]),
+    "send": _SEND,
+    "poll": Result(
+        [["poll"]],
+        [["poll", {0: [[41, 7]]}]],
+        _PARTS,
+        _same_records,
+        "offsets and values by key; keys are numbers",
+    ),
+}
+_GROUP: Final = {
+    **_QUEUE,
+    "subscribe": _ignored([0, 1]),
+    "copy": Result(
+        2,
+        [["rebalance", [0]], ["poll", {0: [[41, 7]]}], ["send", 2, [3, 7]]],
+        _PARTS,
+        remark="polls, and sends each record to the key that is this much higher",
+    ),
+}
+_TOPIC: Final = row(text, optional(_PAIR))
+_DONE: Final = many(_PAIR)
+_TOKEN: Final = Result(None, 12, optional(number), remark="the token of the holder, or None")
+
+RESULTS: Final[Mapping[str, Mapping[str, Result]]] = {
+    "register": {
+        "read": Result(
+            [0, None], [0, 3], row(plain, optional(plain)), _same_key, "None if it has no value"
+        ),
+        "write": _echo([0, 3], row(plain, plain)),
+        "cas": _echo([0, [3, 4]], row(plain, row(plain, plain)), "`Failed` if the value is not 3"),
+    },
+    "append": {
+        "txn": Result(
+            [["append", 0, 2], ["r", 0, None]],
+            [["append", 0, 2], ["r", 0, [1, 2]]],
+            many(
+                either(
+                    row(word("append"), plain, plain), row(word("r"), plain, optional(many(plain)))
+                )
+            ),
+            _same_parts,
+            "all parts in their order; a read has the whole list",
+        )
+    },
+    "rw-register": {
+        "txn": Result(
+            [["w", 0, 2], ["r", 1, None]],
+            [["w", 0, 2], ["r", 1, 5]],
+            many(either(row(word("w"), plain, plain), row(word("r"), plain, optional(plain)))),
+            _same_parts,
+            "all parts in their order; also for the workload `long-fork`",
+        )
+    },
+    "bank": {
+        "open": _ignored({"0": 10, "1": 10}),
+        "transfer": _ignored({"from": 0, "to": 1, "amount": 3}),
+        "read": Result([0, 1], {"0": 7, "1": 13}, mapping(plain, optional(number))),
+    },
+    "set": {
+        "add": _echo(7, optional(plain)),
+        "read": Result(None, [3, 7], many(plain)),
+    },
+    "counter": {"add": _ignored(3), "read": Result(None, 12, optional(number))},
+    "unique-ids": {"generate": Result(None, 12, lambda value: value is not None)},
+    "lock": {
+        "acquire": Result(None, 12, number, remark="the fencing token"),
+        "use": _TOKEN,
+        "release": _TOKEN,
+    },
+    "watch": {
+        "change": Result({"0": 7, "3": 7}, {"revision": 12}, fields(revision=whole)),
+        "watch": Result(
+            11,
+            {"revision": 12, "events": [[12, "0", 7], [12, "3", 7]]},
+            fields(revision=whole, events=many(row(whole, text, plain))),
+            remark="the events after a revision, and the revision up to which they are complete",
+        ),
+    },
+    "total-queue": {
+        "enqueue": _echo(7, optional(whole)),
+        "dequeue": Result(
+            None,
+            7,
+            optional(plain),
+            remark="None if no message has come after a short wait. If the outcome of its "
+            "acknowledgement is unknown, raise `Unknown(reason, 7)`",
+        ),
+    },
+    "queue": _QUEUE,
+    "group": _GROUP,
+    "txn": {
+        **_GROUP,
+        "txn": Result(
+            [["send", 0, 7], ["poll"]],
+            [["send", 0, [41, 7]], ["poll", {1: [[5, 2]]}]],
+            _PARTS,
+            _same_records,
+        ),
+    },
+    "offsets": {
+        "join": Result(
+            None,
+            {"generation": 3, "member": "a", "keys": [0, 2]},
+            fields(generation=whole, member=text, keys=many(whole)),
+        ),
+        "leave": _ignored(None),
+        "commit": _echo([0, 41], _PAIR, "key and offset"),
+        "late": _echo([0, 41], _PAIR, "the same, as the member before the last join"),
+        "fetch": Result([0, 1], {0: 41, 1: -1}, mapping(plain, whole), _same_keys),
+    },
+    "admin": {
+        "create": _echo(["admin-0-0", [2, 1000]], _TOPIC, "partitions and retention.ms"),
+        "grow": _echo(["admin-0-0", [3, 1000]], _TOPIC),
+        "set": _echo(["admin-0-0", [3, 2000]], _TOPIC),
+        "delete": _echo(["admin-0-0", None], _TOPIC),
+        "look": Result(None, {"admin-0-0": [3, 2000]}, mapping(text, _PAIR)),
+    },
+    "table": {
+        "write": Result(
+            [5, 7],
+            [5, [41, 7]],
+            row(whole, row(whole, optional(whole))),
+            _same_write,
+            "the value None deletes the key",
+        ),
+        "read": Result(
+            None, [[41, 5, 7]], many(row(whole, whole, optional(whole))), None, "offset, key, value"
+        ),
+    },
+    "share": {
+        "subscribe": _ignored([0, 1]),
+        "send": _SEND,
+        "poll": Result(
+            {"key": 0, "count": 5, "done": []},
+            {"key": 0, "done": [], "refused": False, "node": 1, "records": [[41, 7, 1]]},
+            fields(key=whole, done=_DONE, node=anything, records=many(row(whole, whole, whole))),
+            _same_poll,
+            "a record is its offset, its value and its number of deliveries",
+        ),
+        "acknowledge": _echo(
+            {"key": 0, "done": [[41, 1]]},
+            fields(key=whole, done=_DONE),
+            "offsets, with Kafka's types of acknowledgement",
+        )._replace(answers=_same_poll),
+        "letters": Result(None, [[0, 41]], _DONE, remark="keys and offsets of new dead letters"),
+    },
+    "schemas": {
+        "register": Result(
+            ["s", 7],
+            ["s", 7, 12, 2],
+            row(text, whole, whole, whole),
+            lambda request, result: _equal(request, result[:2]),
+            "subject, schema, id, version",
+        ),
+        "delete": _echo("s", optional(text)),
+        "read": Result(
+            ["s", None],
+            ["s", [[2, 12, 7]]],
+            row(text, many(row(whole, whole, whole))),
+            _same_key,
+            "version, id, schema",
+        ),
+        "look": Result([12, None], [12, 7], row(whole, optional(whole)), _same_key, "id, schema"),
+    },
+}
+"""By the kind of client, and the name of an operation."""
+
+
+def results_of(workload: object) -> Mapping[str, Result]:
+    """The operations of a built-in workload. One of a user's may give them other values."""
+    is_ours = type(workload).__module__.startswith(f"{__package__}.")
+    return RESULTS.get(getattr(workload, "client", ""), {}) if is_ours else {}
+
+
+def table() -> str:
+    """The results as Markdown. An operation that an earlier kind has is not repeated."""
+    lines = ["| `client` | Operation | Its value | Its result | |", "|---|---|---|---|---|"]
+    listed: list[tuple[str, Result]] = []
+    for kind, results in RESULTS.items():
+        first = f"`{kind}`"
+        for f, result in results.items():
+            if kind not in ("group", "txn") or (f, result) not in listed:
+                values = f"`{result.request!r}` | `{result.example!r}`".replace("'", '"')
+                lines.append(f"| {first} | `{f}` | {values} | {result.remark} |")
+                listed.append((f, result))
+                first = ""
+    return "\n".join(lines).replace("|  |", "| |") + "\n"
+
+
+if __name__ == "__main__":
+    sys.stdout.write(table())

@@ -1,0 +1,85 @@
+"""The mistakes of an adapter end its run with a sentence."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from jepsen import runs
+from jepsen.clients.client import Unsuitable
+from jepsen.live.runner import Plan
+from jepsen.systems import SYSTEMS
+from jepsen.systems.processes import Processes
+from jepsen.user_errors import TRACEBACK, check_result
+from jepsen.workloads import WORKLOADS
+from jepsen.workloads.results import RESULTS, table
+from tests.jepsen.memory import MemorySystem
+
+OPERATIONS = [(kind, f) for kind, results in RESULTS.items() for f in results]
+PAGE = Path(__file__).parents[2] / "docs/jepsen/adapters.md"
+
+
+@pytest.mark.parametrize(("kind", "f"), OPERATIONS)
+def test_each_example_has_its_shape_and_answers_its_request(kind: str, f: str) -> None:
+    result = RESULTS[kind][f]
+    check_result(RESULTS[kind], f, result.request, result.example)
+    assert result.answers is None or result.answers(result.request, result.example)
+    with pytest.raises(Unsuitable, match=f"the client's {f} of .* returned <object"):
+        check_result(RESULTS[kind], f, result.request, object())
+
+
+def test_the_page_has_the_results_of_all_workloads() -> None:
+    assert {workload.client for workload in WORKLOADS.values()} == RESULTS.keys()
+    assert table() in PAGE.read_text()
+
+
+def failure(invoke, tmp_path, monkeypatch) -> str:
+    class Client:
+        def invoke(self, f, value):
+            return invoke(f, value)
+
+        def close(self):
+            pass
+
+    class System(MemorySystem):
+        kinds = frozenset(["queue"])
+
+        def client(self, kind, node):
+            return Client()
+
+    monkeypatch.setitem(SYSTEMS, "mine", System)
+    options = runs.RunOptions("mine", "queue", Plan([], 600, seed=1))
+    with pytest.raises(Unsuitable) as raised:
+        runs.make(options, runs.new_directory(tmp_path, options), lambda progress: None)
+    return str(raised.value)
+
+
+def test_a_result_of_the_wrong_shape_ends_the_run_at_once(tmp_path, monkeypatch) -> None:
+    said = failure(lambda f, value: [["poll", {}]] if f == "poll" else value, tmp_path, monkeypatch)
+    assert "the client's send of [['send', " in said
+    assert "for example, [['send', 0, [41, 7]]]" in said
+
+
+def test_an_exception_is_told_with_its_place(tmp_path, monkeypatch) -> None:
+    said = failure(lambda f, value: {}[f], tmp_path, monkeypatch)
+    assert said.startswith("test_user_errors.py:")
+    assert "raised KeyError: 'assign'. A client raises Failed" in said
+    assert "Traceback" in (tmp_path / "latest" / TRACEBACK).read_text()
+
+
+def test_the_time_for_a_start_is_an_option(tmp_path, monkeypatch) -> None:
+    class Slow(Processes):
+        kinds = frozenset(["register"])
+
+        def command(self, node):
+            return ["sleep", "600"]
+
+        def start(self):
+            self.heal()
+            self.wait_until(lambda node: False)
+
+    monkeypatch.setitem(SYSTEMS, "slow", Slow)
+    options = runs.RunOptions("slow", "register", Plan([], 1, 1, start_timeout_s=0.2), nodes=1)
+    with pytest.raises(Unsuitable, match=r"does not serve after 0.2 s \(--start-timeout"):
+        runs.make(options, runs.new_directory(tmp_path, options), lambda progress: None)
