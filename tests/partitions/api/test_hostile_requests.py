@@ -65,7 +65,8 @@ def is_answered(services: FakeServices, frame: bytes) -> bool:
         services.reactor.advance(A_MINUTE_US)
     answered = client.session.close_reason is None
     assert client.log.errors == []
-    assert len(client.log.warnings) == (not answered)
+    is_over_limit = any("more than" in line["reason"] for line in client.log.warnings)
+    assert len(client.log.warnings) == (not answered or is_over_limit)
     assert client.session.statistics().in_flight == 0
     assert answered or not client.session.take_output()
     return answered

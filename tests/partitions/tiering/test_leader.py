@@ -242,7 +242,8 @@ def test_an_hour_without_the_store_only_delays_the_uploads() -> None:
         for minute in range(minutes):
             assert await time_of_a_record(3 + minute) <= 2 * usual_us
             await rig.cluster.sleep(60 * US)
-        assert rig.bucket.requests.total() - before <= 3 * minutes
+        # Upload, manifest, removal and scrub each wait 30 s for an answer, and pause as long.
+        assert rig.bucket.requests.total() - before <= 4 * minutes
         assert (rig.leader.local_start_offset, rig.leader.uploads.upload_lag()[0]) == (2, minutes)
         assert await rig.reasons() == [
             f"broker 1: tiered storage fails for t-0, and local data is kept: {GONE}"

@@ -43,6 +43,8 @@ RULED_OUT = {
     f"group.initial.rebalance.delay.ms={INT32}": "classic",
     f"group.streams.initial.rebalance.delay.ms={INT32}": "streams",
     f"streams.initial.rebalance.delay.ms={INT32}": "streams",
+    # An election, if one is needed, takes as long as a transaction may.
+    "raft.heartbeat.interval.ms=60000": "transact",
     # It is over before the next request.
     "broker.session.timeout.ms=1": f"create configure defaults move {GROUPS} {WRITES}",
     "group.max.session.timeout.ms=1": "classic",
