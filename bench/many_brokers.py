@@ -2,8 +2,9 @@
 
     python -m bench.many_brokers 10 30
 
-The clusters are simulated, with three voters, the default intervals, and 30 idle replicas on each
-broker. The figures are counts, so they do not depend on the machine. Only plain Python has calls.
+The clusters are simulated, with three voters and 30 idle replicas on each broker. Heartbeats have
+their default intervals, but brokers catch up with the controller twice a second, to look for
+compactions. The figures are counts, whatever the machine. Only plain Python has calls.
 """
 
 from __future__ import annotations
