@@ -14,6 +14,7 @@ from typing import Any
 
 from metadata.cluster.decisions.topics import PARTITIONS_PER_REQUEST_MAX
 from metadata.cluster.image import Topic
+from metadata.input.text import shell_word
 from metadata.quorum.controller_operations import CREATE_PARTITIONS, CREATE_TOPICS, DELETE_TOPICS
 from metadata.settings import ConfigSource
 from metadata.settings.tiering import RESTORE_FROM
@@ -180,7 +181,7 @@ def _check_not_registry(services: AdminServices, topic: Topic) -> None:
                 ErrorCode.POLICY_VIOLATION,
                 f"{topic.name} has the schemas of the schema registry, and no record that names "
                 "one could be decoded without it. To delete it anyway, first run `quorate topic "
-                f"alter {topic.name} --config cleanup.policy=delete`",
+                f"alter {shell_word(topic.name)} --config cleanup.policy=delete`",
             )
 
 
