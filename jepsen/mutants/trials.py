@@ -52,7 +52,7 @@ SIMULATED: Final = (
     Trial("fence-members-that-join-again", "simulated", "rejoin", workload="offsets"),
     Trial("delete-replicas-before-the-move", "simulated", "reassign"),
     Trial("trust-old-assignments", "simulated", "reassign", 8),
-    Trial("vote-without-the-log", "simulated", "reassign", 28),
+    Trial("vote-without-the-log", "simulated", "reassign", 34),
     Trial("count-learners", "simulated", "reassign", 27),
     Trial("prefer-replicas-that-do-not-vote", "simulated", "operator"),
     Trial("leave-the-store-behind", "simulated", "voters", workload="admin"),
