@@ -35,7 +35,7 @@ from jepsen.systems.processes import Processes
 from jepsen.systems.quorate import Quorate
 from jepsen.systems.quorate_nodes import QuorateNodes
 from jepsen.systems.system import NODES, System
-from jepsen.user_errors import explained
+from jepsen.user_errors import check_system, explained
 from jepsen.workloads import WORKLOADS, judging
 from jepsen.workloads.workload import Workload
 from metadata.input.files import REPORT as REPORT_KIND
@@ -108,16 +108,23 @@ def promised_model(adapter: type[System], workload: str) -> str | None:
     return model
 
 
+def _kinds_of(system: str) -> frozenset[str]:
+    """One kind may be given as a text, in which `in` would find the names of other kinds."""
+    check_system(system, SYSTEMS[system])
+    kinds: Iterable[str] = SYSTEMS[system].kinds
+    return frozenset([kinds] if isinstance(kinds, str) else kinds)
+
+
 def workloads_of(system: str) -> list[str]:
     """The workloads for which the system has clients, its `default_workload` first."""
-    kinds, first = SYSTEMS[system].kinds, getattr(SYSTEMS[system], "default_workload", None)
+    kinds, first = _kinds_of(system), getattr(SYSTEMS[system], "default_workload", None)
     names = [name for name, workload in WORKLOADS.items() if workload().client in kinds]
     return sorted(names, key=lambda name: name != first)
 
 
 def new_directory(store: Path, options: RunOptions) -> Path:
     """Create the directory of a new run, and link `latest` to it. Raises Unsuitable."""
-    if WORKLOADS[options.workload]().client not in SYSTEMS[options.system].kinds:
+    if WORKLOADS[options.workload]().client not in _kinds_of(options.system):
         raise Unsuitable(_mismatch(options.system, options.workload))
     if options.mutants and not issubclass(SYSTEMS[options.system], QuorateNodes):
         raise Unsuitable(f"{options.system} cannot have mutants: it does not run quorate")

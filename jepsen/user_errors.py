@@ -20,6 +20,23 @@ TRACEBACK: Final = "error.txt"
 PAGE: Final = "docs/jepsen/adapters.md#results"
 
 
+def check_system(name: str, system: type) -> None:
+    """Raise Unsuitable unless the class looks like an adapter."""
+    if lacking := [
+        each for each in ("kinds", "start", "stop", "client") if not hasattr(system, each)
+    ]:
+        said = "An adapter is usually a subclass of jepsen.adapter.Processes"
+        raise Unsuitable(f"{name} lacks {', '.join(lacking)}. {said}: see docs/jepsen/adapters.md")
+
+
+def check_client(client: object) -> None:
+    """Raise Unsuitable unless this has the methods of a client."""
+    for method in ("invoke(f, value)", "close()"):
+        if not hasattr(client, method.partition("(")[0]):
+            what = "None" if client is None else f"a {type(client).__name__}"
+            raise Unsuitable(f"the adapter's client() returned {what}, which lacks {method}")
+
+
 def check_result(results: Mapping[str, Result], f: str, value: Any, result: Any) -> None:
     """Raise Unsuitable unless a history can hold the result, and a checker can read it."""
     expected = results.get(f)

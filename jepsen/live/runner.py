@@ -5,12 +5,13 @@ from __future__ import annotations
 import time
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from math import inf
 from pathlib import Path
 from random import Random
+from threading import Lock, Thread
 from typing import Any, Final
 
 import trio
@@ -23,7 +24,7 @@ from jepsen.histories.operation import HEAL, INFO, INVOKE, NEMESIS, OK, Op
 from jepsen.live.nemesis import Nemesis
 from jepsen.live.periodic_check import check_periodically
 from jepsen.systems.system import System
-from jepsen.user_errors import check_result
+from jepsen.user_errors import check_client, check_result
 from jepsen.workers import RECOVERY_S, RunContext, Worker
 from jepsen.workloads.results import Result, results_of
 from jepsen.workloads.workload import Invocation, Workload
@@ -242,22 +243,30 @@ class _InThreads:
         self._results = results
         self._open = open_
         self._client: Client | None = None
+        self._in_use = Lock()
 
     async def invoke(self, f: str, value: Any) -> Any:
         with trio.move_on_after(INVOKED_S):
             if self._client is None:
-                self._client = await trio.to_thread.run_sync(self._open)
+                opened = await trio.to_thread.run_sync(self._open)
+                check_client(opened)
+                self._client, self._in_use = opened, Lock()
+            client, in_use = self._client, self._in_use
             try:
                 return await trio.to_thread.run_sync(
-                    self._invoke, self._client, f, value, abandon_on_cancel=True
+                    self._invoke, client, in_use, f, value, abandon_on_cancel=True
                 )
             except trio.Cancelled:
                 self._client = None  # the thread is still using it
+                Thread(target=_close_when_free, args=(client, in_use), daemon=True).start()
                 raise
         raise Unknown(f"the client did not return within {INVOKED_S:g} s")
 
-    def _invoke(self, client: Client, f: str, value: Any) -> Any:
-        result = client.invoke(f, value)
+    def _invoke(self, client: Client, in_use: Lock, f: str, value: Any) -> Any:
+        with in_use:
+            if client is not self._client:
+                raise Unknown("the client was abandoned")
+            result = client.invoke(f, value)
         check_result(self._results, f, value, result)
         return value if result is None and self._is_echo(f) else result
 
@@ -270,3 +279,9 @@ class _InThreads:
         if client is not None:
             with trio.CancelScope(shield=True):
                 await trio.to_thread.run_sync(client.close)
+
+
+def _close_when_free(client: Client, in_use: Lock) -> None:
+    """An abandoned consumer would go on sending heartbeats, so its group could not be deleted."""
+    with in_use, suppress(Exception):  # its system may have been stopped since
+        client.close()

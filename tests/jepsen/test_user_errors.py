@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -68,6 +69,29 @@ def test_an_exception_is_told_with_its_place(tmp_path, monkeypatch) -> None:
     assert "Traceback" in (tmp_path / "latest" / TRACEBACK).read_text()
 
 
+@pytest.mark.parametrize(
+    ("client", "said"),
+    [(None, "returned None, which lacks invoke"), (SimpleNamespace(invoke=print), "lacks close")],
+)
+def test_a_client_needs_its_methods(client, said, tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(MemorySystem, "client", lambda *_: client)
+    monkeypatch.setitem(SYSTEMS, "mine", MemorySystem)
+    options = runs.RunOptions("mine", "register", Plan([], 600, seed=1))
+    with pytest.raises(Unsuitable, match=said):
+        runs.make(options, runs.new_directory(tmp_path, options), lambda progress: None)
+
+
+def test_a_class_that_is_no_adapter_is_told_what_it_lacks(monkeypatch) -> None:
+    monkeypatch.setitem(SYSTEMS, "mine", type("Mine", (), {"client": print}))
+    with pytest.raises(Unsuitable, match="mine lacks kinds, start, stop"):
+        runs.workloads_of("mine")
+
+
+def test_one_kind_may_be_a_text(monkeypatch) -> None:
+    monkeypatch.setitem(SYSTEMS, "mine", type("Mine", (MemorySystem,), {"kinds": "total-queue"}))
+    assert runs.workloads_of("mine") == ["total-queue"]
+
+
 def test_the_time_for_a_start_is_an_option(tmp_path, monkeypatch) -> None:
     class Slow(Processes):
         kinds = frozenset(["register"])
@@ -78,6 +102,9 @@ def test_the_time_for_a_start_is_an_option(tmp_path, monkeypatch) -> None:
         def start(self):
             self.heal()
             self.wait_until(lambda node: False)
+
+        def client(self, kind, node):
+            raise AssertionError("no node serves")
 
     monkeypatch.setitem(SYSTEMS, "slow", Slow)
     options = runs.RunOptions("slow", "register", Plan([], 1, 1, start_timeout_s=0.2), nodes=1)

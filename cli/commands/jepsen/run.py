@@ -207,7 +207,10 @@ def run(
 
     workload = workload or next(iter(runs.workloads_of(system)), None)
     if workload is None:
-        raise click.UsageError(f"No workload is known to fit {system}: add --workload.")
+        raise click.UsageError(
+            f"No workload is known to fit {system}: add --workload, or compare its `kinds` with "
+            "those in docs/jepsen/adapters.md#results."
+        )
     seed = random.getrandbits(32) if seed is None else seed
     plan = Plan(
         _faults(nemeses), time_limit, seed, clients, rate, each_s, fail_fast, pace, start_timeout_s

@@ -148,6 +148,25 @@ async def test_a_client_that_hangs_is_left_alone(
     assert sorted(client.closed for client in hanging.clients) == [0, 1, 1, 1]
 
 
+async def test_an_abandoned_client_is_closed_when_its_operation_ends() -> None:
+    began, may_end, closed = Event(), Event(), Event()
+
+    class Slow:
+        def invoke(self, f, value):
+            began.set()
+            may_end.wait(60)
+
+        close = closed.set
+
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(runner._InThreads(Slow, {}).invoke, "read", None)
+        assert await trio.to_thread.run_sync(began.wait, 60)
+        nursery.cancel_scope.cancel()
+    assert not closed.is_set()
+    may_end.set()
+    assert await trio.to_thread.run_sync(closed.wait, 60)
+
+
 class Endless(Register):
     def last(self, process: int) -> Invocation:
         return "read", [0, None]
