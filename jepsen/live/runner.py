@@ -25,7 +25,7 @@ from jepsen.live.nemesis import Nemesis
 from jepsen.live.periodic_check import check_periodically
 from jepsen.systems.system import System
 from jepsen.user_errors import check_client, check_result
-from jepsen.workers import RECOVERY_S, RunContext, Worker
+from jepsen.workers import RunContext, Worker
 from jepsen.workloads.results import Result, results_of
 from jepsen.workloads.workload import Invocation, Workload
 
@@ -87,7 +87,7 @@ class Run(RunContext):
     ) -> None:
         """`note` stores the history, which is checked periodically if there is a directory."""
         super().__init__(workload, plan.rate / plan.clients, note)
-        self.recovery_s = max(RECOVERY_S, plan.start_timeout_s or 0)
+        self.recovery_s = max(self.recovery_s, plan.start_timeout_s or 0)
         self.progress = Progress()
         self.stuck = False
         """A client could not write after the heal."""
