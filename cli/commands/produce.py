@@ -79,6 +79,7 @@ class Tally:
     failed: int = 0
     reasons: dict[str, int] = field(default_factory=dict)
     kinds: set[type[Failed]] = field(default_factory=set)
+    advice: str = ""
 
     def delivered(self, error: KafkaError | None, message: Message) -> None:
         """librdkafka's delivery report; only failures are reported (delivery.report.only.error)."""
@@ -90,6 +91,11 @@ class Tally:
         self.failed += 1
         reason = clients.told(error)
         self.kinds.add(TimedOut if "TIMED_OUT" in error.name() else type_of(error.code()))
+        if error.name() == "INVALID_RECORD":  # librdkafka drops the broker's message
+            self.advice = (
+                "a compacted topic needs keys, and one that checks schemas needs --value-schema "
+                "or --key-schema"
+            )
         if reason in self.reasons or len(self.reasons) < DISTINCT_ERRORS_MAX:
             self.reasons[reason] = self.reasons.get(reason, 0) + 1
 
@@ -360,7 +366,7 @@ def send_all(
     if tally.failed or left:
         kinds = tally.kinds | ({TimedOut} if left else set())
         kind = kinds.pop() if len(kinds) == 1 else Failed
-        advice = "see `quorate cluster status`" if left or TimedOut in tally.kinds else ""
+        advice = "see `quorate cluster status`" if left or TimedOut in tally.kinds else tally.advice
         count = f"{tally.failed + left} of {tally.sent} records"
         raise Incomplete([kind(f"{count} were not acknowledged", advice)])
 

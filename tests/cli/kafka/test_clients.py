@@ -181,6 +181,16 @@ def test_records_that_were_not_answered_in_time_name_where_to_look() -> None:
         send_all(client, "t", -1, [], [Outgoing(None, b"x")], Tally(), 1.0, "table")
 
 
+def test_invalid_records_name_what_topics_demand() -> None:
+    class Refused(Unanswered):
+        def produce(self, *record: Any, on_delivery: Any, **more: Any) -> None:
+            on_delivery(KafkaError(KafkaError.INVALID_RECORD), None)
+
+    client: Any = Refused()
+    with pytest.raises(Failed, match=r"1 of 1 .* needs keys, .* needs --value-schema"):
+        send_all(client, "t", -1, [], [Outgoing(None, b"x")], Tally(), 1.0, "table")
+
+
 def test_contradicting_options_are_a_usage_error(quorate: Runner, mock: MockCluster) -> None:
     result = quorate("produce", "t", "-b", mock.bootstrap, "--idempotent", "--acks", "1")
     assert result.code == ExitCode.USAGE
