@@ -8,6 +8,7 @@ from metadata.cluster.internal_topics import (
     SHARE_GROUP_STATE,
     TRANSACTION_STATE,
 )
+from metadata.input.text import shell_word
 from partitions.errors import ErrorCode, KafkaError
 
 __all__ = [
@@ -16,6 +17,7 @@ __all__ = [
     "SHARE_GROUP_STATE",
     "TRANSACTION_STATE",
     "check_not_internal",
+    "check_registry_can_go",
 ]
 
 
@@ -28,4 +30,16 @@ def check_not_internal(topic: str) -> None:
         raise KafkaError(
             ErrorCode.INVALID_TOPIC_EXCEPTION,
             f"{topic} is an internal topic: clients may only read it",
+        )
+
+
+def check_registry_can_go(topic: str, cleanup_policy: str | None, *, is_copy: bool) -> None:
+    """Raise POLICY_VIOLATION if the schema registry's topic may not be deleted. A copy that is
+    still being filled has served nobody."""
+    if cleanup_policy == "compact" and not is_copy:
+        raise KafkaError(
+            ErrorCode.POLICY_VIOLATION,
+            f"{topic} has the schemas of the schema registry, and no record that names "
+            "one could be decoded without it. To delete it anyway, first run `quorate topic "
+            f"alter {shell_word(topic)} --config cleanup.policy=delete`",
         )

@@ -68,7 +68,13 @@ def list_brokers(output: str, target: Target) -> None:
     from cli.kafka.connecting import run
 
     columns = {"id": "BROKER", "address": "ADDRESS", "rack": "RACK", "state": "STATE"}
-    emit_rows(output, run(target, listed), columns | {"role": "ROLE"})
+    rows = run(target, listed)
+    emit_rows(output, rows, columns | {"role": "ROLE"})
+    if any(row["role"] is None and row["unknown"]["role"] != "denied" for row in rows):
+        note(
+            "quorate: warning: no controller has responded, so the states may be out of date; "
+            "`quorate cluster status` asks each broker"
+        )
 
 
 @broker.command(epilog="Example: quorate broker start --config broker.toml")

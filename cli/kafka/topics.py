@@ -20,8 +20,11 @@ from cli.target import step_s
 from metadata.cluster.access_rules import Operation
 from partitions import wire
 from partitions.client import ALL_ERRORS, ANY, Address, Client, ClientError, TopicPartition, topics
+from partitions.client.configs import ResourceType, describe
+from partitions.client.imports import SOURCE
 from partitions.client.offsets import EARLIEST, LATEST, list_offsets
-from partitions.errors import ErrorCode
+from partitions.errors import ErrorCode, KafkaError
+from partitions.internal_topics import check_registry_can_go
 
 
 async def described(client: Client) -> dict[str, Sequence[wire.metadata.MetadataResponsePartition]]:
@@ -134,7 +137,7 @@ async def delete(
 
 
 async def preview_deletion(client: Client, names: Sequence[str]) -> dict[str, ClientError | None]:
-    """The errors that `delete` would return, as far as the metadata tell them."""
+    """The errors that `delete` would return, as far as metadata and settings tell them."""
     request = wire.metadata.MetadataRequest(
         topics=[wire.metadata.MetadataRequestTopic(name=name) for name in dict.fromkeys(names)],
         allow_auto_topic_creation=False,
@@ -150,7 +153,27 @@ async def preview_deletion(client: Client, names: Sequence[str]) -> dict[str, Cl
             code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
         if code and code != ErrorCode.LEADER_NOT_AVAILABLE:
             found[topic.name or ""] = ClientError.of(code)
-    return found
+    return found | await _kept_for_registry(client, [n for n in found if found[n] is None])
+
+
+async def _kept_for_registry(client: Client, names: Sequence[str]) -> dict[str, ClientError]:
+    """The refusal for the schema registry's topic, if it is among these and the user may read the
+    settings. Apache Kafka names no such topic, and refuses nothing."""
+    if not names:
+        return {}
+    # The broker that is asked describes only itself.
+    nodes, key = map(str, await client.brokers()), "schema.registry.topic"
+    brokers = await describe(client, ResourceType.BROKER, nodes, [key], accept=ALL_ERRORS)
+    name = next((own[key].value for own in brokers.values() if key in own), None)
+    if name is None or name not in names:
+        return {}
+    found = await describe(client, ResourceType.TOPIC, [name], accept=ALL_ERRORS)
+    values = {key: entry.value for key, entry in found[name].items()}
+    try:
+        check_registry_can_go(name, values.get("cleanup.policy"), is_copy=bool(values.get(SOURCE)))
+    except KafkaError as error:
+        return {name: ClientError.of(error.code, error.message)}
+    return {}
 
 
 def _named(names: Sequence[str]) -> str:

@@ -93,6 +93,24 @@ def test_a_dry_run_sends_nothing_that_changes(quorate, cluster, monkeypatch):
     assert {"topic": "t", "partition": 0, "before": [1, 2, 3], "after": [4, 2, 3]} in moves
 
 
+def test_a_dry_run_foresees_that_the_schemas_are_not_deleted(quorate, cluster):
+    ask(quorate, "topic create _schemas prices -p 1 -c cleanup.policy=compact")
+    dry, real = (quorate("topic", "delete", "_schemas", *more) for more in (["--dry-run"], []))
+    assert (dry.code, dry.out) == (real.code, real.out) and dry.code == 1
+    assert dry.err.splitlines()[-1] == real.err.splitlines()[-1]
+    ask(quorate, "topic delete prices --dry-run")
+    ask(quorate, "topic alter _schemas -c cleanup.policy=delete")
+    ask(quorate, "topic delete _schemas --dry-run")
+
+
+def test_without_a_controller_the_list_of_brokers_says_that_it_is_old(quorate, cluster):
+    assert "out of date" not in quorate("broker", "list").err
+    for node in (2, 3):
+        cluster.brokers[node].crash()
+    cluster.run(cluster.network().sleep(30))
+    assert "out of date" in quorate("broker", "list").err
+
+
 def test_lists_and_descriptions(quorate, cluster):
     (row,) = ask(quorate, "topic describe t")
     assert row["settings"] == {"retention.ms": "604800000"}

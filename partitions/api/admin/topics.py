@@ -14,7 +14,6 @@ from typing import Any
 
 from metadata.cluster.decisions.topics import PARTITIONS_PER_REQUEST_MAX
 from metadata.cluster.image import Topic
-from metadata.input.text import shell_word
 from metadata.quorum.controller_operations import CREATE_PARTITIONS, CREATE_TOPICS, DELETE_TOPICS
 from metadata.settings import ConfigSource
 from metadata.settings.tiering import RESTORE_FROM
@@ -25,7 +24,7 @@ from partitions.api.framework.controller_calls import (
     Mutations,
 )
 from partitions.errors import ErrorCode, KafkaError
-from partitions.internal_topics import check_not_internal
+from partitions.internal_topics import check_not_internal, check_registry_can_go
 from partitions.security import CLUSTER, Operation, topic_resource
 from partitions.wire import create_partitions, create_topics, delete_topics
 
@@ -172,17 +171,10 @@ def delete(
 
 
 def _check_not_registry(services: AdminServices, topic: Topic) -> None:
-    """A copy that is still being filled has served nobody."""
     if topic.name == services.settings.schemas_topic:
-        settings = services.configs.of_topic(topic.name)
+        policy = services.configs.of_topic(topic.name)["cleanup.policy"].text
         is_copy = "import.source" in services.image().topic_config(topic.name)
-        if settings["cleanup.policy"].text == "compact" and not is_copy:
-            raise KafkaError(
-                ErrorCode.POLICY_VIOLATION,
-                f"{topic.name} has the schemas of the schema registry, and no record that names "
-                "one could be decoded without it. To delete it anyway, first run `quorate topic "
-                f"alter {shell_word(topic.name)} --config cleanup.policy=delete`",
-            )
+        check_registry_can_go(topic.name, policy, is_copy=is_copy)
 
 
 def _deletions(request: delete_topics.DeleteTopicsRequest) -> list[tuple[str | None, bytes]]:
