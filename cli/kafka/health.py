@@ -58,7 +58,9 @@ def summarize(found: Found) -> dict[str, Any]:
         f"{t}-{p.partition_index}" for t, p in partitions if len(p.isr_nodes) < len(p.replica_nodes)
     ]
     behind = _behind(views, partitions)
-    lagging = {f"{t}-{n}" for each in behind.values() for t, n in each if t not in QUORUMS}
+    # Leaders miss a dead broker's replicas before its session ends, and the metadata only then.
+    lags = [each for view in views.values() for each in view.lagging or ()]
+    lagging = {f"{t}-{n}" for t, n, nodes in lags if nodes and t not in QUORUMS}
     unchecked = _unchecked(main, views)
     reasons = [
         *_quorum_lost(main, views, rows, voters),

@@ -14,6 +14,7 @@ from cli.exits import ExitCode
 from cli.kafka.cluster_description import Levels
 from cli.kafka.draining import set_draining
 from cli.kafka.health import summarize, verdict
+from cli.kafka.redundancy import Lag
 from cli.kafka.survey import VOTERS, View, survey, view_of
 from cli.shared_options import Address
 from partitions import wire
@@ -66,6 +67,12 @@ def test_a_dead_broker_that_is_still_listed_is_seen_to_be_dead() -> None:
     assert not found["healthy"]
     assert found["reasons"] == ["broker 3 at host:9003: unreachable, connection refused"]
     assert [row["reachable"] for row in found["brokers"]] == [True, True, False]
+
+
+def test_its_replicas_are_missed_as_soon_as_their_leaders_miss_them() -> None:
+    leader = replace(WELL, lagging=(Lag("t", 0, (3,)), Lag("__cluster_metadata", 0, (3,))))
+    found = summarize(asked(leader, WELL, REFUSED))
+    assert (found["under_replicated"], found["behind"]) == (["t-0"], [])
 
 
 def test_an_address_that_nobody_advertises_explains_a_broker_out_of_reach() -> None:
