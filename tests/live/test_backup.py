@@ -103,6 +103,8 @@ def test_a_secured_cluster_is_backed_up_and_restored(tmp_path):
         assert "give each its own" in new(f"backup create {url}", code=1).stderr
         wrong = new(f"backup restore {url}", code=1, QUORATE_BACKUP_PASSPHRASE="wrong")
         assert "passphrase" in wrong.stderr
+        wrong = new(f"backup verify {url}", code=1, QUORATE_BACKUP_PASSPHRASE="wrong")
+        assert "nothing is damaged" in wrong.stderr and "prune" not in wrong.stderr
         new(f"backup restore {url} --dry-run")
         assert json.loads(new("topic list -o json").stdout) == []
         done = json.loads(new(f"backup restore {url} -o json", code=7).stdout)

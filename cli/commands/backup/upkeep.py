@@ -73,6 +73,7 @@ def verify(location: Location, passphrase: str | None, rate: int | None, output:
     missed. It names the offsets.
     """
     from cli.copying import backups, running
+    from partitions.copy.backup.encryption import WRONG_PASSPHRASE
 
     found = running.run(partial(backups.verify, location, passphrase, rate))
     problems = [*[each["message"] for each in found["faults"]], *found["damage"]]
@@ -80,6 +81,8 @@ def verify(location: Location, passphrase: str | None, rate: int | None, output:
     emit_record(output, found if output == "json" else shown | {"problems": len(problems)})
     for text in problems:
         note(f"quorate: {text}")
+    if problems == [WRONG_PASSPHRASE]:
+        raise Failed("nothing is damaged, but the credentials cannot be read with this passphrase")
     if problems:
         raise Failed(
             f"the backup has {len(problems)} problem(s)",

@@ -11,6 +11,7 @@ from cryptography.hazmat.primitives.kdf.scrypt import Scrypt
 
 from partitions.copy.model import Refused
 
+WRONG_PASSPHRASE: Final = "the passphrase is not that of the backup's credentials"
 MAGIC: Final = b"quorate sealed 1\n"
 SALT_BYTES: Final = 16
 NONCE_BYTES: Final = 12
@@ -45,4 +46,4 @@ class Passphrase:
         try:
             return self._cipher(salt).decrypt(nonce, sealed[salt_end + NONCE_BYTES :], MAGIC)
         except (InvalidTag, ValueError):
-            raise Refused("the passphrase is not that of the backup's credentials") from None
+            raise Refused(WRONG_PASSPHRASE) from None
