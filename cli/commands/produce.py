@@ -96,6 +96,11 @@ class Tally:
                 "a compacted topic needs keys, and one that checks schemas needs --value-schema "
                 "or --key-schema"
             )
+        elif error.name() == "POLICY_VIOLATION":
+            self.advice = (
+                "a topic that is being mirrored or restored takes no producers until "
+                "`quorate mirror promote` opens it, or the restore ends"
+            )
         if reason in self.reasons or len(self.reasons) < DISTINCT_ERRORS_MAX:
             self.reasons[reason] = self.reasons.get(reason, 0) + 1
 

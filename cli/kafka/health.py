@@ -18,6 +18,8 @@ from raftlog.addresses import Address
 Partitions = list[tuple[str, wire.metadata.MetadataResponsePartition]]
 """With the names of their topics."""
 OK, DEGRADED, UNAVAILABLE = "ok", "degraded", "unavailable"
+UNKNOWN = "unknown"
+"""The verdict when no broker lets this user ask."""
 QUORUMS = {QUORUM_TOPIC: "the metadata quorum", STORE_TOPIC: "the store"}
 DENIED, UNSUPPORTED = "denied", "unsupported"
 """Why something could not be checked."""

@@ -8,7 +8,7 @@ import click
 
 from cli.commands.cluster.balance import balance
 from cli.commands.cluster.recover import recover
-from cli.errors import Failed, Invalid
+from cli.errors import Denied, Failed, Invalid, LoginFailed, error_fields
 from cli.exits import ExitCode, exit_code
 from cli.input.completion import complete_brokers
 from cli.shared_options import Target, dry_run_option, output_option, target_options, wait_option
@@ -62,12 +62,13 @@ def health(ctx: click.Context, output: str, target: Target) -> None:
     ok (exit code 0): all brokers respond and agree, nothing is missing. degraded (1): everything
     works, but a broker or a replica is missing or behind, or a broker has contained an unexpected
     exception in the last 15 minutes. unavailable (6): there is no controller, or a partition or the
-    brokers' store has no leader; 3 or 4 when no broker responds at all. Warnings, such as what the
-    user may not check, do not change the exit code. `cluster status` shows details.
+    brokers' store has no leader; 3 or 4 when no broker responds at all. unknown (1): the brokers
+    want another login. Warnings, such as what the user may not check, do not change the exit code.
+    `cluster status` shows details.
     """
-    from cli.kafka.health import DEGRADED, OK, UNAVAILABLE, verdict
+    from cli.kafka.health import DEGRADED, OK, UNAVAILABLE, UNKNOWN, verdict
 
-    word, store = UNAVAILABLE, None
+    word, store, error = UNAVAILABLE, None, error_fields(None)
     notes: dict[str, list[Any]] = {"warnings": [], "unchecked": []}
     try:
         summary = _summary(target)
@@ -77,9 +78,11 @@ def health(ctx: click.Context, output: str, target: Target) -> None:
     except Invalid:
         raise
     except Failed as failure:
-        code, reasons = exit_code(failure), [failure.message]
+        code, reasons, error = exit_code(failure), [failure.message], error_fields(failure)
+        if isinstance(failure, LoginFailed | Denied):
+            word = UNKNOWN
     if output == "json":
-        emit_json({"verdict": word, "reasons": reasons, "store": store, **notes})
+        emit_json({"verdict": word, "reasons": reasons, "store": store, **notes, **error})
     else:
         echo(f"{word}:" if reasons else word, *[f"  {each}" for each in reasons])
         if store is not None:

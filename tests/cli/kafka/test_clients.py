@@ -181,13 +181,20 @@ def test_records_that_were_not_answered_in_time_name_where_to_look() -> None:
         send_all(client, "t", -1, [], [Outgoing(None, b"x")], Tally(), 1.0, "table")
 
 
-def test_invalid_records_name_what_topics_demand() -> None:
+@pytest.mark.parametrize(
+    ("code", "advice"),
+    [
+        (KafkaError.INVALID_RECORD, "needs keys, .* needs --value-schema"),
+        (KafkaError.POLICY_VIOLATION, "mirrored or restored .* `quorate mirror promote`"),
+    ],
+)
+def test_refused_records_name_what_topics_demand(code: int, advice: str) -> None:
     class Refused(Unanswered):
         def produce(self, *record: Any, on_delivery: Any, **more: Any) -> None:
-            on_delivery(KafkaError(KafkaError.INVALID_RECORD), None)
+            on_delivery(KafkaError(code), None)
 
     client: Any = Refused()
-    with pytest.raises(Failed, match=r"1 of 1 .* needs keys, .* needs --value-schema"):
+    with pytest.raises(Failed, match=f"1 of 1 .* {advice}"):
         send_all(client, "t", -1, [], [Outgoing(None, b"x")], Tally(), 1.0, "table")
 
 

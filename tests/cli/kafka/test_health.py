@@ -304,6 +304,25 @@ def test_the_verdict_and_its_exit_code(
     assert quorate("cluster", "health").out.startswith(word)
 
 
+@pytest.mark.parametrize(
+    ("answer", "word", "kind", "code"),
+    [
+        (WELL, "ok", None, ExitCode.OK),
+        (ClientError("closed", Failure.SETTINGS), "unknown", "login_failed", ExitCode.FAILED),
+        (SLOW, "unavailable", "timed_out", ExitCode.TIMED_OUT),
+        (REFUSED, "unavailable", "unreachable", ExitCode.UNREACHABLE),
+    ],
+)
+def test_json_says_why_no_broker_could_be_asked(quorate, monkeypatch, answer, word, kind, code):
+    finds(monkeypatch, "survey.survey", asked(answer, answer, answer))
+    result = quorate("cluster", "health", "-o", "json")
+    found = json.loads(result.out)
+    assert (found["verdict"], found["error_kind"], result.code) == (word, kind, code)
+    if kind:
+        result = quorate("cluster", "status", "-o", "json")
+        assert (json.loads(result.err.splitlines()[-1])["error_kind"], result.code) == (kind, code)
+
+
 def test_a_copy_that_is_missing_makes_it_degraded_only() -> None:
     behind = replace(WELL, topics=(topic(1, live=(1, 2)),))
     assert verdict(summarize(asked(behind, behind, behind))) == "degraded"
