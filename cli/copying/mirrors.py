@@ -12,6 +12,8 @@ import msgspec
 import trio
 
 from cli.copying import running
+from cli.errors import Failed
+from cli.kafka.connecting import failure
 from cli.target import Target
 from metadata.input.dates import iso
 from partitions.client import Address, Client, ClientError, imports
@@ -54,7 +56,19 @@ class Pair:
                 yield None, target
             else:
                 with running.client_of(self.source) as source:
-                    yield source, target
+                    try:
+                        yield source, target
+                    except ClientError as error:
+                        addresses = {each.address for each in error.causes or [error]}
+                        if addresses <= {*self.source.bootstrap} - {*self.target.bootstrap}:
+                            raise _of_source(failure(error)) from error
+                        raise
+
+
+def _of_source(error: Failed) -> Failed:
+    """The source has options of its own for its address and its login."""
+    reason = error.reason.replace("--client-config", "--from-config")
+    return type(error)(f"the source: {reason}", error.advice.replace("--bootstrap", "--from"))
 
 
 async def follow(
@@ -94,7 +108,9 @@ async def follow(
                         f"nothing is copied without its schemas; --exclude {SCHEMAS} does that"
                     )
                 if not done.survey.topics:
-                    notices.append("the source has no such topics yet")
+                    notices.append(
+                        "the source has no such topics yet, or none that this user may see"
+                    )
                 mirror.target.differences.clear()
             for text in [each for each in notices if each not in told]:
                 on_notice(text)

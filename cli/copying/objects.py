@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
@@ -56,6 +57,9 @@ def open_objects(location: Location, *, creates: bool = False) -> ThreadedObject
         if url.scheme != "file":
             return ThreadedObjects(_cloud(url, location))
         if creates:
+            if not os.path.lexists(parent := Path(url.path).parent):
+                reason = f"cannot create {url.path}: its parent folder {parent} must exist"
+                raise PreconditionFailed(reason, "create it, or mount it")
             with suppress(OSError):  # the backend says what is wrong
                 Path(url.path).mkdir(mode=0o700)
         return ThreadedObjects(Folder(url.path))

@@ -150,8 +150,10 @@ class Copier:
         self.progress.left = {}
         refused = await self._target.begin(survey, self.positions)
         for topic in survey.topics:
-            if topic.id in refused and topic.id not in self.stopped:
-                self._report(topic, None, refused[topic.id])
+            cause = refused.get(topic.id)
+            if cause and cause.kind is not Kind.PROMOTED and topic.id not in self.stopped:
+                self._report(topic, None, cause)
+        hidden = await self._report_hidden(survey)
         topics = [t for t in survey.topics if t.id not in self.stopped and t.id not in refused]
         tasks = {place: task for topic in topics for place, task in self._tasks(topic, survey)}
         await self._copy({p: t for p, t in tasks.items() if t.topic.name == SCHEMAS}, survey)
@@ -160,7 +162,21 @@ class Copier:
             await self._copy({p: t for p, t in tasks.items() if t.topic.name != SCHEMAS}, survey)
             await self._target.finish(survey, self.positions, self._faults)
         self.progress.stopped_topics = len(self.stopped)
+        if not self._target.keeps_generations:
+            self.progress.stopped_topics += hidden
         return Round(survey, self._faults, self.progress.bytes - before, has_schemas)
+
+    async def _report_hidden(self, survey: Survey) -> int:
+        """A topic that the source no longer lists need not be deleted. Returns how many are not."""
+        unlisted = {*await self._target.held()} - {topic.name for topic in survey.topics}
+        names = await self._source.hidden(unlisted)
+        text = "this user may no longer describe it, so its copy stays as it was"
+        self._faults += [
+            Fault(kind=Kind.HIDDEN, topic=name, partition=None, start=0, end=-1, text=text)
+            for name in names
+        ]
+        self.progress.faults += len(names)
+        return len(names)
 
     def _tasks(self, topic: Topic, survey: Survey) -> list[tuple[Place, _Task]]:
         tasks = []

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from enum import StrEnum
 from typing import Final, NamedTuple, Protocol, TypeVar
 
@@ -202,6 +202,9 @@ class Kind(StrEnum):
     EXISTS = "exists"
     DAMAGED = "damaged"
     UNAVAILABLE = "unavailable"
+    HIDDEN = "hidden"
+    PROMOTED = "promoted"
+    """The copy has ended as it should, so this never becomes a `Fault`."""
 
 
 class Cause(NamedTuple):
@@ -249,6 +252,9 @@ class Source(Protocol):
     async def survey(self) -> Survey:
         """What there is now."""
 
+    async def hidden(self, names: Collection[str]) -> list[str]:
+        """Those of these topics of which this user may not know whether they exist."""
+
     async def read(
         self, wanted: Mapping[Place, Wanted], bytes_max: int
     ) -> Mapping[Place, Chunk | Cause]:
@@ -265,6 +271,9 @@ class Target(Protocol):
     async def begin(self, survey: Survey, positions: dict[Place, Position]) -> Mapping[str, Cause]:
         """Make room for the topics, and put into `positions` what is there and not yet known.
         Returns why topics cannot be written, by their ids."""
+
+    async def held(self) -> Collection[str]:
+        """After `begin`: the names of the topics that earlier rounds have copied."""
 
     async def write(
         self, chunks: Mapping[Place, Chunk], positions: Mapping[Place, Position]

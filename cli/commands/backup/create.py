@@ -13,7 +13,7 @@ from cli.commands.backup.options import (
     rate_option,
     store_options,
 )
-from cli.errors import Failed, Invalid
+from cli.errors import Denied, Failed, Invalid
 from cli.input.addresses import AddressText
 from cli.input.values import Seconds
 from cli.shared_options import is_given, output_option, target_options
@@ -74,10 +74,11 @@ def create(
     and reads only the records that are new. After an interruption it goes on where it was. The
     credentials of users are only saved with a passphrase, and by a super user.
 
-    Exits with 1 if records were missed, or if a partition or the key-value store could not be read.
-    All else is saved then.
+    Exits with 1 if records were missed, if a partition or the key-value store could not be read, or
+    if this user may see no topic, or no longer one that the backup has. All else is saved then.
     """
     from cli.copying import backups, running
+    from partitions.copy.cluster.survey import HIDDEN_TOPICS
 
     if not follow and (metrics is not None or is_given("lag_s")):
         raise Invalid("--max-lag and --metrics need --follow")
@@ -106,8 +107,12 @@ def create(
     problems = _tell(made, [])
     if made["time"] is None:
         raise Failed("no recovery point was made, because the schemas could not be copied")
+    if not made["topics"] and HIDDEN_TOPICS in made["omitted"]:
+        raise Denied("no topic was saved, because this user sees none", "log in as a super user")
     if problems:
-        raise Failed(f"the recovery point was made, with {problems} problem(s)")
+        is_denied = [each["kind"] for each in made["faults"]].count("hidden") == problems
+        kind = Denied if is_denied else Failed
+        raise kind(f"the recovery point was made, with {problems} problem(s)")
 
 
 def _tell(made: Document, told: list[str]) -> int:

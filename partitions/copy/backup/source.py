@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from typing import Final
 
@@ -39,6 +39,10 @@ class BackupSource:
     async def survey(self) -> Survey:
         """See `Source`."""
         return self._survey
+
+    async def hidden(self, names: Collection[str]) -> list[str]:
+        """See `Source`."""
+        return []
 
     async def read(
         self, wanted: Mapping[Place, Wanted], bytes_max: int

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from functools import partial
 from hashlib import sha256
 from typing import Final, NamedTuple
@@ -19,6 +19,8 @@ from partitions.copy.model import (
     Chunk,
     Damaged,
     Fault,
+    Group,
+    Kind,
     Place,
     Position,
     Refused,
@@ -103,6 +105,10 @@ class BackupTarget:
         positions |= {place: at for place, at in zip(unknown, found, strict=True) if at}
         return {}
 
+    async def held(self) -> Collection[str]:
+        """See `Target`."""
+        return [topic.name for topic in self.point.survey.topics] if self.point else []
+
     async def _build_on(self, keys: list[str], cluster_id: str) -> None:
         point = None
         for key in reversed(keys):
@@ -172,16 +178,20 @@ class BackupTarget:
         before = self.point.survey.topics if self.point else []
         earlier = {place: span for topic in before for place, span in topic.spans()}
         topics = [_as_copied(topic, positions, earlier) for topic in survey.topics]
+        copies = {t.id: [_copy_of(positions.get(place)) for place, _ in t.spans()] for t in topics}
+        hidden = {fault.topic for fault in faults if fault.kind is Kind.HIDDEN}
+        if self.point and hidden:
+            kept = {t.id: self.point.copies[t.id] for t in before if t.name in hidden}
+            topics += [topic for topic in before if topic.id in kept]
+            copies |= kept
+            survey = replace(survey, groups=_with_offsets(survey.groups, self.point, kept))
         ids = {topic.id for topic in topics}
         deleted = [each for each in self.point.deleted if each.id not in ids] if self.point else []
         deleted += [Deleted(t.id, t.name, self._point_key) for t in before if t.id not in ids]
         point = Point(
             version=layout.VERSION,
             survey=replace(survey, taken_ms=taken_ms, topics=topics, users=[], omitted=omitted),
-            copies={
-                topic.id: [_copy_of(positions.get(place)) for place, _ in topic.spans()]
-                for topic in topics
-            },
+            copies=copies,
             files=files,
             deleted=deleted,
             faults=faults,
@@ -231,6 +241,17 @@ def positions_of(point: Point) -> dict[Place, Position]:
         for (place, span), copy in zip(topic.spans(), point.copies[topic.id], strict=True)
         if span and copy
     }
+
+
+def _with_offsets(groups: list[Group], earlier: Point, topic_ids: Collection[str]) -> list[Group]:
+    """The groups, with the offsets that an earlier recovery point has in these topics."""
+    found = {group.name: group for group in groups}
+    for group in earlier.survey.groups:
+        if kept := [each for each in group.offsets if each.topic_id in topic_ids]:
+            now = found.get(group.name, replace(group, offsets=[]))
+            is_share = now.is_share if now.offsets else group.is_share
+            found[group.name] = replace(now, is_share=is_share, offsets=[*now.offsets, *kept])
+    return [found[name] for name in sorted(found)]
 
 
 def _check_cluster(stored: str, given: str) -> None:

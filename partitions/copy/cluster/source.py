@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import Final
 
 from partitions import wire
@@ -17,7 +17,7 @@ from partitions.client import (
     records,
 )
 from partitions.copy.batches import chunk_of, fingerprint, whole
-from partitions.copy.cluster.survey import survey
+from partitions.copy.cluster.survey import hidden, survey
 from partitions.copy.model import (
     Cause,
     Chunk,
@@ -60,6 +60,10 @@ class ClusterSource:
         found = await survey(self._client, self._wanted, with_users=self._users)
         self._topics = {topic.id: topic for topic in found.topics}
         return found
+
+    async def hidden(self, names: Collection[str]) -> list[str]:
+        """See `Source`."""
+        return await hidden(self._client, filter(self._wanted, names))
 
     async def read(
         self, wanted: Mapping[Place, Wanted], bytes_max: int

@@ -45,9 +45,15 @@ Entries = Mapping[str, wire.describe_configs.DescribeConfigsResourceResult]
 
 NO_RULES: Final = "this user may not read the access rules"
 NO_QUOTAS: Final = "this user may not read the quotas"
+HIDDEN_TOPICS: Final = (
+    "topics may be hidden from this user, and those are not copied: a super user sees them all"
+)
 """As `Survey.omitted` has them."""
+_ANY_TOPIC: Final = "quorate-copy-any-topic"
+"""A name that no rule is meant for."""
 _ANY_VALUE: Final = 1
 """In each field of a filter for access rules."""
+_TOPIC_RESOURCE: Final = 2
 _DENIED: Final = (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, ErrorCode.GROUP_AUTHORIZATION_FAILED)
 _ABSENT: Final = (ErrorCode.SECURITY_DISABLED, ErrorCode.UNSUPPORTED_VERSION)
 
@@ -77,12 +83,16 @@ async def survey(client: Client, wanted: Callable[[str], bool], *, with_users: b
     settings = await _optional(cluster_settings(client), "the cluster's settings", omitted) or {}
     omitted += [f"the secret setting {k} cannot be read" for k, v in settings.items() if v is None]
     users = await _optional(_users(client, omitted, with_users), "the users", omitted)
+    groups = await _with_settings(client, positions, topics, omitted)
+    access_rules = await _optional(rules(client), "the access rules", omitted) or []
+    if NO_RULES in omitted or await _hide_topics(client, access_rules, wanted):
+        omitted.insert(0, HIDDEN_TOPICS)
     return Survey(
         cluster_id=after.cluster_id or "unknown",
         taken_ms=taken_ms,
         topics=topics,
-        groups=await _with_settings(client, positions, topics, omitted),
-        rules=await _optional(rules(client), "the access rules", omitted) or [],
+        groups=groups,
+        rules=access_rules,
         quotas=await _optional(quotas(client), "the quotas", omitted) or [],
         settings={key: value for key, value in settings.items() if value is not None},
         users=users or [],
@@ -123,6 +133,23 @@ async def latest_metadata(client: Client) -> wire.metadata.MetadataResponse:
         return response
 
     return await client.retrying(attempt)
+
+
+async def hidden(client: Client, names: Iterable[str]) -> list[str]:
+    """Those of these topics that this user may not describe, whether they exist or not."""
+    denied = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+    found = []
+    for some in pages(sorted(names)):
+        answered = (await client.metadata(some)).topics
+        found += [topic.name for topic in answered if topic.name and topic.error_code == denied]
+    return found
+
+
+async def _hide_topics(client: Client, given: list[Rule], wanted: Callable[[str], bool]) -> bool:
+    """Brokers leave hidden topics out of their lists, but refuse them by name. So this asks for
+    the names and prefixes of the rules, and for one that has no rule."""
+    names = {rule.resource_name for rule in given if rule.resource_type == _TOPIC_RESOURCE}
+    return bool(given and await hidden(client, {_ANY_TOPIC, *filter(wanted, names - {"*"})}))
 
 
 def _topics_of(

@@ -146,6 +146,10 @@ class ClusterTarget:
         await self._find(positions)
         return refused
 
+    async def held(self) -> Collection[str]:
+        """See `Target`. A restore has one round only."""
+        return ()
+
     async def defaults(self) -> tuple[dict[str, str], int]:
         """The settings that a new topic would have, and the number of brokers."""
         trial = wire.create_topics.CreatableTopic(

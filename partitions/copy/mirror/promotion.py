@@ -11,22 +11,16 @@ from partitions.client import (
     TopicPartition,
     imports,
     offsets,
-    records,
     results,
 )
 from partitions.client.groups import descriptions, progress
-from partitions.copy.batches import chunk_of, whole
-from partitions.copy.mirror import marks
+from partitions.copy.mirror import marks, tails
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.status import Partition, State, Status, status
 from partitions.copy.model import CopyError, Missing, Survey, pages
-from partitions.errors import ErrorCode, KafkaError
-from partitions.records import Record, iter_records, split_batches
 
 QUIET_S: Final = 2.0
 """The source counts as stopped when nothing in it has moved for this time."""
-TAIL_OFFSETS: Final = 2
-"""The last offsets of a partition whose records are compared. The very last may be a marker's."""
 _WITHOUT_MEMBERS: Final = ("empty", "dead")
 _AT_ONCE: Final = 20
 
@@ -169,9 +163,9 @@ class Promotion:
         place, end = TopicPartition(*partition[:2]), partition.end or 0
         (topic,) = [each for each in there.topics if each.name == place.topic]
         span = topic.partitions[place.partition]
-        start = max(end - TAIL_OFFSETS, span.start if span else end)
-        theirs = await _records(source, place, start, end)
-        ours = await _records(self._target, place, start, end)
+        start = max(end - tails.TAIL_OFFSETS, span.start if span else end)
+        theirs = await tails.between(source, place, start, end)
+        ours = await tails.between(self._target, place, start, end)
         if theirs is None or ours is None:
             return None
         # Each cluster compacts by itself.
@@ -204,27 +198,3 @@ async def _open_transactions(source: Client, partitions: list[Partition]) -> lis
         for place, end in sorted(ends.items())
         if end.offset > stable[place]
     ]
-
-
-async def _records(
-    client: Client, place: TopicPartition, start: int, end: int
-) -> dict[int, Record] | None:
-    """Those that consumers see between two offsets; None if they are deleted, or unreadable."""
-    found: dict[int, Record] = {}
-    try:
-        while start < end:
-            part = await records.fetch(client, place, start, committed=True)
-            aborted = [(e.first_offset, e.producer_id) for e in part.aborted_transactions or ()]
-            chunk = chunk_of(whole(part.records or b""), start, end, aborted)
-            for _, batch in split_batches(chunk.batches):
-                found |= {each.offset: each for each in iter_records(batch, errors="replace")}
-            if chunk.end == start:
-                return None
-            start = chunk.end
-    except KafkaError:
-        return None
-    except ClientError as error:
-        if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
-            raise
-        return None
-    return found

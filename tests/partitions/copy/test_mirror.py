@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from partitions.client import ClientError, TopicPartition, imports, offsets, topics
-from partitions.copy.mirror import marks, promotion
+from partitions.copy.mirror import marks, tails
 from partitions.copy.mirror.following import Mirror, NothingToMirror
 from partitions.copy.mirror.promotion import Promotion
 from partitions.copy.mirror.status import status
-from partitions.copy.model import Missing
+from partitions.copy.model import Missing, Refused
 from partitions.records import Record, build_batch
 from tests.partitions.copy.kit import SECOND_US, Site, committed, values, visible
 
@@ -149,11 +149,37 @@ def test_a_dead_source_is_only_left_by_force_which_names_the_offsets():
     assert pair.is_open() and pair.run(committed(pair.new, "g")) == {PLACE: 2}
 
 
-@pytest.mark.parametrize("compared", [promotion.TAIL_OFFSETS, 0], ids=["real", "mutant"])
+@pytest.mark.parametrize("compared", [tails.TAIL_OFFSETS, 0], ids=["real", "mutant"])
 def test_equal_ends_with_other_records_are_not_promoted(compared, monkeypatch):
-    monkeypatch.setattr(promotion, "TAIL_OFFSETS", compared)
+    monkeypatch.setattr(tails, "TAIL_OFFSETS", compared)
     pair = Pair()
     pair.run(pair.write("t", b"e"))
     other = build_batch([Record(value=b"other")], base_timestamp=pair.now_ms(), base_offset=4)
     pair.run(imports.append(pair.new, {PLACE: imports.Piece(4, other, 5)}))
     assert pair.promote().obstacles == ["t-0: the record at offset 4 differs"] * bool(compared)
+
+
+def test_a_promoted_topic_is_no_fault_and_a_foreign_one_is():
+    pair = Pair()
+    for name in ("empty", "other"):
+        pair.run(pair.topic(name))
+    pair.run(pair.mirror.round())
+    assert pair.run(Promotion(*pair.clients(), "t".__eq__).run(0)).is_open
+    pair.run(pair.write("t", b"new", client=pair.new))
+    for mirror in (pair.mirror, pair.new_mirror()):
+        done = pair.run(mirror.round())
+        assert (done.faults, mirror.progress.stopped_topics) == ([], 0)
+        assert mirror.progress.current_ms == done.survey.taken_ms
+    assert pair.run(Promotion(*pair.clients(), "empty".__eq__).run(0)).is_open
+    assert pair.run(pair.mirror.round()).faults == []
+    pair.run(topics.delete(pair.new, "t"))
+    pair.run(pair.topic("t", client=pair.new))
+    pair.run(pair.write("t", b"w", b"x", b"y", b"z", client=pair.new))
+    assert [each.topic for each in pair.run(pair.mirror.round()).faults] == ["t"]
+    assert pair.mirror.progress.stopped_topics == 1
+
+
+def test_a_cluster_is_not_mirrored_onto_itself():
+    site = Site()
+    with pytest.raises(Refused, match="onto itself"):
+        site.run(Mirror(site.old, site.source.client()).round())

@@ -1,0 +1,53 @@
+"""Reads the last records of partitions, to compare a copy with its source."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from partitions.client import Client, ClientError, TopicPartition, records
+from partitions.copy.batches import chunk_of, whole
+from partitions.copy.model import Topic
+from partitions.errors import ErrorCode, KafkaError
+from partitions.records import Record, iter_records, split_batches
+
+TAIL_OFFSETS: Final = 2
+"""The last offsets of a partition whose records are compared. The very last may be a marker's."""
+
+
+async def has_the_last_records(source: Client, target: Client, topic: Topic) -> bool:
+    """Has the target the last records of each partition, at their offsets? False without any."""
+    is_shown = False
+    for place, span in topic.spans():
+        if span is None:
+            return False
+        partition = TopicPartition(topic.name, place.partition)
+        start = max(span.end - TAIL_OFFSETS, span.start)
+        ours = await between(target, partition, start, span.end)
+        if ours is None or ours != await between(source, partition, start, span.end):
+            return False
+        is_shown = is_shown or bool(ours)
+    return is_shown
+
+
+async def between(
+    client: Client, place: TopicPartition, start: int, end: int
+) -> dict[int, Record] | None:
+    """Those that consumers see between two offsets; None if they are deleted, or unreadable."""
+    found: dict[int, Record] = {}
+    try:
+        while start < end:
+            part = await records.fetch(client, place, start, committed=True)
+            aborted = [(e.first_offset, e.producer_id) for e in part.aborted_transactions or ()]
+            chunk = chunk_of(whole(part.records or b""), start, end, aborted)
+            for _, batch in split_batches(chunk.batches):
+                found |= {each.offset: each for each in iter_records(batch, errors="replace")}
+            if chunk.end == start:
+                return None
+            start = chunk.end
+    except KafkaError:
+        return None
+    except ClientError as error:
+        if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
+            raise
+        return None
+    return found

@@ -1,0 +1,48 @@
+"""What `quorate backup` and `quorate mirror` say when they cannot do their work."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from cli.copying.objects import Location, open_objects
+from cli.errors import PreconditionFailed
+from cli.exits import ExitCode
+from partitions.copy.cluster.survey import HIDDEN_TOPICS
+from tests.cli.kafka.test_security import server
+
+
+def test_a_backup_needs_the_parent_of_its_folder(tmp_path):
+    with pytest.raises(PreconditionFailed, match=r"parent folder .*missing must exist"):
+        open_objects(Location(str(tmp_path / "missing" / "sub")), creates=True)
+    assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.parametrize(
+    ("topics", "omitted", "code"),
+    [
+        (0, [HIDDEN_TOPICS], ExitCode.FAILED),
+        (1, [HIDDEN_TOPICS], ExitCode.OK),
+        (0, [], ExitCode.OK),
+    ],
+)
+def test_a_backup_that_may_see_no_topic_fails(
+    topics, omitted, code, quorate, monkeypatch, tmp_path
+):
+    async def create(backup):
+        made = {"time": "now", "topics": topics, "omitted": omitted}
+        return made | {"faults": [], "damage": [], "store_failed": False}
+
+    monkeypatch.setattr("cli.copying.backups.create", create)
+    result = quorate("backup", "create", str(tmp_path), "-b", "unused.invalid:1", "-o", "json")
+    assert (result.code, HIDDEN_TOPICS in result.err) == (code, bool(omitted))
+    if code:
+        assert json.loads(result.err.splitlines()[-1])["error_kind"] == "denied"
+
+
+def test_the_login_of_a_source_has_its_own_option(quorate, mock):
+    with server(lambda connection: connection.recv(4096)) as address:
+        result = quorate("mirror", "run", "--from", str(address), "-b", mock.bootstrap)
+    assert result.code == ExitCode.FAILED
+    assert "--from-config" in result.err and "--client-config" not in result.err

@@ -1,0 +1,89 @@
+"""Copies by a user who may not describe every topic."""
+
+from __future__ import annotations
+
+import pytest
+
+from partitions import wire
+from partitions.client import CONTROLLER, TopicPartition, offsets, topics
+from partitions.copy.backup import upkeep
+from partitions.copy.cluster import survey
+from partitions.copy.mirror.following import Mirror
+from tests.partitions.copy.kit import SECOND_US, Site, committed, values
+
+RULES = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
+PLACE = TopicPartition("t", 0)
+DENY_ALL = {"resource_type": 2, "principal": "User:ANONYMOUS", "host": "*", "operation": 2}
+
+
+@pytest.fixture
+def site():
+    site = Site(settings={**RULES, "allow.everyone.if.no.acl.found": "true"})
+    for name in ("t", "seen"):
+        site.run(site.topic(name))
+        site.run(site.write(name, b"a", b"b"))
+    site.run(offsets.commit(site.old, "g", {PLACE: 1}))
+    return site
+
+
+async def hide(site):
+    rule = wire.create_acls.AclCreation(
+        **DENY_ALL, resource_name="t", resource_pattern_type=3, permission_type=2
+    )
+    await site.old.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[rule]))
+    await site.sleep(SECOND_US)
+
+
+async def show(site, client):
+    every = wire.delete_acls.DeleteAclsFilter(
+        resource_type_filter=1, resource_name_filter=None, pattern_type_filter=1,
+        principal_filter=None, host_filter=None, operation=1, permission_type=1,
+    )  # fmt: skip
+    await client.request(CONTROLLER, wire.delete_acls.DeleteAclsRequest(filters=[every]))
+    await site.sleep(SECOND_US)
+
+
+def test_a_user_without_rights_is_told_that_topics_may_be_hidden():
+    site = Site(settings=RULES)
+    assert survey.HIDDEN_TOPICS in site.run(site.backup()).survey.omitted
+
+
+def test_a_backup_keeps_a_topic_that_has_become_hidden(site):
+    assert site.run(site.backup()).survey.omitted == []
+    site.run(hide(site))
+    site.run(topics.delete(site.old, "seen"))
+    for is_full in (False, True):
+        done = site.run(site.backup(is_full=is_full))
+        assert [(each.topic, each.kind) for each in done.faults] == [("t", "hidden")]
+        assert survey.HIDDEN_TOPICS in done.survey.omitted
+    repository = site.process().repository
+    newest = site.run(repository.point(site.run(repository.required_points())[-1]))
+    assert [each.name for each in newest.deleted] == ["seen"]
+    site.run(upkeep.prune(repository, before_ms=None))
+    site.run(site.restore(topics={"t": None}))
+    assert site.run(values(site.new, "t")) == [b"a", b"b"]
+    assert site.run(committed(site.new, "g")) == {PLACE: 1}
+    site.run(show(site, site.old))
+    done = site.run(site.backup())
+    assert (done.faults, done.bytes) == ([], 0)
+
+
+def test_a_mirror_counts_a_hidden_topic_as_stopped_until_it_is_shown(site):
+    def new_mirror(**options):
+        process = site.process()
+        return Mirror(process.client(site.source), process.client(site.target), **options)
+
+    first = new_mirror()
+    site.run(first.round())
+    site.run(site.write("t", b"c"))
+    site.run(hide(site))
+    for mirror in (new_mirror(), first):  # the first round here copies the rule to the target
+        done = site.run(mirror.round())
+        assert [(each.topic, each.kind) for each in done.faults] == [("t", "hidden")]
+        assert mirror.progress.stopped_topics == 1
+        assert mirror.progress.current_ms != done.survey.taken_ms
+    assert site.run(new_mirror(wanted="seen".__eq__).round()).faults == []
+    site.run(show(site, site.old))
+    site.run(show(site, site.new))
+    assert site.run(first.round()).faults == []
+    assert site.run(values(site.new, "t")) == [b"a", b"b", b"c"]
