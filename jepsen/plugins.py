@@ -40,6 +40,9 @@ class Registry(dict[str, T]):
         module, _, attribute = name.partition(":")
         if not attribute:
             raise KeyError(name)
+        if module.endswith(".py") and Path(module).is_file():
+            said = f"name its module, as in {Path(module).stem}:{attribute}, in the file's folder"
+            raise Unsuitable(f"{name}: {module} is a file; {said}")
         here = str(Path.cwd())
         if here not in sys.path:
             sys.path.append(here)

@@ -266,7 +266,12 @@ class _InThreads:
         with in_use:
             if client is not self._client:
                 raise Unknown("the client was abandoned")
-            result = client.invoke(f, value)
+            try:
+                result = client.invoke(f, value)
+            except Unknown as error:
+                if value is None and error.value is not None:  # what is known is a whole result
+                    check_result(self._results, f, value, error.value)
+                raise
         check_result(self._results, f, value, result)
         return value if result is None and self._is_echo(f) else result
 

@@ -203,7 +203,7 @@ RESULTS: Final[Mapping[str, Mapping[str, Result]]] = {
         "dequeue": Result(
             None,
             7,
-            optional(plain),
+            optional(whole),
             remark="None if no message has come after a short wait. If the outcome of its "
             "acknowledgement is unknown, raise `Unknown(reason, 7)`",
         ),

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from jepsen import runs
-from jepsen.clients.client import Unsuitable
+from jepsen.clients.client import Unknown, Unsuitable
 from jepsen.live.runner import Plan
 from jepsen.systems import SYSTEMS
 from jepsen.systems.processes import Processes
@@ -35,7 +35,7 @@ def test_the_page_has_the_results_of_all_workloads() -> None:
     assert table() in PAGE.read_text()
 
 
-def failure(invoke, tmp_path, monkeypatch) -> str:
+def failure(invoke, tmp_path, monkeypatch, workload="queue") -> str:
     class Client:
         def invoke(self, f, value):
             return invoke(f, value)
@@ -44,13 +44,13 @@ def failure(invoke, tmp_path, monkeypatch) -> str:
             pass
 
     class System(MemorySystem):
-        kinds = frozenset(["queue"])
+        kinds = frozenset([workload])
 
         def client(self, kind, node):
             return Client()
 
     monkeypatch.setitem(SYSTEMS, "mine", System)
-    options = runs.RunOptions("mine", "queue", Plan([], 600, seed=1))
+    options = runs.RunOptions("mine", workload, Plan([], 600, seed=1))
     with pytest.raises(Unsuitable) as raised:
         runs.make(options, runs.new_directory(tmp_path, options), lambda progress: None)
     return str(raised.value)
@@ -110,3 +110,23 @@ def test_the_time_for_a_start_is_an_option(tmp_path, monkeypatch) -> None:
     options = runs.RunOptions("slow", "register", Plan([], 1, 1, start_timeout_s=0.2), nodes=1)
     with pytest.raises(Unsuitable, match=r"does not serve after 0.2 s \(--start-timeout"):
         runs.make(options, runs.new_directory(tmp_path, options), lambda progress: None)
+
+
+@pytest.mark.parametrize("outcome", ["7", Unknown("no answer", b"7")])
+def test_a_message_is_a_number_also_if_its_outcome_is_unknown(
+    outcome, tmp_path, monkeypatch
+) -> None:
+    def invoke(f, value):
+        if f == "dequeue" and isinstance(outcome, Unknown):
+            raise outcome
+        return outcome if f == "dequeue" else value
+
+    said = failure(invoke, tmp_path, monkeypatch, "total-queue")
+    assert "dequeue of None returned" in said
+
+
+def test_a_file_is_not_taken_for_a_module(tmp_path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    Path("shop.py").touch()
+    with pytest.raises(Unsuitable, match="as in shop:Shop"):
+        SYSTEMS["shop.py:Shop"]
