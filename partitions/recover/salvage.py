@@ -18,6 +18,7 @@ from typing import Any, NamedTuple
 
 from partitions.records import ControlType, EndTxnMarker, build_batch, build_end_txn_marker
 from partitions.records.header import NO_TIMESTAMP
+from partitions.records.imported import SPAN_MAX
 from partitions.recover.batches import Batch, stamped
 from partitions.recover.copies import AHEAD_OF_ITS_LOG, Copy
 from partitions.recover.markers import Abort, LostMarkers
@@ -27,7 +28,6 @@ from partitions.replicas.creation import PARTITIONS_DIRECTORY, Creation
 from partitions.storage import LogConfig, PartitionLog
 from partitions.storage.compaction.index import IndexBuilder, index_name
 from partitions.storage.compaction.job import CompactedSegment
-from partitions.storage.config import SPAN_MAX
 from partitions.storage.reading import epoch_at
 from partitions.storage.snapshot_manifest import MANIFEST_NAME, encode_manifest
 from raftlog.core import encode_configuration
@@ -247,7 +247,7 @@ class Rebuild:
         while self._log.end < item.end and self._log.end in self._markers:
             self._add_batch(self._marker(self._markers[self._log.end]), 0)
         # The last offset has a batch of its own: Sarama goes on after an empty one's first offset.
-        cuts = [*range(self._log.end, item.end - 1, SPAN_MAX // 2), item.end - 1, item.end]
+        cuts = [*range(self._log.end, item.end - 1, SPAN_MAX), item.end - 1, item.end]
         for base, end in pairwise(cuts) if self._log.end < item.end else ():
             self._add_batch(_empty(base, end).data, 0)
 
