@@ -199,7 +199,7 @@ def _pattern(text: str) -> Test:
         import re2
     except ImportError:
         raise PreconditionFailed(
-            "regular expressions need the package google-re2", "install quorate[console]"
+            "regular expressions need the package google-re2", "pip install google-re2"
         ) from None
 
     def options() -> re2.Options:

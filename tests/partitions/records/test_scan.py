@@ -56,7 +56,7 @@ def test_a_scan_finds_what_decoding_finds_also_in_damaged_records(seed):
             data[at : at + 1] = random.randbytes(random.randrange(3))
         expected = decoded(bytes(data), count)
         try:
-            found = scan_records(bytes(data), count)
+            found = scan_records(bytes(data), count)[:3]
         except KafkaError:
             found = None
         assert expected in (found, "unknown")

@@ -179,11 +179,16 @@ def test_a_transaction_that_has_lost_its_marker_is_aborted(offset, how):
         assert damaged.offsets() == [each for each in committed() if each not in records]
 
 
+@pytest.mark.parametrize("has_tables", [True, False])
 @pytest.mark.parametrize("offset", [x for x, step in enumerate(STEPS) if step.islower()])
-def test_a_damaged_record_aborts_no_transaction(offset):
+def test_a_damaged_record_aborts_no_transaction(offset, has_tables):
+    """Without the producers' table of a later segment, only the damaged bytes themselves tell."""
     damaged = Damaged("pay")
     damaged.flip(offset)
-    assert damaged.salvage().aborts == ()
+    with pytest.MonkeyPatch.context() as patch:
+        if not has_tables:
+            patch.setattr(markers.Remains, "table_at", lambda self, base: None)
+        assert damaged.salvage().aborts == ()
     assert damaged.offsets() == [each for each in committed() if each != offset]
 
 
@@ -395,7 +400,7 @@ def test_a_half_made_log_never_returns():
             markers.LostMarkers,
             "_owners",
             lambda self, gap: None,
-            partial(test_a_damaged_record_aborts_no_transaction, 13),
+            partial(test_a_damaged_record_aborts_no_transaction, 13, has_tables=False),
         ),
         (
             FileScan,

@@ -101,6 +101,9 @@ class FakeNode:
 
     is_known_to = coverable
 
+    def follows(self, leader: ReplicaId, term: int) -> bool:
+        return (self.role, self.leader, self.term) == (Role.FOLLOWER, leader, term)
+
     def cover(self, replica: ReplicaId, on: bool) -> None:
         self.covers[replica] = on
 
