@@ -104,6 +104,12 @@ COMPACTED = {
 }
 """Rows of compacted partitions, since the first check of these (`log.cleaner.backoff.ms`)."""
 
+SECURED = {
+    "quorate_logins_failed_total",
+    "quorate_certificate_expiry_timestamp_seconds",
+    "quorate_truststore_expiry_timestamp_seconds",
+}
+"""Rows of listeners with logins or TLS."""
 OTHER_GROUPS = {
     KAFKA_COUNTS.format("consumer_"),
     KAFKA_COUNTS.format("streams_"),
@@ -141,6 +147,7 @@ def test_every_documented_metric_is_there_while_clients_work(
         *THROTTLED,
         *TIERED,
         *OTHER_GROUPS,
+        *SECURED,
     }
 
 
