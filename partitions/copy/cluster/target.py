@@ -256,6 +256,8 @@ class ClusterTarget:
         if self._topics[place.topic_id].tombstones_ms is not None:
             asked = {partition: offsets.MAX_TIMESTAMP}
             latest = results(await offsets.list_offsets(self._client, asked))[partition]
+            if latest.timestamp < 0 and await self._has_only_gaps(partition, filled):
+                return position
             return position._replace(since_ms=min(position.since_ms, latest.timestamp))
         for offset in range(filled.end - 1, max(filled.log_start, filled.end - 2) - 1, -1):
             fetched = await records.fetch(self._client, partition, offset, max_bytes=1)
@@ -263,6 +265,13 @@ class ClusterTarget:
                 if header.records_count:  # the last offset may be that of a marker
                     return position._replace(last_batch=(header.base_offset, fingerprint(batch)))
         return position
+
+    async def _has_only_gaps(self, partition: TopicPartition, filled: imports.Filled) -> bool:
+        """A copy without records has no key that a missed tombstone would have deleted."""
+        fetched = await records.fetch(self._client, partition, filled.log_start)
+        headers = [header for header, _ in split_batches(fetched.records or b"")]
+        is_whole = bool(headers) and headers[-1].next_offset >= filled.end
+        return is_whole and not any(header.records_count for header in headers)
 
     # --- records
 

@@ -8,7 +8,15 @@ import pytest
 from msgspec.structs import replace
 
 from partitions import wire
-from partitions.client import CONTROLLER, ClientError, TopicPartition, configs, offsets, topics
+from partitions.client import (
+    CONTROLLER,
+    ClientError,
+    TopicPartition,
+    configs,
+    imports,
+    offsets,
+    topics,
+)
 from partitions.client import users as credentials
 from partitions.client.configs import ResourceType
 from partitions.client.groups import progress, resets
@@ -307,6 +315,18 @@ async def a_missed_tombstone_does_not_bring_its_key_back(site):
     (fault,) = (await site.backup()).faults
     assert (fault.kind, fault.start, fault.is_copied_anew) == (Kind.TOMBSTONES, 1, True)
     await site.restore()
+    assert latest(await visible(site.new, "t")) == latest(await visible(site.old, "t"))
+
+
+@story
+async def a_mirror_that_has_copied_only_a_gap_needs_no_tombstone(site):
+    await site.topic("t", 1, COMPACTED)
+    await site.process().mirror().round()
+    while not (found := await visible(site.old, "t")) or found[0].offset < 2:
+        await site.write("t", Record(key=b"k", value=bytes(1000)))
+        await site.sleep(SECOND_US)
+    await imports.append(site.new, {TopicPartition("t", 0): imports.Piece(0, b"", 1)})
+    assert (await site.process().mirror().round()).faults == []
     assert latest(await visible(site.new, "t")) == latest(await visible(site.old, "t"))
 
 
