@@ -23,6 +23,7 @@ from jepsen.faults.schedule import at_pace, fault_sets, in_turn
 from jepsen.histories.operation import HEAL, INFO, INVOKE, NEMESIS, OK, Op
 from jepsen.live.nemesis import Nemesis
 from jepsen.live.periodic_check import check_periodically
+from jepsen.systems.kafka_compatible import KafkaCompatible
 from jepsen.systems.system import System
 from jepsen.user_errors import check_client, check_result
 from jepsen.workers import RunContext, Worker
@@ -135,6 +136,8 @@ class Run(RunContext):
         while True:
             await trio.sleep(WATCH_S)
             self._system.links.check()
+            if isinstance(self._system, KafkaCompatible):
+                self._system.check_commands()
             watch(self.progress)
 
     def _found(self, anomalies: Mapping[str, int]) -> None:

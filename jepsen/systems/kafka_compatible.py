@@ -7,7 +7,7 @@ import secrets
 import subprocess
 import time
 from collections.abc import Collection, Mapping, Sequence
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
@@ -134,6 +134,8 @@ class KafkaCompatible(Brokers):
         self._found_running: set[int] = set()
         """Those that ran before this run, and so have to run after it."""
         self._starters: list[subprocess.Popen[bytes]] = []
+        self._starting: dict[int, subprocess.Popen[bytes]] = {}
+        """The last of them for each node, until it is stopped: it may be the node itself."""
         self._has_topics = False
         self._brokers = len(nodes)
 
@@ -196,6 +198,7 @@ class KafkaCompatible(Brokers):
 
     def _serves(self, node: int) -> bool:
         """Raises Unsuitable if waiting cannot help."""
+        self.check_commands()
         with closing(self.kafka_clients().connect([self.address(node)], ASK_S)) as client:
             try:
                 self._brokers = len(run(client.metadata([])).brokers)
@@ -214,12 +217,21 @@ class KafkaCompatible(Brokers):
             for node in () if self._are_children() else set(self.nodes) - self._found_running:
                 steps.callback(self.terminate, node)
             if self._has_topics:
+                steps.callback(self._await_starts)
                 steps.callback(self._remove_topics)
                 steps.callback(self.heal)
 
     def _remove_topics(self) -> None:
         if not self._are_children():  # the data of children goes with the run's directory
             self.left_behind = self.kafka_clients().remove(self.addresses(1))
+
+    def _await_starts(self) -> None:
+        """The last ones may still fail. One that goes on is taken for its node."""
+        deadline = time.monotonic() + ASK_S
+        for process in list(self._starting.values()):
+            with suppress(subprocess.TimeoutExpired):
+                process.wait(max(0.0, deadline - time.monotonic()))
+        self.check_commands()
 
     def _forget_starters(self) -> None:
         for process in self._starters:
@@ -281,10 +293,23 @@ class KafkaCompatible(Brokers):
             return
         process = self._detached("start", node)
         self._starters.append(process)
+        self._starting[node] = process
         time.sleep(POLL_S)
-        if code := process.poll():
-            said = f"ended with exit code {code}: {self._last_words(node)}"
-            raise Unsuitable(f"the command start of node {node} {said}")
+        self.check_commands()
+
+    def check_commands(self) -> None:
+        """Raises Unsuitable once for each `start` that has failed. Nobody waits for its end."""
+        for node, process in list(self._starting.items()):
+            if (code := process.poll()) and self._starting.pop(node, None) is process:
+                said = f"ended with exit code {code}: {self._last_words(node)}"
+                raise Unsuitable(f"the command start of node {node} {said}")
+
+    def _take_down(self, name: str, node: int) -> None:
+        with ExitStack() as steps:
+            steps.callback(self._do, name, node)
+            steps.callback(self._starting.pop, node, None)
+            self._up.discard(node)
+            self.check_commands()
 
     def _runs(self, node: int) -> bool:
         if self._are_children():
@@ -303,8 +328,7 @@ class KafkaCompatible(Brokers):
 
     def kill(self, node: int) -> None:
         if not self._are_children() and node in self._up:
-            self._up.discard(node)
-            self._do("kill", node)
+            self._take_down("kill", node)
         super().kill(node)
 
     def terminate(self, node: int) -> None:
@@ -312,8 +336,7 @@ class KafkaCompatible(Brokers):
             super().terminate(node)
         elif node in self._up:
             self._go_on()
-            self._up.discard(node)
-            self._do("stop", node)
+            self._take_down("stop", node)
 
     def pause(self, node: int) -> None:
         if self._are_children():

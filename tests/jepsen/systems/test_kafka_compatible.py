@@ -14,6 +14,7 @@ from jepsen.systems.kafka_clients import KafkaClients
 from partitions.client import topics
 from partitions.client.groups.descriptions import list_groups
 from partitions.client.sockets import run
+from raftlog import free_ports
 from raftlog.addresses import split
 from tests.soak import first
 
@@ -64,6 +65,28 @@ def test_a_command_that_fails_is_named(tmp_path) -> None:
     with pytest.raises(Unsuitable, match=r"fault of node 2 ended with exit code 3.*no such rule"):
         system.own_fault([2], begins=True)
     system.stop()
+
+
+SLOW_FAILURE = "sleep 0.3; echo no such unit; exit 5"
+
+
+def test_a_start_that_fails_slowly_ends_the_wait_for_its_node(tmp_path) -> None:
+    given = {"bootstrap": f"127.0.0.1:{free_ports.pick(1)[0]}", "start": SLOW_FAILURE}
+    system = runs.adapter_of(NAME, given | logged(tmp_path, "stop"))(tmp_path, None, (1,))
+    with pytest.raises(Unsuitable, match=r"start of node 1 ended with exit code 5.*no such unit"):
+        system.start()
+    system.stop()
+    assert (tmp_path / "done").read_text() == "stop 1\n"
+
+
+@pytest.mark.live
+@pytest.mark.guard
+def test_a_start_that_fails_slowly_after_a_fault_ends_the_run(kafka, tmp_path) -> None:
+    given = {"bootstrap": kafka.bootstrap, "start": SLOW_FAILURE, "stop": "true"}
+    plan = Plan(["restart"], 1, seed=1, clients=1, each_s=0.5, pace=4)
+    options = runs.RunOptions(NAME, "admin", plan, nodes=1, system_options=given)
+    with pytest.raises(Unsuitable, match="start of node 1 ended with exit code 5"):
+        runs.make(options, runs.new_directory(tmp_path, options), lambda progress: None)
 
 
 def leftovers(clients, brokers) -> set[str]:
