@@ -173,6 +173,11 @@ class _Pair:
                     said += f"; {named(early[key, value])} first had it in log {key}"
             yield name, said
 
+    def _is_early(self, key: int, value: Any) -> bool:
+        """An operation had the value in this log before its send to the source began."""
+        end = self._seen.early.get((key, value))
+        return end is not None and end.time < self._seen.sent[self._key][value].time
+
     def _source(self) -> Iterator[tuple[str, str, Any]]:
         source, _ = self._names
         known, sent = self._seen.known[self._key], self._seen.sent[self._key]
@@ -183,7 +188,7 @@ class _Pair:
                     f"{source} has {value!r}, whose send failed or never began",
                     value,
                 )
-            elif (end := self._seen.early.get((self._key, value))) and end.time < sent[value].time:
+            elif self._is_early(self._key, value):
                 yield "future-read", f"{value!r} of {source} was polled before it was sent", value
             elif times > 1:
                 yield "duplicate", f"{value!r} is in {source} {times} times", value
@@ -232,6 +237,8 @@ class _Pair:
                     f"{target} has {value!r}, which was never sent to {source}",
                     value,
                 )
+            elif self._is_early(self._key + self._shift, value):
+                yield "future-read", f"{value!r} was in {target} before it was sent", value
             elif not polls:
                 yield "G1a", f"{target} has {value!r}, but no copy of it can have succeeded", value
             if times > (1 if self._once else max(polls, 1)):

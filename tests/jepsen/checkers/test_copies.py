@@ -85,3 +85,14 @@ def test_with_transactions_nothing_is_there_twice() -> None:
 @pytest.mark.parametrize("steps", [[], [ALL], [copy(0, 1, 2), final(1, 2)]])
 def test_what_was_not_copied_or_read_to_its_end_proves_nothing(steps: list[str]) -> None:
     assert judge(history("; ".join([SENT, *steps])), 2).valid is None
+
+
+@pytest.mark.parametrize("key", [0, 2])
+def test_neither_a_record_nor_its_copy_can_be_polled_before_it_is_sent(key: int) -> None:
+    def verdict(*steps: str):
+        lines = history("; ".join([*steps, final(1, 2, 3)]))
+        return judge([op._replace(time=time) for time, op in enumerate(lines)], 2, once=True)
+
+    poll = f'8 ok poll [["poll",{{"{key}":[[0,1]]}}]]'
+    assert verdict(SENT, ALL, poll).valid
+    assert verdict(poll, SENT, ALL).anomalies.keys() == {"future-read"}
