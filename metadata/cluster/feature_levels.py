@@ -20,6 +20,7 @@ Until then, brokers only write what the release of the present level reads.
 | | the dynamic settings of the age of uploads, and of the scrub of the object store |
 | | `import.source` and batches at given offsets, `remote.log.restore.into` |
 | | the settings with which brokers check the schemas of records, and their look-ups |
+| | waiting rooms: their settings, notes in their logs, deliveries and their marks |
 
 A new format belongs to a new level, unless the newest level was never in use. A new level
 needs a new `directory_version`.
@@ -61,6 +62,7 @@ TIERING_UPKEEP: Final = 8
 KAFKAS_VALUES: Final = 8
 IMPORTS: Final = 8
 SCHEMA_CHECKS: Final = 8
+WAITING_ROOMS: Final = 8
 """The level from which on the cluster may use each of these."""
 
 

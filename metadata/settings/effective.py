@@ -186,6 +186,11 @@ class TopicConfig:
     confluent_key_subject_name_strategy: str
     confluent_value_schema_validation: bool
     confluent_value_subject_name_strategy: str
+    delay_default_ms: int
+    delay_max_ms: int
+    delay_target_id: str
+    delay_target_topic: str
+    """Not empty in a waiting room."""
     delete_retention_ms: int
     errors_deadletterqueue_group_enable: bool
     """May share groups write dead letters here?"""
@@ -260,7 +265,8 @@ def _topic_config(overrides: Texts, *layers: Texts) -> TopicConfig:
         attribute: _in_force(TOPIC_CONFIGS[name], own, others)
         for attribute, name in _ATTRIBUTES.items()
     }
-    if values["remote_storage_enable"] and values["cleanup_policy"]:
+    never_compacts = values["remote_storage_enable"] or values["delay_target_topic"]
+    if never_compacts and values["cleanup_policy"]:
         values["cleanup_policy"] = "delete"  # also if the brokers' default has changed since
     return TopicConfig(**values)
 
@@ -274,7 +280,7 @@ def _in_force(d: ConfigDef, overrides: Mapping[str, str], layers: BrokerLayers) 
     return d.default_value()
 
 
-_OF_ITS_ORIGIN = ("remote.log.restore.", "import.source")
+_OF_ITS_ORIGIN = ("remote.log.restore.", "import.source", "delay.target.id")
 """Tools that copy the settings of topics leave out those that are read-only."""
 
 

@@ -15,6 +15,7 @@ from types import MappingProxyType
 from metadata.settings.brokers import BROKERS
 from metadata.settings.consensus import CONSENSUS
 from metadata.settings.definition import Alias, ConfigDef, Scope
+from metadata.settings.delays import DELAYS
 from metadata.settings.errors import InvalidConfig
 from metadata.settings.groups import OF_ONE_GROUP
 from metadata.settings.replication import REPLICATION
@@ -30,7 +31,7 @@ HEALTH_WARNINGS = "health.warnings"
 
 CONFIGS: tuple[ConfigDef, ...] = tuple(
     sorted(
-        TOPICS + BROKERS + REPLICATION + CONSENSUS + SECURITY + SCHEMAS + TIERING,
+        TOPICS + BROKERS + REPLICATION + CONSENSUS + SECURITY + SCHEMAS + TIERING + DELAYS,
         key=lambda definition: definition.name,
     )
 )

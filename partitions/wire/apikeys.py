@@ -115,6 +115,8 @@ class ApiKey(IntEnum):
     IMPORT_BATCHES = 21006
     EXPORT_SCRAM_CREDENTIALS = 21007
     IMPORT_SCRAM_CREDENTIALS = 21008
+    DESCRIBE_DELAYS = 21009
+    CANCEL_DELAYED = 21010
 
     @property
     def is_own(self) -> bool:

@@ -161,6 +161,10 @@ def test_a_topic_with_every_setting_of_kafka(shared_cluster: Cluster) -> None:
     assert client.own() == settings
     ours = {
         "compaction.requested.ms",
+        "delay.default.ms",
+        "delay.max.ms",
+        "delay.target.id",
+        "delay.target.topic",
         "import.source",
         "remote.log.restore.from",
         "remote.log.restore.into",

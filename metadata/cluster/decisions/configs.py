@@ -8,6 +8,7 @@ from functools import partial
 from typing import NamedTuple
 
 from metadata.cluster.decisions.decision import Decision
+from metadata.cluster.decisions.delays import OF_A_ROOM, bound_id, check_room, check_room_partitions
 from metadata.cluster.decisions.imports import IMPORT_SOURCE, check_import
 from metadata.cluster.decisions.tiering import OF_A_RESTORE, check_store, tier_topic
 from metadata.cluster.decisions.topics import (
@@ -25,6 +26,7 @@ from metadata.cluster.internal_topics import KEPT_CONFIGS, is_internal
 from metadata.cluster.records import ConfigResource, ConfigSet, ResourceType
 from metadata.settings.consistency import group_inconsistency
 from metadata.settings.definition import VALUE_CHARACTERS_MAX, ConfigDef, ConfigType
+from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
 from metadata.settings.effective import BrokerLayers
 from metadata.settings.errors import InvalidConfig
 from metadata.settings.table import broker_definition, group_definition, topic_definition
@@ -77,10 +79,14 @@ def alter_configs(
     present = image.config(resource)
     wanted: dict[str, str | None] = {}
     if replace:
-        wanted = {name: None for name in present if name not in (*OF_A_RESTORE, IMPORT_SOURCE)}
+        kept = (*OF_A_RESTORE, IMPORT_SOURCE, *OF_A_ROOM)
+        wanted = {name: None for name in present if name not in kept}
     _check_form(changes)
     for change in changes:
         wanted[change.name] = _checked(resource, change, present)
+    wanted.pop(DELAY_TARGET_ID, None)
+    if target := wanted.get(DELAY_TARGET):
+        wanted[DELAY_TARGET_ID] = bound_id(image, target)
     changed = {key: value for key, value in sorted(wanted.items()) if present.get(key) != value}
     _check_kept(resource, changed)
     require_readable(image, changed, partial(_definition, resource))
@@ -89,6 +95,9 @@ def alter_configs(
     if resource.type is ResourceType.TOPIC:
         require_consistent(after)
         check_import(image, resource.name, present, after)
+        check_room(image, resource.name, present, after, broker)
+        count = len(require_topic(image, resource.name).partitions)
+        check_room_partitions(image, after, count, ErrorCode.INVALID_CONFIG)
         records += tier_topic(image, resource.name, present, after, broker)
     elif resource.type is not ResourceType.GROUP:
         check_store(image, resource, changed)

@@ -7,6 +7,7 @@ from types import MappingProxyType
 from typing import NamedTuple
 
 from metadata.cluster.decisions.decision import Decision
+from metadata.cluster.decisions.delays import check_room_partitions
 from metadata.cluster.decisions.placement import Replicas
 from metadata.cluster.decisions.topics import (
     Capacity,
@@ -56,6 +57,8 @@ def create_partitions(
             "partitions cannot be removed",
         )
     check_amount(image, added)
+    configs = image.topic_config(topic.name)
+    check_room_partitions(image, configs, request.total, ErrorCode.INVALID_PARTITIONS)
     factor = len(topic.partitions[0].replicas)
     if request.assignments:
         layout = explicit(image, request.assignments, present)

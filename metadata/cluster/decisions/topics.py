@@ -8,6 +8,7 @@ from types import MappingProxyType
 from typing import NamedTuple
 
 from metadata.cluster.decisions.decision import Decision
+from metadata.cluster.decisions.delays import bound_id, check_room, check_room_partitions, target_of
 from metadata.cluster.decisions.imports import check_import
 from metadata.cluster.decisions.placement import Candidate, Replicas, extend, place
 from metadata.cluster.decisions.tiering import require_tiering_level, tier_topic
@@ -17,6 +18,7 @@ from metadata.cluster.feature_levels import (
     DEAD_LETTERS,
     KAFKAS_VALUES,
     SCHEMA_CHECKS,
+    WAITING_ROOMS,
     require_level,
 )
 from metadata.cluster.image import MetadataImage, Topic
@@ -34,6 +36,7 @@ from metadata.cluster.records import (
 )
 from metadata.settings.consistency import topic_inconsistency
 from metadata.settings.definition import ConfigDef
+from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
 from metadata.settings.effective import BrokerLayers
 from metadata.settings.errors import InvalidConfig
 from metadata.settings.table import topic_definition
@@ -112,8 +115,15 @@ def create_topic(
     configs = _checked_configs(request.configs)
     require_readable(image, configs, topic_definition)
     check_import(image, request.name, None, configs)
+    configs.pop(DELAY_TARGET_ID, None)
+    if configs.get(DELAY_TARGET):
+        configs[DELAY_TARGET_ID] = bound_id(image, configs[DELAY_TARGET])
+    check_room(image, request.name, {}, configs, broker)
     of_store = tier_topic(image, request.name, None, configs, broker)
+    if (target := target_of(image, configs)) is not None:
+        defaults = defaults._replace(partitions=len(target.partitions))
     layout = _layout(image, request, defaults)
+    check_room_partitions(image, configs, len(layout), ErrorCode.INVALID_CONFIG)
     if request.name not in INTERNAL_TOPICS:
         check_capacity(image, layout, capacity)
     created = CreatedTopic(topic_id, request.name, len(layout), len(layout[0]), configs)
@@ -361,6 +371,8 @@ def require_readable(
         require_level(image, DEAD_LETTERS, "dead letters of share groups")
     if any(name.startswith("confluent.") and value is not None for name, value in configs.items()):
         require_level(image, SCHEMA_CHECKS, "checks of the schemas of records")
+    if any(name.startswith("delay.") and value is not None for name, value in configs.items()):
+        require_level(image, WAITING_ROOMS, "waiting rooms")
     require_tiering_level(image, configs)
     if "" in policies:
         require_level(image, KAFKAS_VALUES, "topics without a cleanup policy")

@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Mapping
 from typing import Final
 
 from metadata.settings import TOPIC_CONFIGS, ConfigDef
+from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
 from metadata.settings.errors import InvalidConfig
 from metadata.settings.tiering import (
     ENABLE,
@@ -19,7 +20,7 @@ from partitions.copy.model import Topic
 
 OF_THE_PAST: Final = frozenset(
     [imports.SOURCE, RESTORE_FROM, RESTORE_INTO, RESTORE_OFFSETS, "compaction.requested.ms"]
-)
+) | {DELAY_TARGET_ID}
 """They record how a topic got its records, and say nothing about a copy of it."""
 ACTING: Final = frozenset(
     [
@@ -58,7 +59,13 @@ def accepted(
         except InvalidConfig as error:
             left_out(f"{name} is left out: {error}")
             continue
-        if acts(name) and name not in acting and value != known.default:
+        if name == DELAY_TARGET and value:
+            left_out(
+                f"{name}={value} is left out, because a copy cannot tell which records were "
+                "delivered: it is an ordinary topic, and the records that wait in it never arrive "
+                "unless you send them again"
+            )
+        elif acts(name) and name not in acting and value != known.default:
             left_out(f"{name}={value} is left out, because it acts; --with-setting brings it back")
         else:
             kept[name] = value

@@ -15,6 +15,7 @@ from . import assign_replicas_to_dirs as assign_replicas_to_dirs
 from . import begin_quorum_epoch as begin_quorum_epoch
 from . import broker_heartbeat as broker_heartbeat
 from . import broker_registration as broker_registration
+from . import cancel_delayed as cancel_delayed
 from . import compact_topic as compact_topic
 from . import consumer_group_describe as consumer_group_describe
 from . import consumer_group_heartbeat as consumer_group_heartbeat
@@ -39,6 +40,7 @@ from . import describe_client_quotas as describe_client_quotas
 from . import describe_cluster as describe_cluster
 from . import describe_compaction as describe_compaction
 from . import describe_configs as describe_configs
+from . import describe_delays as describe_delays
 from . import describe_delegation_token as describe_delegation_token
 from . import describe_groups as describe_groups
 from . import describe_log_dirs as describe_log_dirs

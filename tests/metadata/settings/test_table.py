@@ -32,6 +32,7 @@ OURS = (
     "broker.workers",
     "compaction.",
     "confluent.",
+    "delay.",
     "schema.registry.",
     "follower.catch.up.",
     "import.",

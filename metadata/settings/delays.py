@@ -1,0 +1,61 @@
+"""Settings that make a topic a waiting room, whose records are delivered to another topic later."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from metadata.settings.definition import ConfigDef, ConfigType, Pattern, Scope, Whole
+
+DELAY_TARGET: Final = "delay.target.topic"
+DELAY_TARGET_ID: Final = "delay.target.id"
+DELAY_DEFAULT: Final = "delay.default.ms"
+DELAY_MAX: Final = "delay.max.ms"
+_YEAR_MS: Final = 366 * 24 * 3_600_000
+
+DELAYS: Final[tuple[ConfigDef, ...]] = (
+    ConfigDef(
+        DELAY_DEFAULT,
+        ConfigType.LONG,
+        "0",
+        Scope.TOPIC,
+        Whole(0, 10 * _YEAR_MS),
+        "How long a record without a header `deliver-at` or `deliver-after` waits in a waiting "
+        "room. A change does not apply to records that were written before.",
+        dynamic=True,
+        kafka=False,
+    ),
+    ConfigDef(
+        DELAY_MAX,
+        ConfigType.LONG,
+        str(_YEAR_MS),
+        Scope.TOPIC,
+        Whole(0, 10 * _YEAR_MS),
+        "The longest delay in a waiting room. A record that asks for more is refused.",
+        dynamic=True,
+        kafka=False,
+    ),
+    ConfigDef(
+        DELAY_TARGET_ID,
+        ConfigType.STRING,
+        "",
+        Scope.TOPIC,
+        Pattern(r"([0-9a-f]{32})?", "a topic's id in hexadecimal"),
+        "The id of a waiting room's target. The controller sets it whenever `delay.target.topic` "
+        "is set, so another topic that gets the same name later receives nothing.",
+        dynamic=True,
+        kafka=False,
+    ),
+    ConfigDef(
+        DELAY_TARGET,
+        ConfigType.STRING,
+        "",
+        Scope.TOPIC,
+        Pattern(r"[a-zA-Z0-9._-]{0,249}", "a topic's name"),
+        "Makes this topic a waiting room: brokers append each of its records to the named topic "
+        "when it is due. Setting it needs READ on this topic and WRITE on that one. Only an empty "
+        "topic that is neither compacted nor tiered can get it. It can be changed, but not "
+        "removed.",
+        dynamic=True,
+        kafka=False,
+    ),
+)
