@@ -1,0 +1,63 @@
+"""Reads the records of a waiting room's log that consumers with `read_committed` would see."""
+
+from __future__ import annotations
+
+from collections import deque
+
+from partitions.delays.batches import BatchEntries, Entry
+from partitions.errors import KafkaError
+from partitions.records import HEADER_BYTES, BatchHeader, decompress, with_visibility
+from partitions.storage.log import PartitionLog
+from raftlog.logs import get_logger
+
+logger = get_logger()
+
+
+class LogReader:
+    """Goes through a log in turns, which may end inside a batch."""
+
+    def __init__(self, log: PartitionLog, offset: int) -> None:
+        self.offset = offset
+        """All records before this one were returned."""
+        self._log = log
+        self._batches: deque[tuple[BatchHeader, memoryview, bool]] = deque()
+        self._batches_bytes = 0
+        self._current: BatchEntries | None = None
+
+    @property
+    def held_bytes(self) -> int:
+        """Memory for batches that are not finished; 0 if the next turn begins with `fetch`."""
+        size = self._batches_bytes if self._batches else 0
+        return size if self._current is None else size + len(self._current.data)
+
+    def fetch(self, stable_offset: int, max_bytes: int) -> None:
+        """Read the next batches. Raises WouldBlock and CorruptLog."""
+        data = self._log.read_batches(self.offset, max_bytes, stable_offset)
+        if not data:
+            self.offset = stable_offset
+            return
+        aborted = self._log.aborted_transactions(self.offset, data)
+        starts = [(each.first_offset, each.producer_id) for each in aborted]
+        self._batches, self._batches_bytes = deque(with_visibility(data, starts)), len(data)
+
+    def take(self, max_records: int, max_bytes: int) -> list[Entry]:
+        """The next records of the batches that were read, in the order of their offsets."""
+        entries: list[Entry] = []
+        while self._batches and len(entries) < max_records and max_bytes > 0:
+            header, batch, is_visible = self._batches[0]
+            try:
+                if is_visible and self._current is None:
+                    data = bytes(decompress(header.codec, batch[HEADER_BYTES:]))
+                    self._current = BatchEntries(header, data)
+                    max_bytes -= len(data)
+                if self._current is not None:
+                    self._current.read(self.offset, max_records - len(entries), entries)
+                    if self._current.position < len(self._current.data):
+                        self.offset = entries[-1][1] + 1
+                        break
+            except (KafkaError, IndexError) as error:
+                text = "malformed records in a waiting room cannot be delivered"
+                logger.error(text, path=self._log.path, batch=header.base_offset, reason=str(error))
+            self._batches.popleft()
+            self._current, self.offset = None, header.next_offset
+        return entries

@@ -1,0 +1,74 @@
+"""The newest records of an index, which are in no run yet."""
+
+from __future__ import annotations
+
+from bisect import bisect_left, insort
+from collections.abc import Iterator
+
+from partitions.delays.batches import Entry
+from partitions.delays.index.run import Found
+from partitions.delays.progress import Key, Progress
+
+_ENTRY_BYTES = 180
+"""What Python needs for an entry, besides the body."""
+_INSERTED_MAX = 64
+"""It is faster to sort the list than to insert more entries one by one."""
+
+
+class Recent:
+    """The waiting records from the offset `low` on, sorted by key. Done ones are removed."""
+
+    def __init__(self, low: int) -> None:
+        self.low = low
+        self.entries: list[Entry] = []
+        self.memory_bytes = 0
+        self.added_bytes = 0
+        """The bodies of all records that were added, also of those that are done."""
+
+    def add(self, entries: list[Entry], progress: Progress) -> None:
+        """Take the next records of the log."""
+        self.added_bytes += _bodies_bytes(entries)
+        if entries and entries[0][1] < progress.horizon:
+            entries = _waiting(entries, progress)
+        self.memory_bytes += _memory_bytes(entries)
+        if len(entries) > _INSERTED_MAX:
+            self.entries += entries
+            self.entries.sort()
+        else:
+            for entry in entries:
+                insort(self.entries, entry)
+
+    def drop_done(self, progress: Progress) -> None:
+        """Remove the records that are done."""
+        cursors = [cursor for horizon, cursor in progress.steps if horizon > self.low]
+        if cursors:
+            passed = self.entries[: self.count_to(cursors[0])]
+            kept = self.entries[: len(passed)] = _waiting(passed, progress)
+            self.memory_bytes -= _memory_bytes(passed) - _memory_bytes(kept)
+
+    def count_to(self, key: Key) -> int:
+        """The number of records up to `key`, inclusive."""
+        return bisect_left(self.entries, (key[0], key[1] + 1, b""))
+
+    def waiting(self, after: Key, below: int) -> Iterator[Found]:
+        """As `Run.waiting`."""
+        entries, body = self.entries, self._body
+        for number in range(self.count_to(after), len(entries)):
+            due, offset, _ = entries[number]
+            if offset < below:
+                yield due, offset, number, body
+
+    def _body(self, number: int) -> bytes:
+        return self.entries[number][2]
+
+
+def _waiting(entries: list[Entry], progress: Progress) -> list[Entry]:
+    return [entry for entry in entries if not progress.is_done(entry[0], entry[1])]
+
+
+def _bodies_bytes(entries: list[Entry]) -> int:
+    return sum([len(entry[2]) for entry in entries])
+
+
+def _memory_bytes(entries: list[Entry]) -> int:
+    return _bodies_bytes(entries) + _ENTRY_BYTES * len(entries)

@@ -1,0 +1,224 @@
+"""Reads of one run. Pages and chunks go through the broker's cache of tables.
+
+A run never changes: which of its records still wait follows from the progress that each read is
+given. That only grows, so a run remembers its first waiting record. Reads may raise WouldBlock and
+Damaged.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Iterator
+from itertools import accumulate
+from operator import attrgetter
+
+from crc32c import crc32c
+
+from partitions.delays.batches import Entry
+from partitions.delays.index.run_format import (
+    HEADER_BYTES,
+    Chunk,
+    Extent,
+    Keys,
+    Page,
+    Place,
+    decode_directory,
+    decode_header,
+)
+from partitions.delays.progress import FIRST_KEY, UNBOUNDED, Key, Progress
+from partitions.storage.files import FileCache
+from raftlog.errors import CorruptLog
+
+Found = tuple[int, int, int, Callable[[int], bytes]]
+"""A waiting record's due time and offset, a number, and what returns its body for that number."""
+
+_TALLIES_PER_TURN = 32
+_stop_of = attrgetter("stop")
+_last_of = attrgetter("last")
+
+
+class Damaged(Exception):
+    """The file of a run is missing, unreadable, or not as it was written."""
+
+    def __init__(self, path: str, reason: str) -> None:
+        super().__init__(reason)
+        self.path = path
+
+
+class Run:
+    """The records of a range of offsets, numbered in the order of their keys."""
+
+    def __init__(self, files: FileCache, path: str, extent: Extent, pages: list[Page]) -> None:
+        self.path = path
+        self.extent = extent
+        self.count = pages[-1].stop if pages else 0
+        self.size_bytes = pages[-1].place.position + pages[-1].place.length if pages else 0
+        self.unwritten: bytes | None = None
+        """The content of the file, until that is written."""
+        self.replaces: list[str] = []
+        """The files to remove then."""
+        self._files = files
+        self._pages = pages
+        self._id = object()
+        self._least_from = list(accumulate([page.least for page in reversed(pages)], min))[::-1]
+        """For each page, the least offset in it and in the later ones."""
+        self._greatest = max([page.greatest for page in pages], default=0)
+        self._passed = 0
+        """The records before this number are done."""
+        self._head: Key | None = None
+        """The key of that record, if it was read."""
+        self._tallies: dict[int, tuple[int, int, int]] = {}
+        """For pages that a horizon divides: the horizon, and `tally` of the page."""
+
+    @classmethod
+    def load(cls, files: FileCache, path: str) -> Run:
+        """Read the header and the directory of a file."""
+        header = decode_header(_read(files, path, HEADER_BYTES, 0))
+        if header is None:
+            raise Damaged(path, "it has no intact header")
+        extent, place = header
+        data = _checked(path, place, _read(files, path, place.length, place.position))
+        return cls(files, path, extent, decode_directory(data))
+
+    def is_finished(self, progress: Progress) -> bool:
+        """Are all its records known to be done? Reads nothing."""
+        if self._passed == self.count:
+            return True
+        return self._greatest < progress.done_below(self._pages[-1].last)
+
+    def head(self, progress: Progress) -> Key | None:
+        """The key of the first waiting record."""
+        if self._head is None or progress.is_done(*self._head):
+            found = next(self._search(progress, FIRST_KEY, UNBOUNDED), None)
+            self._head, self._passed = (
+                (None, self.count) if found is None else (found[:2], found[2])
+            )
+        return self._head
+
+    def waiting(self, progress: Progress, after: Key, below: int) -> Iterator[Found]:
+        """The waiting records with keys after `after` and offsets below `below`, in order."""
+        head = self.head(progress)
+        if head is None:
+            return
+        if head > after and head[1] < below:
+            yield head[0], head[1], self._passed, self.body
+        yield from self._search(progress, max(after, head), below)
+
+    def _search(self, progress: Progress, after: Key, below: int) -> Iterator[Found]:
+        pages, body = self._pages, self.body
+        first = max(self._page_of(self._passed), bisect_right(pages, after, key=_last_of))
+        for number in range(first, len(pages)):
+            page = pages[number]
+            if page.least >= below or page.greatest < progress.done_below(page.last):
+                continue
+            keys = self._keys(page)
+            dues, offsets = keys.dues, keys.offsets
+            begin = max(self._passed - page.start, _count_to(keys, after))
+            for start, stop, horizon in _stretches(page, keys, progress, begin):
+                for at in range(start, stop):
+                    if horizon <= offsets[at] < below:
+                        yield dues[at], offsets[at], page.start + at, body
+
+    def body(self, number: int) -> bytes:
+        """The body of a record."""
+        page = self._pages[self._page_of(number)]
+        keys = self._keys(page)
+        at = bisect_right(keys.chunk_stops, number)
+        name = self._id, page.start, at
+        return self._files.tables.get(name, lambda: self._chunk(page, keys, at)).body(number)
+
+    def chunk_entries(self, number: int, progress: Progress) -> tuple[list[Entry], int]:
+        """For a merge: the waiting records of the chunk that begins with record `number`, and the
+        number after it."""
+        page = self._pages[self._page_of(number)]
+        if page.greatest < progress.done_below(page.last):
+            return [], page.stop
+        keys = self._keys(page)
+        chunk = self._chunk(page, keys, bisect_right(keys.chunk_stops, number))
+        part = slice(chunk.start - page.start, chunk.stop - page.start)
+        entries = list(zip(keys.dues[part], keys.offsets[part], chunk.bodies(), strict=True))
+        if page.least < progress.done_below(page.first):
+            entries = [entry for entry in entries if not progress.is_done(entry[0], entry[1])]
+        return entries, chunk.stop
+
+    def tally(self, progress: Progress) -> tuple[int, int]:
+        """The number of waiting records, and their least offset. Only reads pages that are partly
+        done: usually one."""
+        count, least, known = 0, UNBOUNDED, len(self._tallies)
+        for number in range(self._page_of(self._passed), len(self._pages)):
+            page = self._pages[number]
+            if self._least_from[number] >= progress.done_below(page.first):
+                return count + self.count - page.start, min(least, self._least_from[number])
+            if len(self._tallies) >= known + _TALLIES_PER_TURN:
+                self._files.pause()
+            more, lowest = self._tally_page(page, progress)
+            count, least = count + more, min(least, lowest)
+        return count, least
+
+    def _tally_page(self, page: Page, progress: Progress) -> tuple[int, int]:
+        highest, lowest = progress.done_below(page.first), progress.done_below(page.last)
+        if page.greatest < lowest:
+            return 0, UNBOUNDED
+        if page.least >= highest:
+            return page.stop - page.start, page.least
+        known = self._tallies.get(page.start)
+        if known is not None and known[0] == highest == lowest:
+            return known[1:]
+        keys, waiting = self._keys(page), list[int]()
+        for start, stop, horizon in _stretches(page, keys, progress, 0):
+            waiting += [offset for offset in keys.offsets[start:stop] if offset >= horizon]
+        tally = len(waiting), min(waiting, default=UNBOUNDED)
+        if highest == lowest:
+            self._tallies[page.start] = highest, *tally
+        return tally
+
+    def _page_of(self, number: int) -> int:
+        return bisect_right(self._pages, number, key=_stop_of)
+
+    def _keys(self, page: Page) -> Keys:
+        name = self._id, page.start
+        return self._files.tables.get(name, lambda: Keys(page, self._bytes(page.place)))
+
+    def _chunk(self, page: Page, keys: Keys, at: int) -> Chunk:
+        size, place = keys.chunk(at)
+        start = keys.chunk_stops[at - 1] if at else page.start
+        return Chunk(start, keys.chunk_stops[at], size, self._bytes(place))
+
+    def _bytes(self, place: Place) -> bytes:
+        if self.unwritten is not None:
+            return self.unwritten[place.position : place.position + place.length]
+        data = _read(self._files, self.path, place.length, place.position)
+        return _checked(self.path, place, data)
+
+
+def _count_to(keys: Keys, key: Key) -> int:
+    """The number of the page's records up to `key`, inclusive."""
+    low = bisect_left(keys.dues, key[0])
+    return bisect_right(keys.offsets, key[1], low, bisect_right(keys.dues, key[0], low))
+
+
+def _stretches(
+    page: Page, keys: Keys, progress: Progress, start: int
+) -> Iterator[tuple[int, int, int]]:
+    """Divide the page's records from `start` on at the cursors: (start, stop, the offset below
+    which they are done). Stretches that are all done are left out."""
+    for horizon, cursor in reversed(progress.steps):
+        stop = _count_to(keys, cursor)
+        if stop > start:
+            if horizon <= page.greatest:
+                yield start, stop, horizon
+            start = stop
+    yield start, page.stop - page.start, 0
+
+
+def _read(files: FileCache, path: str, length: int, position: int) -> bytes:
+    try:
+        return files.read(path, length, position)
+    except CorruptLog as error:
+        raise Damaged(path, "it is missing or unreadable") from error
+
+
+def _checked(path: str, place: Place, data: bytes) -> bytes:
+    if len(data) != place.length or crc32c(data) != place.crc:
+        raise Damaged(path, f"the {place.length} bytes at {place.position} have changed")
+    return data

@@ -1,0 +1,207 @@
+"""The file of a run, and its writer.
+
+    header      the range of offsets, and the place of the directory
+    for each page:
+        chunks  the ends of some bodies, and those bodies; LZ4
+        keys    the due times and the offsets of the page's records, and the places of its chunks
+    directory   a `Page` for each page
+
+A place has the CRC of the bytes at it, so all that is read is checked up to the header. Numbers are
+in the machine's byte order; elsewhere the version does not match, and the run is rebuilt.
+"""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Sequence
+from itertools import accumulate
+from struct import Struct
+from typing import Final, NamedTuple
+
+from crc32c import crc32c
+
+from partitions.delays.batches import Entry
+from partitions.delays.index.limits import IndexLimits
+from partitions.delays.progress import Key
+from partitions.records.compression import Codec, compress, decompress
+
+SUFFIX: Final = ".due"
+_MAGIC: Final = b"QDUE"
+_VERSION: Final = 1
+_HEADER: Final = Struct("=4sI7q")
+_CRC: Final = Struct("=I")
+HEADER_BYTES: Final = _HEADER.size + _CRC.size
+_PAGE: Final = Struct("=11q")
+_CHUNK_FIELDS: Final = 5
+
+
+class Place(NamedTuple):
+    """Some bytes of the file."""
+
+    position: int
+    length: int
+    crc: int
+
+
+class Extent(NamedTuple):
+    """The part of the log that a run stands for."""
+
+    low: int
+    high: int
+    """It has the records at offsets `low` to `high` - 1 that were not known to be done."""
+    epoch: int
+    """The leader epoch at `high` - 1. Logs that agree in it agree in all before it."""
+    level: int
+    """How often its records were merged."""
+
+
+class Page(NamedTuple):
+    """What memory has about some records that follow each other by key."""
+
+    first: Key
+    last: Key
+    least: int
+    greatest: int
+    """Of their offsets."""
+    start: int
+    stop: int
+    """They are the run's records number `start` to `stop` - 1."""
+    place: Place
+
+
+class Keys:
+    """The decoded keys of a page."""
+
+    def __init__(self, page: Page, data: bytes) -> None:
+        numbers, count = array("q", data), page.stop - page.start
+        self.dues = numbers[:count]
+        self.offsets = numbers[count : 2 * count]
+        self._chunks = numbers[2 * count :]
+        self.chunk_stops = self._chunks[::_CHUNK_FIELDS]
+        """For each chunk, the number in the run of the record after it."""
+        self.memory_bytes = len(data) + 600
+
+    def chunk(self, at: int) -> tuple[int, Place]:
+        """The decompressed size and the place of the page's chunk number `at`."""
+        _, size, position, length, crc = self._chunks[at * _CHUNK_FIELDS : (at + 1) * _CHUNK_FIELDS]
+        return size, Place(position, length, crc)
+
+
+class Chunk:
+    """The decompressed bodies of the run's records number `start` to `stop` - 1."""
+
+    def __init__(self, start: int, stop: int, size: int, data: bytes) -> None:
+        self.start = start
+        self.stop = stop
+        self._data = bytes(decompress(Codec.LZ4, data, size))
+        self._ends = array("I", self._data[: _ends_bytes(stop - start)])
+        self.memory_bytes = size + _ends_bytes(stop - start) + 400
+
+    def body(self, number: int) -> bytes:
+        """The body of the run's record `number`."""
+        at = number - self.start
+        return self._data[self._ends[at] : self._ends[at + 1]]
+
+    def bodies(self) -> list[bytes]:
+        """All bodies."""
+        data, ends = self._data, self._ends.tolist()
+        return [data[ends[at] : ends[at + 1]] for at in range(len(ends) - 1)]
+
+
+def _ends_bytes(count: int) -> int:
+    return 4 * (count + 1)
+
+
+def decode_header(data: bytes) -> tuple[Extent, Place] | None:
+    """The extent and the place of the directory; None unless this is an intact header."""
+    fields = data[: _HEADER.size]
+    if len(data) != HEADER_BYTES or data[_HEADER.size :] != _CRC.pack(crc32c(fields)):
+        return None
+    magic, version, *numbers = _HEADER.unpack(fields)
+    if (magic, version) != (_MAGIC, _VERSION):
+        return None
+    return Extent(*numbers[:4]), Place(*numbers[4:])
+
+
+def decode_directory(data: bytes) -> list[Page]:
+    """The pages of a run."""
+    return [
+        Page(row[:2], row[2:4], row[4], row[5], row[6], row[7], Place(row[8], row[9], row[10]))
+        for row in _PAGE.iter_unpack(data)
+    ]
+
+
+class RunWriter:
+    """Encodes entries that come in the order of their keys."""
+
+    def __init__(self, limits: IndexLimits) -> None:
+        self.pages: list[Page] = []
+        self.size = HEADER_BYTES
+        """Of the file so far."""
+        self.taken = HEADER_BYTES
+        """The position of the bytes that `take` returns next."""
+        self._limits = limits
+        self._output: list[bytes] = []
+        self._count = 0
+        """The records in the finished pages."""
+        self._dues: list[int] = []
+        self._offsets: list[int] = []
+        self._chunks: list[int] = []
+        self._bodies: list[bytes] = []
+        self._bodies_bytes = 0
+
+    def add(self, entries: Sequence[Entry]) -> None:
+        """Append records."""
+        dues, offsets, bodies, size = self._dues, self._offsets, self._bodies, self._bodies_bytes
+        page_records, chunk_bytes = self._limits.page_records, self._limits.chunk_bytes
+        for due, offset, body in entries:
+            dues.append(due)
+            offsets.append(offset)
+            bodies.append(body)
+            size += len(body)
+            if len(dues) == page_records:
+                self._end_page()
+                size = 0
+            elif size >= chunk_bytes:
+                self._end_chunk()
+                size = 0
+        self._bodies_bytes = size
+
+    def finish(self, extent: Extent) -> bytes:
+        """End the file, and return its header."""
+        if self._dues:
+            self._end_page()
+        rows = [_PAGE.pack(*page.first, *page.last, *page[2:6], *page.place) for page in self.pages]
+        fields = _HEADER.pack(_MAGIC, _VERSION, *extent, *self._put(b"".join(rows)))
+        return fields + _CRC.pack(crc32c(fields))
+
+    def take(self) -> bytes:
+        """The bytes that were encoded since the last call."""
+        data = b"".join(self._output)
+        self._output, self.taken = [], self.size
+        return data
+
+    def _put(self, data: bytes) -> Place:
+        self._output.append(data)
+        self.size += len(data)
+        return Place(self.size - len(data), len(data), crc32c(data))
+
+    def _end_chunk(self) -> None:
+        bodies = self._bodies
+        ends = array("I", accumulate(map(len, bodies), initial=_ends_bytes(len(bodies))))
+        data = ends.tobytes() + b"".join(bodies)
+        place = self._put(bytes(compress(Codec.LZ4, data)))
+        self._chunks += [self._count + len(self._dues), len(data), *place]
+        bodies.clear()
+
+    def _end_page(self) -> None:
+        if self._bodies:
+            self._end_chunk()
+        dues, offsets, start = self._dues, self._offsets, self._count
+        place = self._put(array("q", dues + offsets + self._chunks).tobytes())
+        self._count += len(dues)
+        first, last = (dues[0], offsets[0]), (dues[-1], offsets[-1])
+        self.pages.append(Page(first, last, min(offsets), max(offsets), start, self._count, place))
+        dues.clear()
+        offsets.clear()
+        self._chunks.clear()

@@ -1,0 +1,407 @@
+"""Keeps one index up to date with its log: loads, reads, writes, merges and removes runs.
+
+All of it is done in turns of one duty. The runs are sorted by offset, and do not overlap. The
+reader is at the first offset that no run has: usually after the last run, but in a gap between two
+if a run was lost.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+
+from partitions.delays.index.limits import IndexLimits
+from partitions.delays.index.log_reader import LogReader
+from partitions.delays.index.merge import Merge, joint_extent, mergeable
+from partitions.delays.index.recent import Recent
+from partitions.delays.index.run import Damaged, Run
+from partitions.delays.index.run_files import RunFiles, is_passing
+from partitions.delays.index.run_format import Extent, RunWriter
+from partitions.delays.progress import LAST_KEY, NO_PROGRESS, UNBOUNDED, Progress
+from partitions.storage.files import FileCache
+from partitions.storage.log import PartitionLog
+from partitions.storage.reading import epoch_at
+from raftlog.boundary import Duty
+from raftlog.errors import CorruptLog, WouldBlock
+from raftlog.logs import get_logger
+from raftlog.seams import Reactor
+
+logger = get_logger()
+
+RETRY_US = 5_000_000
+"""The pause after a write that has failed."""
+
+
+class Shared:
+    """What the indexes of a broker have in common: memory, and the right to merge."""
+
+    def __init__(self, files: FileCache, reactor: Reactor, limits: IndexLimits) -> None:
+        self.files = files
+        self.reactor = reactor
+        self.limits = limits
+        self.recent_bytes = 0
+        self.held_bytes = 0
+        self.merging: Upkeep | None = None
+        self.readers: dict[Upkeep, None] = {}
+        """The indexes that wait for memory."""
+        self.mergers: dict[Upkeep, None] = {}
+        """The indexes that wait for the merge to end."""
+        self._used: dict[Upkeep, tuple[int, int]] = {}
+
+    def account(self, index: Upkeep, recent_bytes: int, held_bytes: int) -> None:
+        """Note the memory that an index uses now."""
+        recent, held = self._used.pop(index, (0, 0))
+        if recent_bytes or held_bytes:
+            self._used[index] = recent_bytes, held_bytes
+        self.recent_bytes += recent_bytes - recent
+        self.held_bytes += held_bytes - held
+        if self.held_bytes < self.limits.held_bytes:
+            _wake_all(self.readers)
+
+    def make_room(self) -> None:
+        """If the newest records take too much memory, make a run of those that take the most."""
+        if self.recent_bytes > self.limits.recent_bytes:
+            max(self._used, key=self._used.__getitem__).seal()
+
+    def end_merge(self) -> None:
+        """Another index may merge."""
+        self.merging = None
+        _wake_all(self.mergers)
+
+
+def _wake_all(waiting: dict[Upkeep, None]) -> None:
+    for index in waiting:
+        index.wake()
+    waiting.clear()
+
+
+class Upkeep:
+    """The runs and the newest records of one log."""
+
+    def __init__(
+        self,
+        *,
+        shared: Shared,
+        log: PartitionLog,
+        stable_offset: Callable[[], int],
+        on_change: Callable[[], None],
+        on_corrupt: Callable[[CorruptLog], None],
+    ) -> None:
+        self.runs: list[Run] = []
+        self.recent = Recent(0)
+        self.done = NO_PROGRESS
+        """The records that are delivered, or below the log's start."""
+        self.problem = ""
+        """Why files cannot be written."""
+        self._shared = shared
+        self._limits = shared.limits
+        self._log = log
+        self._stable_offset = stable_offset
+        self._on_change = on_change
+        self._on_corrupt = on_corrupt
+        self._files = RunFiles(shared.files, shared.reactor, log.path)
+        self._duty = Duty(shared.reactor, "index of delayed records", self._turn)
+        self._retry = Duty(shared.reactor, "index of delayed records", self.wake)
+        self._reader = LogReader(log, 0)
+        self._gap_end = UNBOUNDED
+        """The offset of the run after the reader."""
+        self._merge: Merge | None = None
+        self._is_listed = self._is_loaded = self._is_closed = False
+        self._is_blocked = self._has_job = False
+        self.wake()
+
+    @property
+    def end(self) -> int | None:
+        """The offset below which all waiting records are in the index. None while it is being
+        loaded or repaired."""
+        is_whole = self._is_loaded and self._gap_end == UNBOUNDED and not self._is_closed
+        return self._reader.offset if is_whole else None
+
+    def wake(self) -> None:
+        """Take a turn soon."""
+        if not (self._duty.is_due or self._is_blocked or self._is_closed):
+            self._duty.after(0)
+
+    def advance(self, progress: Progress) -> None:
+        """These records are done."""
+        self.done = self.done.union(progress)
+        self.recent.drop_done(self.done)
+        self._account()
+        if any(run.count and run.is_finished(self.done) for run in self.runs):
+            self.wake()
+
+    def follow_start(self) -> None:
+        """Forget the records below the log's start."""
+        start = self._log.log_start_offset
+        if self._is_closed or start <= self.done.done_below(LAST_KEY):
+            return
+        self.advance(NO_PROGRESS.with_step(start, LAST_KEY))
+        self.recent.low = max(self.recent.low, start)
+        self._remove([run for run in self.runs if run.extent.high <= start])
+        if self._is_loaded and self._reader.offset <= start:
+            self._seek()
+
+    def discard(self, damage: Damaged) -> None:
+        """Read the records of a damaged run from the log again."""
+        text = "a file of the index of delayed records is rebuilt from the log"
+        logger.warning(text, path=damage.path, reason=str(damage))
+        self._remove([run for run in self.runs if run.path == damage.path])
+        self._seek()
+
+    def close(self) -> None:
+        """Stop all work. The files stay."""
+        self._is_closed = True
+        self._duty.cancel()
+        self._retry.cancel()
+        self._abandon_merge()
+        for path in [*self._files.found, *[run.path for run in self.runs]]:
+            self._shared.files.forget(path)
+        self.runs, self.recent, self._reader = [], Recent(0), LogReader(self._log, 0)
+        self._account()
+
+    # --- turns
+
+    def _turn(self) -> None:
+        if self._is_closed:
+            return
+        files, before = self._shared.files, self.end
+        try:
+            with files.nowait():
+                if self._work():
+                    files.pause()
+                    self.wake()
+        except WouldBlock as blocked:
+            self._duty.cancel()
+            self._is_blocked = True
+            blocked.wait(self._duty.later(self._resume))
+        except Damaged as damage:
+            self.discard(damage)
+        except CorruptLog as error:
+            self.close()
+            self._on_corrupt(error)
+        self._account()
+        self._shared.make_room()
+        if self.end not in (before, None):
+            self._on_change()
+
+    def _resume(self, error: Exception | None) -> None:
+        self._is_blocked = False
+        self._turn()
+
+    def _work(self) -> bool:
+        """Returns whether there is more to do at once."""
+        if not self._is_listed:
+            if self._may_begin_job():
+                self._files.find(self._job(self._listed))
+            return False
+        if not self._is_loaded:
+            self._load()
+        self.follow_start()
+        self._replace_finished()
+        self._save()
+        has_more = self._read()
+        return self._go_on_merging() or has_more
+
+    def _account(self) -> None:
+        unwritten = sum([len(run.unwritten) for run in self.runs if run.unwritten is not None])
+        self._shared.account(self, self.recent.memory_bytes, self._reader.held_bytes + unwritten)
+
+    # --- jobs of the background lane, one at a time
+
+    def _may_begin_job(self) -> bool:
+        return not (self._has_job or self._retry.is_due)
+
+    def _job(self, then: Callable[[], None]) -> Callable[[BaseException | None], None]:
+        self._has_job = True
+        return self._duty.later(partial(self._job_ended, then))
+
+    def _job_ended(self, then: Callable[[], None], error: BaseException | None) -> None:
+        self._has_job = False
+        if error is not None and not is_passing(error):
+            raise error
+        if self._is_closed:
+            return
+        if error is None:
+            self.problem = ""
+            then()
+            self._account()
+            self.wake()
+            return
+        if not self.problem:
+            text = "the index of delayed records cannot be written, and is tried again"
+            logger.warning(text, path=self._log.path, reason=str(error))
+        self.problem = f"the index of waiting records cannot be written: {error}"
+        self._abandon_merge()
+        self._retry.after(RETRY_US)
+
+    # --- the files of earlier starts
+
+    def _listed(self) -> None:
+        self._is_listed = True
+
+    def _load(self) -> None:
+        paths = self._files.found
+        while paths:
+            try:
+                self.runs.append(Run.load(self._shared.files, paths[-1]))
+            except Damaged:
+                self._files.remove(paths[-1:])
+            paths.pop()
+        # A crash may have left both a run and those that it replaces.
+        self.runs.sort(key=lambda run: (run.extent.low, -run.extent.high, run.count))
+        covered, needless = 0, []
+        for run in self.runs:
+            low, high, epoch, _ = run.extent
+            is_in_log = self._log.log_start_offset < high <= self._log.end
+            if is_in_log and low >= covered and epoch == self._epoch_before(high):
+                covered = high
+            else:
+                needless.append(run)
+        self._remove(needless)
+        self._is_loaded = True
+        self._seek()
+
+    def _epoch_before(self, offset: int) -> int:
+        return epoch_at(self._log.all_epochs(), offset - 1)[0]
+
+    # --- from the log to runs
+
+    def _seek(self) -> None:
+        """Begin to read at the first offset that no run has."""
+        offset, self._gap_end = self._log.log_start_offset, UNBOUNDED
+        for run in self.runs:
+            if run.extent.low > offset:
+                self._gap_end = run.extent.low
+                break
+            offset = max(offset, run.extent.high)
+        self.recent, self._reader = Recent(offset), LogReader(self._log, offset)
+        self.wake()
+
+    def _read(self) -> bool:
+        """Returns whether the log has more."""
+        reader, limits, stable = self._reader, self._limits, self._stable_offset()
+        if not reader.held_bytes:
+            if reader.offset >= stable:
+                return False
+            if self._shared.held_bytes >= limits.held_bytes:
+                self._shared.readers[self] = None
+                return False
+            reader.fetch(stable, limits.turn_bytes)
+        entries = reader.take(limits.turn_records, limits.turn_bytes)
+        if reader.offset > self._gap_end:
+            entries = [entry for entry in entries if entry[1] < self._gap_end]
+        recent = self.recent
+        recent.add(entries, self.done)
+        is_full = reader.offset >= min(self._gap_end, recent.low + limits.run_offsets)
+        if is_full or recent.added_bytes >= limits.run_bytes:
+            self.seal()
+        return self._reader.offset < stable
+
+    def seal(self) -> None:
+        """Make a run of the newest records."""
+        high = min(self._reader.offset, self._gap_end)
+        writer = RunWriter(self._limits)
+        writer.add(self.recent.entries)
+        self._add(writer, Extent(self.recent.low, high, self._epoch_before(high), 0))
+        self.recent = Recent(high)
+        if high == self._gap_end:
+            self._seek()
+        self._account()
+
+    def _add(self, writer: RunWriter, extent: Extent) -> Run:
+        """A new run is read from memory until its file is written."""
+        header = writer.finish(extent)
+        run = Run(self._shared.files, self._files.new_path(), extent, writer.pages)
+        run.unwritten = header + writer.take()
+        self._insert(run)
+        self.wake()
+        return run
+
+    def _insert(self, run: Run) -> None:
+        self.runs.append(run)
+        self.runs.sort(key=lambda each: each.extent.low)
+
+    def _save(self) -> None:
+        for run in self.runs:
+            if run.unwritten is not None and self._may_begin_job():
+                done = self._job(partial(self._saved, run))
+                self._files.write(run.path, [(0, run.unwritten)], 2 * len(run.unwritten), done)
+
+    def _saved(self, run: Run) -> None:
+        self._files.remove(run.replaces)
+        run.unwritten, run.replaces = None, []
+
+    # --- fewer runs
+
+    def _detach(self, runs: Sequence[Run]) -> list[str]:
+        """Stop using these runs. Returns the paths of their files."""
+        if self._merge is not None and any(run in self._merge.runs for run in runs):
+            self._abandon_merge()
+        self.runs = [run for run in self.runs if run not in runs]
+        return [path for run in runs for path in (run.path, *run.replaces)]
+
+    def _remove(self, runs: Sequence[Run]) -> None:
+        self._files.remove(self._detach(runs))
+
+    def _replace_finished(self) -> None:
+        """Neighbours whose records are done become one empty run, which spares a start their part
+        of the log."""
+        groups: list[list[Run]] = []
+        for run in self.runs:
+            is_merged = self._merge is not None and run in self._merge.runs
+            if run.is_finished(self.done) and not is_merged:
+                if not groups or groups[-1][-1].extent.high != run.extent.low:
+                    groups.append([])
+                groups[-1].append(run)
+        for group in groups:
+            if len(group) > 1 or group[0].count:
+                extent = joint_extent(group, max([run.extent.level for run in group]))
+                paths = self._detach(group)
+                for path in paths:
+                    self._shared.files.forget(path)
+                self._add(RunWriter(self._limits), extent).replaces = paths
+
+    def _go_on_merging(self) -> bool:
+        """Returns whether the merge has more to do at once."""
+        merge = self._merge or self._begin_merge()
+        if merge is None:
+            return False
+        writer = merge.writer
+        if not merge.is_complete and writer.size - writer.taken < self._limits.write_bytes:
+            merge.turn(self.done)
+            return True
+        if self._may_begin_job():
+            header = writer.finish(merge.extent) if merge.is_complete else None
+            pieces = [(writer.taken, writer.take())]
+            if header is not None:
+                pieces.append((0, header))
+            # The logs need the rest of the disk more than a merge does.
+            needed = 2 * (sum([run.size_bytes for run in merge.runs]) - pieces[0][0])
+            done = self._job(partial(self._merge_written, merge, is_last=header is not None))
+            self._files.write(merge.path, pieces, needed, done)
+        return False
+
+    def _begin_merge(self) -> Merge | None:
+        count = self._limits.merged_runs
+        runs = mergeable(self.runs, count) if len(self.runs) >= count else ()
+        if not runs or self._retry.is_due:
+            return None
+        if self._shared.merging is not None:
+            self._shared.mergers[self] = None
+            return None
+        self._shared.merging = self
+        self._merge = Merge(runs, self._files.new_path(), self._limits)
+        return self._merge
+
+    def _merge_written(self, merge: Merge, *, is_last: bool) -> None:
+        if is_last and merge is self._merge:
+            self._merge = None
+            self._shared.end_merge()
+            self._remove(merge.runs)
+            self._insert(Run(self._shared.files, merge.path, merge.extent, merge.writer.pages))
+
+    def _abandon_merge(self) -> None:
+        if self._merge is not None:
+            self._files.remove([self._merge.path])
+            self._merge = None
+            self._shared.end_merge()
