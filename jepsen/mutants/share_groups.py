@@ -76,3 +76,9 @@ def take_offsets_for_records(patch: Patch) -> None:
         return range(head.base_offset, head.next_offset)
 
     patch.setattr(ShareReader, "_offsets_of", every_offset)
+
+
+@mutant()
+def forget_backoff_on_failover(patch: Patch) -> None:
+    """A new leader delivers released records at once, before their backoff is over."""
+    patch.setattr(SharePartition, "_loaded", lambda self, now_us, records: records)

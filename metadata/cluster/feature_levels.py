@@ -18,6 +18,7 @@ Until then, brokers only write what the release of the present level reads.
 | 8 | `format.version=5` in `meta.properties` |
 | | values of settings that have less effect than in Kafka, an empty `cleanup.policy` |
 | | the dynamic settings of the age of uploads, and of the scrub of the object store |
+| | the backoff of share groups |
 | | `import.source` and batches at given offsets, `remote.log.restore.into` |
 | | the settings with which brokers check the schemas of records, and their look-ups |
 | | waiting rooms: their settings, notes in their logs, deliveries and their marks |
@@ -62,6 +63,7 @@ TIERING_UPKEEP: Final = 8
 KAFKAS_VALUES: Final = 8
 IMPORTS: Final = 8
 SCHEMA_CHECKS: Final = 8
+SHARE_BACKOFF: Final = 8
 WAITING_ROOMS: Final = 8
 """The level from which on the cluster may use each of these."""
 

@@ -18,6 +18,7 @@ from partitions.coordinators.groups.settings import (
     StreamsGroupSettings,
     Times,
 )
+from partitions.coordinators.groups.share.backoff import Backoff
 from partitions.coordinators.groups.share.leader import GroupRules
 from partitions.coordinators.groups.share.share_partition import Limits
 
@@ -73,6 +74,11 @@ def share_rules(value: Value) -> GroupRules:
         value("share.delivery.count.limit"),
         value("share.record.lock.duration.ms") * 1000,
         dead_letters=bool(dead_letters),
+        backoff=Backoff(
+            first_us=value("share.redelivery.backoff.ms") * 1000,
+            max_us=value("share.redelivery.backoff.max.ms") * 1000,
+            factor=value("share.redelivery.backoff.factor"),
+        ),
     )
     return GroupRules(
         limits,

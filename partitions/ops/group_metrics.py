@@ -134,6 +134,13 @@ SHARE_GROUPS = Section(
             "Records that are not done after a delivery: they are locked again, or wait for that.",
         ),
         Metric(
+            "quorate_share_group_backoff_records",
+            _G,
+            _SHARED,
+            "Records that pause after a failed delivery (`share.redelivery.backoff.ms`). Also "
+            "exported after the last member has left.",
+        ),
+        Metric(
             "kafka_server_sharepartitionmetrics_inflightmessagecount",
             _G,
             _SHARED,

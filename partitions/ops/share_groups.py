@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from functools import partial
 from heapq import nsmallest
+from itertools import islice
 from operator import attrgetter
 from typing import NamedTuple
 
@@ -18,7 +19,7 @@ from partitions.ops.sources import Sources
 from raftlog.metrics.exposition import Row, Rows
 
 PLACES_MAX = 2000
-"""Partitions of groups with rows of their own, by group; four rows each."""
+"""Partitions of groups with rows of their own, by group; five rows each."""
 PAUSE_EVERY = 200
 
 
@@ -40,6 +41,7 @@ class ShareSurvey:
 
     lags: dict[tuple[str, str, str], int] = field(default_factory=dict)
     windows: Places = field(default_factory=dict)
+    backoffs: dict[tuple[str, str, str], int] = field(default_factory=dict)
     left_out: int = 0
     unknown_lags: int = 0
 
@@ -82,6 +84,7 @@ def survey_share_groups(sources: Sources, into: ShareSurvey) -> Iterator[None]:
 
 def _survey_led(sources: Sources, into: ShareSurvey) -> Iterator[None]:
     led = nsmallest(PLACES_MAX, sources.share_groups, key=lambda each: each.key)
+    now_us = sources.share_groups.reactor.now_us()
     for number, each in enumerate(led):
         if number % PAUSE_EVERY == PAUSE_EVERY - 1:
             yield
@@ -89,11 +92,16 @@ def _survey_led(sources: Sources, into: ShareSurvey) -> Iterator[None]:
         if topic is not None and window is not None:
             place = each.key.group_id, topic.name, str(each.key.partition)
             into.windows[place] = Window(window.locked, window.redelivered, window.size)
+            into.backoffs[place] = window.in_backoff(now_us)
+    for key, rests in islice(sources.share_groups.resting, PLACES_MAX - len(led)):
+        if (topic := sources.metadata.image.topics.get(key.topic_id)) is not None:
+            into.backoffs[key.group_id, topic.name, str(key.partition)] = rests.in_backoff(now_us)
 
 
 def rows(seen: ShareSurvey, traffic: GroupTraffic) -> Iterator[Rows]:
     """The section's rows."""
     yield Rows("quorate_share_group_lag", seen.lags.items)
+    yield Rows("quorate_share_group_backoff_records", seen.backoffs.items)
     for name, value in (
         ("quorate_share_group_locked_records", lambda window: window.locked),
         ("quorate_share_group_redelivered_records", lambda window: window.redelivered),

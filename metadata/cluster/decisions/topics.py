@@ -18,6 +18,7 @@ from metadata.cluster.feature_levels import (
     DEAD_LETTERS,
     KAFKAS_VALUES,
     SCHEMA_CHECKS,
+    SHARE_BACKOFF,
     WAITING_ROOMS,
     require_level,
 )
@@ -369,6 +370,8 @@ def require_readable(
     letters = [value for name, value in configs.items() if name.startswith("errors.deadletter")]
     if any(value not in (None, "false") for value in letters):
         require_level(image, DEAD_LETTERS, "dead letters of share groups")
+    if any(name.startswith("share.redelivery.") and configs[name] is not None for name in configs):
+        require_level(image, SHARE_BACKOFF, "pauses between the deliveries of share groups")
     if any(name.startswith("confluent.") and value is not None for name, value in configs.items()):
         require_level(image, SCHEMA_CHECKS, "checks of the schemas of records")
     if any(name.startswith("delay.") and value is not None for name, value in configs.items()):

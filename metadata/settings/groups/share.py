@@ -13,6 +13,7 @@ from metadata.settings.definition import (
     Boolean,
     ConfigDef,
     ConfigType,
+    Decimal,
     OneOf,
     Parsed,
     Pattern,
@@ -22,6 +23,8 @@ from metadata.settings.definition import (
 from metadata.settings.groups.overrides import overrides
 from metadata.settings.groups.timeouts import timeouts
 from metadata.settings.topics import INT32
+
+BACKOFF_MS_MAX = 86_400_000
 
 
 def _first_age_ms(text: str) -> float:
@@ -211,6 +214,36 @@ OF_ONE_GROUP: tuple[ConfigDef, ...] = (
         "share.record.lock.duration.ms",
         "share.session.timeout.ms",
         "share.heartbeat.interval.ms",
+    ),
+    ConfigDef(
+        "share.redelivery.backoff.ms",
+        ConfigType.INT,
+        "0",
+        Scope.GROUP,
+        Whole(0, BACKOFF_MS_MAX),
+        "How long a record waits after its first delivery has failed: it was released, its lock "
+        "ended, or its member left. Each pause is up to 20% longer, by chance. 0: records are "
+        "delivered again at once.",
+        kafka=False,
+    ),
+    ConfigDef(
+        "share.redelivery.backoff.max.ms",
+        ConfigType.INT,
+        "900000",
+        Scope.GROUP,
+        Whole(0, BACKOFF_MS_MAX),
+        "The length at which the pauses between deliveries stop growing. No pause is shorter than "
+        "`share.redelivery.backoff.ms`.",
+        kafka=False,
+    ),
+    ConfigDef(
+        "share.redelivery.backoff.factor",
+        ConfigType.DOUBLE,
+        "2",
+        Scope.GROUP,
+        Decimal(1, 100),
+        "How many times longer each pause between deliveries is than the one before.",
+        kafka=False,
     ),
     ConfigDef(
         "errors.deadletterqueue.topic.name",

@@ -47,6 +47,7 @@ OURS = (
     "remote.log.restore.",
     "remote.log.storage.",
     "sasl.plain.ldap.",
+    "share.redelivery.",
     "store.",
     "unsafe.",
     "wal.",

@@ -6,6 +6,7 @@ acknowledged by itself.
 - `share_partition` has the rules: which records are acquired by whom, and which are done. There is
   one for each partition and group, at the partition's `leader`.
 - Its state is kept by a `state_coordinator`, in `__share_group_state`.
+- `backoff` has the pauses between deliveries, and `resting` keeps them while there are no members.
 
 Start reading at `share_partition`.
 """

@@ -17,6 +17,7 @@ from math import inf
 from typing import NamedTuple
 
 from partitions.coordinators.groups.share.reading import ShareReader, Wanted, with_records
+from partitions.coordinators.groups.share.resting import RestingWindows
 from partitions.coordinators.groups.share.share_partition import (
     Acknowledgement,
     Acquired,
@@ -170,8 +171,9 @@ class LedSharePartition:
 
         def begin(error: ErrorCode = ErrorCode.NONE) -> None:
             if error is ErrorCode.NONE:
-                traffic = self._leader.traffic.of(self.key.group_id)
-                self.partition = SharePartition(state, limits, traffic)
+                self.partition = self._window(state, limits)
+                if self.partition.deadline is not None:
+                    self._leader.touched(self)
                 self._failed_sent = self.partition.failed
                 self._note_failed()
                 self._watchers.wake()
@@ -188,6 +190,26 @@ class LedSharePartition:
             self._find_start(found)
         else:
             begin()
+
+    def _window(self, state: DurableState, limits: Limits) -> SharePartition:
+        """The window that the last member has left, with its pauses, or else a new one."""
+        now_us = self._reactor.now_us()
+        kept = self._leader.resting.take(self.key, self.epoch, state)
+        if kept is not None:
+            kept.adopt(limits, now_us)
+            kept.end_pauses(now_us)
+            return kept
+        traffic = self._leader.traffic.of(self.key.group_id)
+        chance = self._reactor.random.random
+        return SharePartition(state, limits, traffic, now_us=now_us, chance=chance)
+
+    def _follow_rules(self, partition: SharePartition) -> GroupRules:
+        """Give the window the group's present settings, and return them."""
+        rules = self._leader.rules(self.key.group_id)
+        if partition.adopt(rules.limits, self._reactor.now_us()):
+            self._leader.touched(self)
+            self._reactor.call_soon(self._watchers.wake)
+        return rules
 
     def _find_start(self, found: Callable[[int], None]) -> None:
         """Where a new group begins. A read that fails is repeated."""
@@ -277,6 +299,8 @@ class LedSharePartition:
         """Close this when everything is written, unless it is used again before."""
         self.rests = True
         if not self._writing and not self.failed and not self._deciding:
+            if self.partition is not None and self.closed is None:
+                self._leader.resting.keep(self.key, self.epoch, self.partition)
             self._leader.drop(self, ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
     def close(self, error: ErrorCode) -> None:
@@ -310,8 +334,7 @@ class LedSharePartition:
         return delivery
 
     def _deliver(self, partition: SharePartition, member: str, wanted: Wanted) -> Delivery:
-        rules, replica = self._leader.rules(self.key.group_id), self.replica
-        partition.limits = rules.limits
+        rules, replica = self._follow_rules(partition), self.replica
         partition.trim(replica.log_start_offset)
         end = replica.last_stable_offset if rules.read_committed else replica.high_watermark
         for _ in range(READS_MAX):
@@ -358,7 +381,7 @@ class LedSharePartition:
                 ErrorCode.INVALID_RECORD_STATE, "the member has no locks: the leader is new"
             )
         now_us = self._reactor.now_us()
-        self.partition.limits = self._leader.rules(self.key.group_id).limits
+        self._follow_rules(self.partition)
         if self.partition.acknowledge(member, now_us, acknowledgements):
             self._ended(self.partition, done)
         else:
@@ -368,17 +391,20 @@ class LedSharePartition:
     def release(self, member: str) -> None:
         """The member has left: others get its records."""
         if self.partition is not None:
-            self.partition.limits = self._leader.rules(self.key.group_id).limits
-            if self.partition.release(member):
+            self._follow_rules(self.partition)
+            if self.partition.release(member, self._reactor.now_us()):
                 self._ended(self.partition, None)
                 self._after()
 
     def expire(self, now_us: int) -> None:
-        """End the locks whose time is over."""
+        """End the locks and pauses whose time is over."""
         if self.partition is not None:
-            self.partition.limits = self._leader.rules(self.key.group_id).limits
+            self._follow_rules(self.partition)
+            has_due = self.partition.end_pauses(now_us)
             if self.partition.expire(now_us):
                 self._ended(self.partition, None)
+                self._after()
+            elif has_due:
                 self._after()
             else:
                 self._leader.touched(self)
@@ -388,8 +414,8 @@ class LedSharePartition:
         undecided, ticket = partition.take_undecided(), object()
 
         def decide() -> None:
-            partition.limits = self._leader.rules(self.key.group_id).limits
-            partition.decide(undecided)
+            self._follow_rules(partition)
+            partition.decide(undecided, self._reactor.now_us())
             self._save(self._deciding.pop(ticket))
             self._after()
 
@@ -424,6 +450,7 @@ class ShareLeader:
         self.catch_up = catch_up
         self.write_dead_letters = write_dead_letters
         self.traffic = GroupTraffic()
+        self.resting = RestingWindows()
         self._doubted: set[str] = set()
         """The groups for which `forget_deleted_groups` awaits an answer."""
         self.ranges = 0
@@ -503,13 +530,14 @@ class ShareLeader:
 
     def leadership(self, replica: Replica) -> None:
         """A replica's leadership was confirmed here, or lost."""
+        self.resting.forget(replica.topic_id, replica.partition)
         groups = self._led.get((replica.topic_id, replica.partition), {})
         for led in list(groups.values()):
             if not replica.is_leader or led.epoch != replica.leader_epoch:
                 self.drop(led, ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
     def touched(self, led: LedSharePartition) -> None:
-        """The locks have changed."""
+        """The locks or pauses have changed."""
         if led.partition is not None and led.closed is None:
             self._timers.set(led, led.partition.deadline)
             self.ranges += len(led.partition) - self._ranges_of.get(led, 0)

@@ -12,6 +12,10 @@ settings, and cannot be undone. So it stays locked, by nobody, until `decide` is
 that are known to be current. Then it is archiving until its dead letter is written; without dead
 letters, it is archived at once.
 
+With a backoff, a record whose delivery has failed pauses before it is delivered again. Accepted
+records are then archived, so that those behind a pausing one do not fill the window. A pause is not
+part of the durable state: the next leader begins it again for every record that has failed.
+
 Offsets without a record (compacted, markers, aborted transactions) are archived when they are read.
 What is archived takes no room in the window, so a gap of any width is one range that does not
 count.
@@ -31,6 +35,7 @@ from itertools import groupby
 from operator import attrgetter
 from typing import NamedTuple
 
+from partitions.coordinators.groups.share.backoff import Backoff
 from partitions.coordinators.groups.share.traffic import ShareTraffic
 from partitions.errors import ErrorCode, KafkaError
 
@@ -74,6 +79,7 @@ class Limits(NamedTuple):
     """share.record.lock.duration.ms."""
     dead_letters: bool = False
     """Has the group a topic for records that failed?"""
+    backoff: Backoff = Backoff()
 
 
 class StateBatch(NamedTuple):
@@ -147,7 +153,7 @@ class _Range(NamedTuple):
     member: str = ""
     """Empty if the records are acquired and wait for `decide`."""
     until_us: int = 0
-    """The end of the lock."""
+    """The end of the lock; of available records, the end of their pause, or 0."""
     rejected: bool = False
 
 
@@ -155,19 +161,23 @@ _Part = tuple[int, int, Callable[[_Range], _Range]]
 """(first, last) of some records, and what becomes of them."""
 _TYPES = frozenset(AcknowledgeType)
 _FIRST = attrgetter("first")
-_DONE = {
-    AcknowledgeType.GAP: RecordState.ARCHIVED,
-    AcknowledgeType.ACCEPT: RecordState.ACKNOWLEDGED,
-}
 
 
 class SharePartition:
     """The window of one group in one partition."""
 
     def __init__(
-        self, durable: DurableState, limits: Limits, traffic: ShareTraffic | None = None
+        self,
+        durable: DurableState,
+        limits: Limits,
+        traffic: ShareTraffic | None = None,
+        *,
+        now_us: int = 0,
+        chance: Callable[[], float] = lambda: 0.0,
     ) -> None:
+        """`chance` gives a number from 0 to 1 for the jitter of each pause."""
         self.limits = limits
+        self._chance = chance
         self._traffic = traffic or ShareTraffic()
         self.start = self.end = durable.start
         self._log_start = 0
@@ -176,9 +186,14 @@ class SharePartition:
         self._undecided: list[tuple[int, int]] = []
         if durable.batches:
             self._extend(durable.batches[-1].last + 1)
-            loaded = [_Range(*batch) for batch in durable.batches]
+            loaded = [self._loaded(now_us, _Range(*batch)) for batch in durable.batches]
             self._change([(each.first, each.last, partial(_as, each)) for each in loaded])
         self._advance()
+
+    def _loaded(self, now_us: int, records: _Range) -> _Range:
+        """Nobody knows how much of a pause is over, so it begins again."""
+        has_failed = records.state is RecordState.AVAILABLE and records.deliveries > 0
+        return self._pausing(now_us, records) if has_failed else records
 
     def __len__(self) -> int:
         """The number of ranges: what its memory depends on."""
@@ -190,6 +205,8 @@ class SharePartition:
         for each in self._ranges:
             if each.state is RecordState.ACQUIRED:
                 each = _available(each, each.deliveries - 1)
+            elif _pauses(each):
+                each = _ready(each)
             if each.state is not RecordState.AVAILABLE or each.deliveries:
                 kept.append(each)
         return DurableState(self.start, tuple([StateBatch(*each[:4]) for each in _merged(kept)]))
@@ -218,6 +235,10 @@ class SharePartition:
             )
         )
 
+    def in_backoff(self, now_us: int) -> int:
+        """Records that pause after a failed delivery."""
+        return self._count(lambda each: _pauses(each) and each.until_us > now_us)
+
     def _count(self, chosen: Callable[[_Range], bool]) -> int:
         return sum(each.last + 1 - each.first for each in self._ranges if chosen(each))
 
@@ -225,7 +246,7 @@ class SharePartition:
         """Where to read for the next member; None if the window is full and nothing in it is
         available."""
         for each in self._ranges:
-            if each.state is RecordState.AVAILABLE:
+            if each.state is RecordState.AVAILABLE and not each.until_us:
                 return each.first
         return self.end if self.size < self.limits.record_locks else None
 
@@ -269,7 +290,7 @@ class SharePartition:
     def _choose(self, read: Read, records_max: int, exactly: bool) -> Iterator[Acquired]:
         left, until = records_max, -1
         for each in self._between(read.offset, read.end - 1):
-            if each.state is not RecordState.AVAILABLE:
+            if each.state is not RecordState.AVAILABLE or each.until_us:
                 continue
             few = self._few(each)
             if (left <= 0 and each.first > until) or (few and left < records_max):
@@ -320,7 +341,11 @@ class SharePartition:
             return lambda each: _available(each, each.deliveries - 1)
         if kind is AcknowledgeType.REJECT:
             return partial(self._leave_undecided, rejected=True)
-        return self._returned if kind is AcknowledgeType.RELEASE else partial(_done, _DONE[kind])
+        if kind is AcknowledgeType.RELEASE:
+            return partial(self._returned, now_us)
+        if kind is AcknowledgeType.GAP or self.limits.backoff.first_us:
+            return _archived
+        return partial(_done, RecordState.ACKNOWLEDGED)
 
     def _check_lock(self, member: str, first: int, last: int) -> None:
         first = max(first, self._log_start)
@@ -335,11 +360,19 @@ class SharePartition:
                 f"the member has no lock on all records from {first} to {last}",
             )
 
-    def _returned(self, records: _Range) -> _Range:
+    def _returned(self, now_us: int, records: _Range) -> _Range:
         """Available again, unless this was the last delivery."""
         if records.deliveries >= self.limits.deliveries:
             return self._leave_undecided(records)
-        return _available(records, records.deliveries)
+        return self._pausing(now_us, records)
+
+    def _pausing(self, now_us: int, records: _Range) -> _Range:
+        """Available, after the group's backoff if it has one."""
+        backoff = self.limits.backoff
+        if not backoff.first_us:
+            return _ready(records)
+        pause_us = backoff.pause_us(records.deliveries, self._chance())
+        return _ready(records)._replace(until_us=now_us + pause_us)
 
     def _leave_undecided(self, records: _Range, *, rejected: bool = False) -> _Range:
         self._undecided.append((records.first, records.last))
@@ -350,16 +383,16 @@ class SharePartition:
         found, self._undecided = self._undecided, []
         return sorted(found)
 
-    def decide(self, undecided: Iterable[tuple[int, int]]) -> None:
+    def decide(self, undecided: Iterable[tuple[int, int]], now_us: int) -> None:
         """`limits` are at least as new as the result of `take_undecided`."""
-        self._change([(first, last, self._decided) for first, last in undecided])
+        self._change([(first, last, partial(self._decided, now_us)) for first, last in undecided])
         self._advance()
 
-    def _decided(self, records: _Range) -> _Range:
+    def _decided(self, now_us: int, records: _Range) -> _Range:
         first, last, _, deliveries, _, _, rejected = records
         if not rejected:
             if deliveries < self.limits.deliveries:
-                return _available(records, deliveries)
+                return self._pausing(now_us, records)
             self._traffic.given_up += last + 1 - first
         if not self.limits.dead_letters:
             return _archived(records)
@@ -387,18 +420,20 @@ class SharePartition:
         )
         self._advance()
 
-    def release(self, member: str) -> bool:
+    def release(self, member: str, now_us: int) -> bool:
         """The member has left. Its deliveries count, because a record may be why workers crash.
         Returns whether there were any."""
-        return self._change_locked(lambda each: each.member == member, self._returned)
+        returned = partial(self._returned, now_us)
+        return self._change_locked(lambda each: each.member == member, returned)
 
     def expire(self, now_us: int) -> bool:
         """End the locks whose time is over. Returns whether there were any."""
-        return self._change_locked(lambda each: each.until_us <= now_us, self._timed_out)
+        timed_out = partial(self._timed_out, now_us)
+        return self._change_locked(lambda each: each.until_us <= now_us, timed_out)
 
-    def _timed_out(self, records: _Range) -> _Range:
+    def _timed_out(self, now_us: int, records: _Range) -> _Range:
         self._traffic.timed_out += records.last + 1 - records.first
-        return self._returned(records)
+        return self._returned(now_us, records)
 
     def _change_locked(
         self, chosen: Callable[[_Range], bool], change: Callable[[_Range], _Range]
@@ -408,10 +443,29 @@ class SharePartition:
         self._advance()
         return bool(found)
 
+    def end_pauses(self, now_us: int) -> bool:
+        """End the pauses whose time is over. Returns whether there were any."""
+        over = [each for each in self._ranges if _pauses(each) and each.until_us <= now_us]
+        self._change([(each.first, each.last, _ready) for each in over])
+        return bool(over)
+
+    def adopt(self, limits: Limits, now_us: int) -> bool:
+        """Go by these settings. If the backoff has changed, no record pauses longer than one that
+        fails now, and the result is True."""
+        before, self.limits = self.limits, limits
+        if limits.backoff == before.backoff:
+            return False
+
+        def shortened(records: _Range) -> _Range:
+            return min(records, self._pausing(now_us, records), key=attrgetter("until_us"))
+
+        self._change([(each.first, each.last, shortened) for each in self._ranges if _pauses(each)])
+        return True
+
     @property
     def deadline(self) -> int | None:
-        """When the next lock ends."""
-        return min([each.until_us for each in self._ranges if each.member], default=None)
+        """When the next lock or pause ends."""
+        return min([each.until_us for each in self._ranges if each.until_us], default=None)
 
     def trim(self, log_start: int) -> bool:
         """The log begins at `log_start`. Returns whether that has moved the window."""
@@ -505,6 +559,14 @@ def _as(new: _Range, records: _Range) -> _Range:
 
 def _available(records: _Range, deliveries: int) -> _Range:
     return _Range(records.first, records.last, RecordState.AVAILABLE, deliveries)
+
+
+def _ready(records: _Range) -> _Range:
+    return _available(records, records.deliveries)
+
+
+def _pauses(records: _Range) -> bool:
+    return records.state is RecordState.AVAILABLE and records.until_us > 0
 
 
 def _done(state: RecordState, records: _Range) -> _Range:

@@ -174,7 +174,7 @@ class History:
         """A member closes its session."""
         member = self.random.choice(MEMBERS)
         held = [n for n, each in self._acquired() if each.member == member]
-        assert self.partition.release(member) == bool(held)
+        assert self.partition.release(member, 0) == bool(held)
         for each in held:
             self.records[each] = self.records[each].returned(self.limits)
 
@@ -191,7 +191,7 @@ class History:
         """The limits are current, and may allow more deliveries."""
         self.limits = self.limits._replace(deliveries=self.random.choice((4, 4, 5)))
         self.partition.limits = self.limits
-        self.partition.decide(self.partition.take_undecided())
+        self.partition.decide(self.partition.take_undecided(), 0)
         for offset, record in self._acquired():
             if not record.member:
                 self.records[offset] = record.decided(self.limits)

@@ -106,7 +106,7 @@ def test_a_bad_record_is_isolated_before_it_is_archived() -> None:
             partition.acknowledge(
                 "a", 0, [Acknowledgement(first, last, RELEASE if bad else ACCEPT)]
             )
-        partition.decide(partition.take_undecided())
+        partition.decide(partition.take_undecided(), 0)
     assert sizes[:4] == [[10], [10], [10], [5]]
     assert sizes[-1] == [1]
 
@@ -115,8 +115,8 @@ def test_a_record_that_ends_its_workers_is_archived() -> None:
     partition = new(deliveries=2)
     for _ in range(2):
         assert fetch(partition, records=1, size=1)
-        partition.release("a")
-    partition.decide(partition.take_undecided())
+        partition.release("a", 0)
+    partition.decide(partition.take_undecided(), 0)
     assert partition.start == 1
 
 
@@ -128,7 +128,7 @@ def test_the_durable_state_is_short() -> None:
         "b", 0, [Acknowledgement(10, 14, ACCEPT), Acknowledgement(15, 19, REJECT)]
     )
     partition.acknowledge("a", 0, [Acknowledgement(0, 3, RELEASE)])
-    partition.decide(partition.take_undecided())
+    partition.decide(partition.take_undecided(), 0)
     assert partition.durable() == DurableState(
         0,
         (
@@ -159,7 +159,7 @@ def a_lock_is_not_needed(self: SharePartition, member: str, first: int, last: in
     pass
 
 
-def a_bad_record_returns_for_ever(self: SharePartition, records: Any) -> Any:
+def a_bad_record_returns_for_ever(self: SharePartition, now_us: int, records: Any) -> Any:
     return _available(records, records.deliveries)
 
 
