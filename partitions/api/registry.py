@@ -19,6 +19,7 @@ from partitions.api.admin import (
     alter_configs,
     alter_replica_log_dirs,
     compaction,
+    delays,
     describe_configs,
     describe_log_dirs,
     describe_quorum,
@@ -280,6 +281,8 @@ ADMIN: list[Api[AdminServices]] = [
     _api(ApiKey.RESUME_TIERING, 0, 0, tiering.resume),
     _api(ApiKey.COMPACT_TOPIC, 0, 0, compaction.compact),
     _api(ApiKey.DESCRIBE_COMPACTION, 0, 0, compaction.describe),
+    _api(ApiKey.DESCRIBE_DELAYS, 0, 0, delays.describe),
+    _api(ApiKey.CANCEL_DELAYED, 0, 0, delays.cancel),
 ]
 SECURITY: list[Api[SecurityServices]] = [
     _api(ApiKey.DESCRIBE_ACLS, 1, 3, acls.describe),

@@ -149,6 +149,8 @@ RIGHTS: Final[Mapping[ApiKey, tuple[Right, ...]]] = {
     ApiKey.IMPORT_BATCHES: ((Op.ALTER, Kind.CLUSTER), (Op.WRITE, Kind.TOPIC)),
     ApiKey.EXPORT_SCRAM_CREDENTIALS: ((Op.ALTER, Kind.CLUSTER),),
     ApiKey.IMPORT_SCRAM_CREDENTIALS: ((Op.ALTER, Kind.CLUSTER),),
+    ApiKey.DESCRIBE_DELAYS: ((Op.DESCRIBE, Kind.TOPIC), (Op.READ, Kind.TOPIC)),  # READ to list
+    ApiKey.CANCEL_DELAYED: ((Op.DELETE, Kind.TOPIC),),
     ApiKey.COMPACT_TOPIC: ((Op.ALTER_CONFIGS, Kind.TOPIC),),
     ApiKey.DESCRIBE_COMPACTION: ((Op.DESCRIBE_CONFIGS, Kind.TOPIC),),
 }
@@ -156,4 +158,5 @@ RIGHTS: Final[Mapping[ApiKey, tuple[Right, ...]]] = {
 settings require the permission on the cluster or on the resource. Metadata requires CREATE, on the
 cluster or on the topic, only to create topics automatically. CreateTopics shows settings only to
 clients that may describe them. InitProducerId without a transactional id requires WRITE on any
-topic, or IDEMPOTENT_WRITE."""
+topic, or IDEMPOTENT_WRITE. Setting `delay.target.topic` requires READ on the topic, and WRITE on
+its target."""

@@ -45,9 +45,17 @@ from partitions.broker.services import (
 )
 from partitions.broker.store import BrokerStore
 from partitions.broker.watchdog import Watchdog
+from partitions.delays.index import Indexes
+from partitions.delays.room import Rooms
 from partitions.ops.health import CertificateExpiry
 from partitions.ops.high_watermarks import HighWatermarks
-from partitions.ops.warnings import HealthWarning, of_addresses, of_certificates, of_refusals
+from partitions.ops.warnings import (
+    HealthWarning,
+    of_addresses,
+    of_certificates,
+    of_refusals,
+    of_rooms,
+)
 from partitions.replicas.compaction import Compactor
 from partitions.replicas.draining import Draining
 from partitions.replicas.manager import ReplicaManager
@@ -222,6 +230,9 @@ class Broker:
         )
         self.services = self._make_services(host.budget_bytes)
         self.sessions = self.services.for_sessions()
+        indexes = Indexes(files=manager.files, reactor=reactor)
+        self.rooms = Rooms(reactor=reactor, indexes=indexes, targets=self.services.deliveries)
+        manager.on_room = self.rooms.open
         self.high_watermarks = HighWatermarks(
             engine=engine, rpc=rpc, manager=manager, image=self._image, leader=notices.table.leader
         )
@@ -367,6 +378,7 @@ class Broker:
             *of_refusals(self.identities.refusals()),
             *of_certificates(node, self.certificates(), now_s),
             *of_addresses(node, self.peers.outdated()),
+            *of_rooms(self.rooms.problems()),
         ]
 
     def _drain_if_wanted(self) -> None:

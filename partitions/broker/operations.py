@@ -42,6 +42,7 @@ def sources_of(
         broker.high_watermarks,
         lambda: {name: failed[name] for name in broker.sessions.logins.listeners},
         broker.certificates,
+        broker.rooms,
         broker.properties,
         lambda: broker.store,
         pauses,

@@ -24,7 +24,9 @@ _LOG_READS = frozenset(
     | {"snapshot", "aborted_transactions", "max_timestamp", "offset_for_timestamp", "read_batches"}
     | {"_remote"}
 )
-_PRODUCER_READS = frozenset({"__len__", "check", "check_end", "state", "states"})
+_PRODUCER_READS = frozenset(
+    {"__len__", "check", "check_end", "delivered", "may_expire", "state", "states"}
+)
 
 
 def protect_state(boundary: Boundary) -> None:

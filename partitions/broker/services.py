@@ -15,9 +15,11 @@ from metadata.quorum.leader_notices import LeaderNotices
 from metadata.rpc import Rpc
 from metadata.settings import ConfigEntry, TopicEntries, broker_entries, group_entries
 from partitions.api import SessionServices, registry
+from partitions.api.admin.new_rooms import NewRooms
 from partitions.api.admin.services import AdminServices
 from partitions.api.admin.store_quorum import StoreView
 from partitions.api.consumer_groups.services import GroupServices
+from partitions.api.data.deliveries import Deliveries
 from partitions.api.data.fetch_sessions import FetchSessions
 from partitions.api.data.schema_checks import SchemaChecks
 from partitions.api.data.services import DataServices
@@ -329,6 +331,15 @@ class BrokerServices:
             partitions=partitions,
             topic=settings.schemas_topic,
         )
+        schemas = SchemaChecks(reactor, lookup)
+        self.deliveries = Deliveries(
+            reactor=reactor,
+            rpc=rpc,
+            image=image,
+            layers=live.layers,
+            leadership=leadership,
+            schemas=schemas,
+        )
 
         self.for_data = DataServices(
             **base,
@@ -341,7 +352,7 @@ class BrokerServices:
             quotas=quotas,
             admission=coordinators.admission,
             fetch_sessions=FetchSessions(reactor, settings),
-            schemas=SchemaChecks(reactor, lookup),
+            schemas=schemas,
         )
         self.for_discovery = DiscoveryServices(
             **base,
@@ -365,6 +376,7 @@ class BrokerServices:
             controller=controller,
             calls=calls,
             configs=configs,
+            new_rooms=NewRooms(services=BaseServices(**base), leadership=leadership, rpc=rpc),
             log_directory=os.path.abspath(live.text("log.dirs")),
             store_view=store_view,
         )

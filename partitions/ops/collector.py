@@ -12,6 +12,7 @@ from metadata.store.metrics.table import SECTIONS as STORE_SECTIONS
 from partitions.errors import ErrorCode
 from partitions.ops import (
     compaction,
+    delays,
     disk_reads,
     disk_writes,
     groups,
@@ -69,6 +70,7 @@ def collect(sources: Sources) -> Iterator[Rows | None]:
     yield from _copies(seen)
     yield from _led(sources, seen)
     yield from compaction.rows(sources.compactions, sources.manager.replicas)
+    yield from delays.rows(sources.rooms)
     yield from disk_reads.rows(sources.manager.readers)
     yield from disk_writes.rows(sources.engine.write_back)
     yield from stored_data.rows(sources.scrub(), sources.manager.files.tables)

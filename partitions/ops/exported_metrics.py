@@ -157,6 +157,31 @@ REQUESTS = Section(
             "Records that failed in a share group, and whose dead letters are not written yet. If "
             "it stays above 0, the broker's log says why.",
         ),
+        Metric(
+            "quorate_delay_waiting_records",
+            _G,
+            ("topic",),
+            "Records that wait in the partitions of a waiting room that this broker leads.",
+        ),
+        Metric(
+            "quorate_delay_overdue_records",
+            _G,
+            ("topic",),
+            "Those of them whose time has passed.",
+        ),
+        Metric(
+            "quorate_delay_delivered_records_total",
+            _C,
+            (),
+            "Records that this broker has delivered from waiting rooms to their targets.",
+        ),
+        Metric(
+            "quorate_delay_refused_records_total",
+            _C,
+            (),
+            "Records of waiting rooms that their targets have refused. The broker's log and "
+            "`quorate delay describe` name them.",
+        ),
         _alias("kafka_network_requestmetrics_requests_total", _REQUESTS, ("request",)),
         _alias("kafka_network_requestmetrics_errors_total", _ERRORS, ("request", "error")),
         _alias("kafka_server_fetchsessioncache_numincrementalfetchsessions", _SESSIONS),
@@ -563,8 +588,8 @@ CLUSTER = Section(
             _G,
             ("cause",),
             "The warnings of `quorate cluster status` that this broker finds: certificate_expires, "
-            "former_address, old_copy and duplicate_node_id. majority_in_one_rack counts "
-            "partitions and the metadata quorum, on the controller.",
+            "former_address, old_copy, duplicate_node_id and waiting_room_stuck. "
+            "majority_in_one_rack counts partitions and the metadata quorum, on the controller.",
         ),
         Metric("quorate_ready", _G, (), "1 while /readyz returns 200."),
         Metric(

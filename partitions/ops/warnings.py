@@ -11,6 +11,9 @@ from partitions.ops.health import CertificateExpiry
 from raftlog.engine.network.certificates import EXPIRES_SOON
 from raftlog.engine.network.identities import Refusal
 
+ROOMS_MAX = 20
+"""Warnings about waiting rooms that a broker tells."""
+
 
 class Cause(Enum):
     """The values are labels of a metric."""
@@ -20,6 +23,7 @@ class Cause(Enum):
     FORMER_ADDRESS = "former_address"
     OLD_COPY = "old_copy"
     TWIN = "duplicate_node_id"
+    ROOM = "waiting_room_stuck"
 
 
 class HealthWarning(NamedTuple):
@@ -53,6 +57,12 @@ def of_addresses(node: int, former: Mapping[int, str]) -> Iterator[HealthWarning
             f"broker {node}: its settings have broker {moved} at the former address {address}; "
             "correct controller.quorum.voters or controller.quorum.bootstrap.servers",
         )
+
+
+def of_rooms(problems: Iterable[tuple[str, str]]) -> Iterator[HealthWarning]:
+    """For the waiting rooms that cannot deliver, by name, with the reasons."""
+    for topic, problem in sorted(set(problems))[:ROOMS_MAX]:
+        yield HealthWarning(Cause.ROOM, f"the records of {topic} wait, because {problem}")
 
 
 def of_refusals(refusals: Iterable[tuple[int, Refusal]]) -> Iterator[HealthWarning]:

@@ -97,6 +97,19 @@ class DiskUsage(NamedTuple):
     replicas: tuple[ReplicaOnDisk, ...]
 
 
+class WaitingRoom(Protocol):
+    """What the replica of a waiting room has in addition (`partitions.delays`)."""
+
+    def stamp(self, batch: memoryview) -> int:
+        """Write the leader's clock into a new batch, and return it. Raises KafkaError."""
+
+    def kept_from(self) -> int:
+        """Retention must not remove this offset or later ones."""
+
+    def close(self) -> None:
+        """The replica is deleted or offline."""
+
+
 class Replica(Protocol):
     """One partition's replica on this broker. Offsets are Kafka's, in records."""
 
@@ -253,6 +266,12 @@ class Replica(Protocol):
     def epoch_at(self, offset: int) -> int:
         """The leader epoch of the record at `offset`; the latest epoch for the log's end, and
         NO_EPOCH if it is unknown."""
+
+    room: WaitingRoom | None
+
+    def append_delivered(self, batch: memoryview, on_done: Callable[[AppendOutcome], None]) -> int:
+        """Append a waiting room's batch, unless the log has this step or a later one. Returns the
+        room's last step here; `on_done` runs later, when that is committed. Raises KafkaError."""
 
     def append_imported(
         self, batches: Sequence[bytearray], on_done: Callable[[AppendOutcome], None]

@@ -147,6 +147,8 @@ class ReplicaManager:
         )
         """Called when the assignment of a partition that is led here has changed, and for every
         partition after `on_leadership`."""
+        self.on_room: Callable[[PartitionReplica], None] = lambda replica: None
+        """Called when a replica of a waiting room starts, or gets other settings."""
         self._is_current, self._was_current = is_current, False
         self._removing: Counter[int] = Counter()
         """Groups whose directories are not removed yet. They cannot be created again before."""
@@ -516,6 +518,8 @@ class ReplicaManager:
         )
         self.catch_up.limit(replica.group_handle, replica.partition, replica.config)
         self._register(group, replica)
+        if replica.config.delay_target_topic:
+            self.on_room(replica)
 
     def _remove(self, group: int) -> None:
         if group in self.replicas or group in self.offline or group in self.postponed:
@@ -588,6 +592,8 @@ class ReplicaManager:
                 replica.config = config
                 if partition.group in self._engine.groups:
                     self.catch_up.limit(replica.group_handle, replica.partition, config)
+                    if config.delay_target_topic:
+                        self.on_room(replica)
 
     # --- helpers
 
@@ -651,7 +657,9 @@ class ReplicaManager:
     def _retain(self, replica: PartitionReplica, now_ms: int) -> None:
         if replica.is_leader or self._guard.full:
             target = replica.log.retention_target(now_ms, replica.high_watermark)
-            if target is not None:
+            if target is not None and replica.room is not None:
+                target = min(target, replica.room.kept_from())
+            if target is not None and target > replica.log_start_offset:
                 replica.trim_to(target)
                 if self._guard.full:
                     replica.trim_here(target)

@@ -36,6 +36,7 @@ from partitions.replicas.interface import (
     EpochEnd,
     TimestampedOffset,
     TrimOutcome,
+    WaitingRoom,
 )
 from partitions.replicas.min_insync import InsyncGate, above_majority, has_one_voter
 from partitions.replicas.offline import storage_error
@@ -50,7 +51,14 @@ from partitions.storage.reading import TimeSearch
 from partitions.storage.remote.objects import Upload
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.storage.remote.tier import DropRemote, LocalTrim, Uploaded
-from partitions.storage.states.controls import encode_clock, encode_tiering, encode_trim
+from partitions.storage.states.controls import (
+    Note,
+    encode_clock,
+    encode_note,
+    encode_tiering,
+    encode_trim,
+)
+from partitions.storage.states.deliveries import step_of
 from raftlog.core import ProgressState
 from raftlog.engine import Group, Outcome
 from raftlog.engine.group import SnapshotSink
@@ -60,6 +68,10 @@ from raftlog.seams import Reactor
 from raftlog.types import Buffer, Entry, EntryKind, Role, SnapshotMeta
 
 OnAppend = Callable[[AppendOutcome], None]
+
+
+def _tell_if_done(on_done: Callable[[bool], None], result: Outcome) -> None:
+    on_done(result is Outcome.DONE)
 
 
 class PartitionReplica:
@@ -74,6 +86,7 @@ class PartitionReplica:
         "leader_epoch",
         "log",
         "partition",
+        "room",
         "topic",
         "topic_id",
         "traffic",
@@ -110,6 +123,7 @@ class PartitionReplica:
         self.leader_epoch = -1
         self.high_watermark = max(log.log_start_offset, log.snapshot().position.offset)
         self.traffic = Traffic()
+        self.room: WaitingRoom | None = None
         self.group_handle: Group
         self._reactor = reactor
         self._insync = insync
@@ -173,11 +187,7 @@ class PartitionReplica:
     ) -> AppendOutcome | None:
         self._check_leader()
         if self.config.import_source:
-            raise KafkaError(
-                ErrorCode.POLICY_VIOLATION,
-                f"{self.topic} is being filled from a backup or another cluster, and takes no "
-                "producers until the restore ends or `quorate mirror promote` opens it",
-            )
+            raise self._being_filled()
         # With only one replica, clients may read a record as soon as it is acknowledged.
         waits = acks == -1 or (acks == 1 and has_one_voter(self.group_handle))
         wanted = self.config.min_insync_replicas if acks == -1 else 1
@@ -189,13 +199,55 @@ class PartitionReplica:
                 return self._answer_duplicate(duplicate, wanted, on_done if waits else None)
         self._guard.take(len(batch))
         append_time = NO_TIMESTAMP
-        if self.config.message_timestamp_type == "LogAppendTime":
-            append_time = self._reactor.wall_ms()
-            set_append_time(batch, append_time)
+        if self.room is not None or self.config.message_timestamp_type == "LogAppendTime":
+            append_time = self._set_time(batch)
             header = parse_header(batch)
         outcome = self._write(batch, header, append_time, wanted, on_done if waits else None)
         self.traffic.came(header.last_offset_delta + 1, len(batch))
         return None if waits else outcome
+
+    def _being_filled(self) -> KafkaError:
+        return KafkaError(
+            ErrorCode.POLICY_VIOLATION,
+            f"{self.topic} is being filled from a backup or another cluster, and takes no "
+            "producers until the restore ends or `quorate mirror promote` opens it",
+        )
+
+    def _set_time(self, batch: memoryview) -> int:
+        if self.room is not None:
+            return self.room.stamp(batch)
+        now_ms = self._reactor.wall_ms()
+        set_append_time(batch, now_ms)
+        return now_ms
+
+    def append_delivered(self, batch: memoryview, on_done: OnAppend) -> int:
+        self._check_leader()
+        if self.config.import_source:
+            raise self._being_filled()
+        wanted = self.config.min_insync_replicas
+        if wanted > 1:
+            self._insync.check(self.group_handle, wanted)
+        header = parse_header(batch)
+        step = step_of(header.producer_epoch, header.base_sequence)
+        mark = self.log.producers.delivered(header.producer_id)
+        if step <= mark:
+            outcome = AppendOutcome(ErrorCode.NONE, NO_OFFSET, NO_TIMESTAMP, NO_OFFSET)
+            end_offset = self.last_batch_of(header.producer_id) + 1
+            self._answer_when_committed(end_offset, wanted, outcome, on_done)
+            return mark
+        self._guard.take(len(batch))
+        if self.room is not None or self.config.message_timestamp_type == "LogAppendTime":
+            self._set_time(batch)
+        self._write(batch, parse_header(batch), NO_TIMESTAMP, wanted, on_done)
+        self.traffic.came(header.records_count, len(batch))
+        return step
+
+    def write_note(self, kind: int, data: bytes, on_done: Callable[[bool], None] | None) -> None:
+        """Propose a note. `on_done` runs once, later: True if it is committed. Raises
+        KafkaError."""
+        self._check_leader()
+        done = None if on_done is None else partial(_tell_if_done, on_done)
+        self._propose(EntryKind.CONTROL, 0, encode_note(Note(kind, data)), done)
 
     def append_imported(self, batches: Sequence[bytearray], on_done: OnAppend) -> None:
         self._check_leader()
@@ -389,14 +441,15 @@ class PartitionReplica:
     def expire_producers(self, now_ms: int) -> None:
         """Propose a clock entry if one is due; ignored if this replica cannot."""
         log = self.log
-        if len(log.producers):
+        if log.producers.may_expire():
             clock = log.states.expiry.wanted(now_ms, log.end, log.config.producer_expiration_ms)
             if clock is not None:
                 self._offer(encode_clock(clock))
 
     def _offer(self, control: bytes) -> None:
-        """Propose a CONTROL entry that the next check would propose again."""
-        if self.is_leader and not self.log.states.controls:
+        """Propose a CONTROL entry that the next check would propose again. A busy waiting room
+        always has notes under way."""
+        if self.is_leader and (self.room is not None or not self.log.states.controls):
             with suppress(NotLeader, Overloaded, GroupOffline):
                 self.group_handle.propose(EntryKind.CONTROL, 0, control)
 
@@ -513,8 +566,13 @@ class PartitionReplica:
 
     def retire(self) -> None:
         """The topic was deleted: stop serving and notify watchers."""
+        self._close_room()
         self._resign()
         self._watchers.wake()
+
+    def _close_room(self) -> None:
+        if self.room is not None:
+            self.room.close()
 
     def _resign(self) -> None:
         if self.is_leader:
@@ -641,6 +699,7 @@ class PartitionReplica:
 
     def offline(self, reason: str) -> None:
         """The group is offline: notify watchers later in the pass."""
+        self._close_room()
         self._resign()
         self._failed(self, reason)
         self._reactor.call_soon(self._watchers.wake)

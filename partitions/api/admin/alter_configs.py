@@ -9,18 +9,22 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from typing import TypeVar
+from functools import partial
+from typing import Any, TypeVar
 
 from metadata.cluster.decisions import ConfigOperation
 from metadata.quorum.controller_operations import ALTER_CONFIGS
+from metadata.settings.delays import DELAY_TARGET
 from partitions.api.admin import tiering_as_settings
 from partitions.api.admin.list_config_resources import ResourceKind
 from partitions.api.admin.loggers import Config, alter_loggers, check_this_broker
+from partitions.api.admin.new_rooms import require_rights
 from partitions.api.admin.services import AdminServices
-from partitions.api.framework.context import Answer, R, RequestContext
-from partitions.api.framework.controller_calls import Items
+from partitions.api.framework.context import Answer, CancellablePending, R, RequestContext, guarded
+from partitions.api.framework.controller_calls import Items, fail
 from partitions.api.framework.gather import TIMEOUT_MS_MAX
 from partitions.errors import ErrorCode, KafkaError
+from partitions.pending import Pending
 from partitions.security import CLUSTER, Operation, group_resource, topic_resource
 from partitions.wire import alter_configs, incremental_alter_configs
 
@@ -87,6 +91,8 @@ def _items(
                 items.answers.append(answer)
                 continue
             _check(services, context, kind, name, replace=replace)
+            if kind == ResourceKind.TOPIC:
+                require_rights(services, context, name, _given(resource.configs))
             subject = _subject(kind, name, resource.configs)
             if kind == ResourceKind.BROKER_LOGGER:
                 check_this_broker(services, name)
@@ -102,6 +108,10 @@ def _items(
         except KafkaError as error:
             items.refuse(answer, error.code, error.message)
     return items
+
+
+def _given(configs: Sequence[Config]) -> list[tuple[str, str | None]]:
+    return [(c.name, c.value) for c in configs if _operation(c) is not ConfigOperation.DELETE]
 
 
 def _subject(kind: int, name: str, configs: Sequence[Config]) -> str:
@@ -149,7 +159,39 @@ def _forward(
     services: AdminServices, context: RequestContext, request: _Request, items: Items[_A], body: R
 ) -> Answer[R]:
     extra = {"validate_only": request.validate_only}
-    return services.calls.forward(context, ALTER_CONFIGS, extra, items, body, TIMEOUT_MS_MAX)
+    forward = partial(
+        services.calls.forward, context, ALTER_CONFIGS, extra, items, body, TIMEOUT_MS_MAX
+    )
+    unchecked = {item["name"] for item in items.asked if _names_target(item)}
+    if not unchecked:
+        return forward()
+    pending = CancellablePending[R]()
+
+    def checked(name: str, error: KafkaError | None) -> None:
+        unchecked.remove(name)
+        if error is not None:
+            at = [_names_target(item) and item["name"] == name for item in items.asked].index(True)
+            fail(items.open[at], error.code, error.message)
+            del items.open[at], items.asked[at], items.subjects[at]
+        if not unchecked and not pending.done:
+            answer = forward()
+            if isinstance(answer, Pending):
+                answer.then(pending.resolve)
+            else:
+                pending.resolve(body)
+
+    for name in sorted(unchecked):
+        done = guarded(context, partial(checked, name))
+        services.new_rooms.check(name, not request.validate_only, done)
+    return pending
+
+
+def _names_target(item: Mapping[str, Any]) -> bool:
+    """Would this item for the controller make a topic a waiting room?"""
+    return item["type"] == ResourceKind.TOPIC and any(
+        operation == ConfigOperation.SET.value and name == DELAY_TARGET and (value or "").strip()
+        for operation, name, value in item["changes"]
+    )
 
 
 def _result(result: type[_A], resource: _Resource, code: ErrorCode, message: str | None) -> _A:

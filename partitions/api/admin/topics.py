@@ -17,6 +17,7 @@ from metadata.cluster.image import Topic
 from metadata.quorum.controller_operations import CREATE_PARTITIONS, CREATE_TOPICS, DELETE_TOPICS
 from metadata.settings import ConfigSource
 from metadata.settings.tiering import RESTORE_FROM
+from partitions.api.admin.new_rooms import require_rights
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.framework.controller_calls import (
@@ -74,6 +75,7 @@ def _check_create(
     if any(config.name == RESTORE_FROM and config.value for config in topic.configs):
         # It gives access to the records of every topic in the store.
         services.access.require(context, Operation.ALTER, CLUSTER)
+    require_rights(services, context, topic.name, [(c.name, c.value) for c in topic.configs])
     if topic.assignments and (
         topic.num_partitions != BY_DEFAULT or topic.replication_factor != BY_DEFAULT
     ):

@@ -1,15 +1,16 @@
 """The checks of a produced batch that need its records: their form, keys and timestamps.
 
 Usually the header is trusted, and no record is decoded. They are decoded if the topic is compacted
-or checks schemas, with `log.record.validation=records`, and if the header's timestamps are unset or
-out of the topic's range. The header then gets the true maximum, as in Kafka, and a refusal names
-the records (KIP-467).
+or checks schemas, if it is a waiting room, with `log.record.validation=records`, and if the
+header's timestamps are unset or out of the topic's range. The header then gets the true maximum,
+as in Kafka, and a refusal names the records (KIP-467).
 """
 
 from __future__ import annotations
 
 from metadata.settings import TopicConfig
 from partitions.api.data.recompression import EXPANDED_BYTES_MAX
+from partitions.delays.batches import check_times
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import BatchHeader, encode_batch, parse_header, set_create_time
 from partitions.records.compression import decompress, has_linked_blocks
@@ -32,7 +33,7 @@ _EXPANDED_RECORD_BYTES = 80
 """Decompressed bytes that count as one record."""
 _TIMESTAMP_MIN = -(2**62)
 """Compaction stores a timestamp as its distance from another one, in 64 bits."""
-_NO_KEY = "has no key, and the topic is compacted (cleanup.policy)"
+NO_KEY = "has no key, and the topic is compacted (cleanup.policy)"
 
 
 class RecordsRefused(KafkaError):
@@ -84,9 +85,10 @@ class RecordChecks:
         has_schemas = (
             config.confluent_value_schema_validation or config.confluent_key_schema_validation
         )
-        needed = is_required = self._always or config.compacts or has_schemas
+        is_room = config.delay_target_topic != ""
+        needed = is_required = self._always or config.compacts or has_schemas or is_room
         accepted = None
-        if config.message_timestamp_type == "CreateTime":
+        if config.message_timestamp_type == "CreateTime" and not is_room:
             accepted = range(
                 max(now_ms - config.message_timestamp_before_max_ms, _TIMESTAMP_MIN),
                 min(now_ms + config.message_timestamp_after_max_ms, TIMESTAMP_MAX) + 1,
@@ -105,6 +107,8 @@ class RecordChecks:
                 raise
             return _by_header(batch, header, accepted, now_ms)
         self._check_records(header, found, config.compacts, accepted)
+        if is_room:
+            check_times(data, header.records_count, now_ms, config.delay_max_ms)
         if has_schemas:
             self.starts = Starts(data, found)
         if found.misnumbered:
@@ -155,7 +159,7 @@ class RecordChecks:
                 if base + delta not in accepted and base + delta != NO_TIMESTAMP
             }
         keyless = found.keyless if needs_keys else []
-        reasons.update(dict.fromkeys(keyless, _NO_KEY))
+        reasons.update(dict.fromkeys(keyless, NO_KEY))
         if reasons:
             only_keys = len(reasons) == len(keyless)
             code = ErrorCode.INVALID_RECORD if only_keys else ErrorCode.INVALID_TIMESTAMP

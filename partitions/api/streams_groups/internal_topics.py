@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from metadata.cluster.image import MetadataImage
+from metadata.settings.delays import DELAY_TARGET
 from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.framework.context import RequestContext, guarded
 from partitions.api.framework.controller_calls import ControllerCalls
@@ -51,6 +52,9 @@ class StreamsTopics:
             ]
             if denied:
                 return f"; the client may not create {', '.join(denied[:SHOWN])}"
+        rooms = [topic.name for topic in topics if DELAY_TARGET in dict(topic.configs)]
+        if rooms:
+            return f"; an internal topic cannot be a waiting room: {', '.join(rooms[:SHOWN])}"
         now_us = services.reactor.now_us()
         refused = {
             topic.name: self._refused[topic.name][0]

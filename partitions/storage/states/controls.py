@@ -2,7 +2,8 @@
 
 A trim moves the log start up to an offset: retention and DeleteRecords propose them. A clock entry
 has the leader's time (see `expiry`); it needs feature level 5. Three more kinds change the
-remote tier (`partitions.storage.remote.tier`), and need feature level 7.
+remote tier (`partitions.storage.remote.tier`), and need feature level 7. A note has the
+state of a waiting room (`partitions.delays.notes`), and needs level 8.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from raftlog.types import Buffer, Entry
 _TRIM = Struct(">BBQ")
 _CLOCK = Struct(">BBqQ")
 _VERSION = 1
-_TRIM_KIND, _CLOCK_KIND, _UPLOADED_KIND, _LOCAL_TRIM_KIND, _DROP_KIND = range(1, 6)
+_TRIM_KIND, _CLOCK_KIND, _UPLOADED_KIND, _LOCAL_TRIM_KIND, _DROP_KIND, _NOTE_KIND = range(1, 7)
 MARKS_MAX = 64
 """Clock entries that are remembered until they expire."""
 
@@ -39,7 +40,19 @@ class Clock(NamedTuple):
     """Producers whose last batch is below this offset are forgotten."""
 
 
-Control = Trim | Clock | TierControl
+class Note(NamedTuple):
+    """Data that the log keeps for a higher layer, until a later note of its kind replaces it."""
+
+    kind: int
+    data: bytes
+
+
+Control = Trim | Clock | Note | TierControl
+
+
+def encode_note(note: Note) -> bytes:
+    """The payload of a note."""
+    return bytes((_VERSION, _NOTE_KIND, note.kind)) + note.data
 
 
 def encode_trim(log_start_offset: int) -> bytes:
@@ -63,7 +76,7 @@ def encode_tiering(control: TierControl) -> bytes:
 
 def is_tiering(payload: Buffer) -> bool:
     """Is this valid payload about the remote tier?"""
-    return payload[1] >= _UPLOADED_KIND
+    return _UPLOADED_KIND <= payload[1] <= _DROP_KIND
 
 
 def decode_control(payload: Buffer) -> Control:
@@ -77,6 +90,8 @@ def decode_control(payload: Buffer) -> Control:
         return LocalTrim(_TRIM.unpack(payload)[2])
     if head == (_TRIM.size, _VERSION, _DROP_KIND):
         return DropRemote(_TRIM.unpack(payload)[2])
+    if head[1:] == (_VERSION, _NOTE_KIND) and len(payload) > 2:
+        return Note(payload[2], bytes(payload[3:]))
     if head[1:] == (_VERSION, _UPLOADED_KIND):
         try:
             segments = decode_page(bytes(payload[_TRIM.size :]))
@@ -96,7 +111,8 @@ def spent_controls(controls: Sequence[tuple[int, int, Buffer]]) -> set[int]:
     clocks = [(each.expired_below, at, base) for at, base, each in found if isinstance(each, Clock)]
     expired_below, expiring, _ = max(clocks, default=(0, 0, 0))
     marks = [index for _, index, offset in clocks if offset > expired_below or index > expiring]
-    needed = {max(trims, default=(0, 0))[1], expiring, *marks[-MARKS_MAX:]}
+    notes = {each.kind: index for index, _, each in found if isinstance(each, Note)}
+    needed = {max(trims, default=(0, 0))[1], expiring, *marks[-MARKS_MAX:], *notes.values()}
     return {index for index, _, _ in controls} - needed
 
 

@@ -12,7 +12,8 @@ batches in the log: the table always covers the log up to its end (also after re
 and snapshots), and trims do not change it.
 
 The table is limited by `producers_max`, and by inactivity (see `expiry`). Producers are dropped
-only at entries, never by a replica's own clock.
+only at entries, never by a replica's own clock. Those that stand for waiting rooms never expire
+(see `deliveries`).
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ from typing import NamedTuple
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import BatchHeader
 from partitions.storage.errors import InvalidProducerEpoch, OutOfOrderSequence
+from partitions.storage.states.deliveries import ROOM_ID_BITS, ROOM_ID_PREFIX, step_of
 
 BATCHES_KEPT = 5
 """Kafka clients have at most five requests in flight (KIP-98)."""
@@ -125,6 +127,17 @@ class ProducerTable:
         """(producer id, state) of all known producers."""
         return self._states.items()
 
+    def delivered(self, producer_id: int) -> int:
+        """The last step of the waiting room with this producer id; 0 if there is none."""
+        state = self._states.get(producer_id)
+        if state is None or not state.batches:
+            return 0
+        return step_of(state.epoch, state.batches[-1].base_sequence)
+
+    def may_expire(self) -> bool:
+        """Is there any producer but waiting rooms?"""
+        return any(not _is_room(producer) for producer in self._states)
+
     # --- before the append
 
     def check(self, header: BatchHeader) -> Accepted | Duplicate:
@@ -132,6 +145,8 @@ class ProducerTable:
 
         Raises InvalidProducerEpoch, OutOfOrderSequence.
         """
+        if header.producer_id >> ROOM_ID_BITS == ROOM_ID_PREFIX:
+            raise _reserved(header.producer_id)
         state = self._states.get(header.producer_id)
         epoch, base = header.producer_epoch, header.base_sequence
         if state is None:
@@ -162,6 +177,8 @@ class ProducerTable:
         Raises InvalidProducerEpoch or TRANSACTION_COORDINATOR_FENCED for a marker that was delayed
         and does not belong to the producer's present transaction.
         """
+        if end.producer_id >> ROOM_ID_BITS == ROOM_ID_PREFIX:
+            raise _reserved(end.producer_id)
         state = self._states.get(end.producer_id)
         if state is None:
             return True
@@ -227,9 +244,10 @@ class ProducerTable:
 
     def _drop_silent(self) -> list[tuple[int, ProducerState]]:
         """The table is full: drop the least recently active quarter, by offset; those with an open
-        transaction last."""
+        transaction last, but for waiting rooms."""
         order = sorted(
-            self._states.items(), key=lambda item: (item[1].in_transaction, item[1].offset)
+            self._states.items(),
+            key=lambda item: (_is_room(item[0]), item[1].in_transaction, item[1].offset),
         )
         gone = order[: max(1, self._max // 4)]
         for producer, _ in gone:
@@ -242,7 +260,7 @@ class ProducerTable:
         self._states = {
             producer: state
             for producer, state in self._states.items()
-            if state.offset >= offset or state.in_transaction
+            if state.offset >= offset or state.in_transaction or _is_room(producer)
         }
 
     # --- truncation
@@ -289,6 +307,15 @@ class ProducerTable:
         self._undo.clear()
         self._ahead.clear()
         self._lost = offset
+
+
+def _is_room(producer_id: int) -> bool:
+    return producer_id >> ROOM_ID_BITS == ROOM_ID_PREFIX
+
+
+def _reserved(producer_id: int) -> KafkaError:
+    text = f"producer id {producer_id} is reserved for the deliveries of waiting rooms"
+    return KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING, text)
 
 
 def _take_back(states: dict[int, ProducerState], undo: _Undo) -> None:

@@ -118,6 +118,8 @@ def _own_requests(m: Any) -> dict[int, Any]:
         21006: lambda: m.ImportBatchesRequest(
             topics=[m.ImportTopic(name="t", partitions=[m.ImportPartition(end=5, log_start=2)])]
         ),
+        21009: lambda: m.DescribeDelaysRequest(topic="t", max_records=1),
+        21010: lambda: m.CancelDelayedRequest(topic="t", offsets=[1]),
         21007: lambda: m.ExportScramCredentialsRequest(),  # noqa: PLW0108
         21008: lambda: m.ImportScramCredentialsRequest(
             credentials=[

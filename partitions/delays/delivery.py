@@ -1,0 +1,399 @@
+"""The leader of a room's partition delivers its records, one step at a time.
+
+1. It takes the records that are due, and finds those that the target would refuse.
+2. It commits a *plan* to the room's log: step n consists of these records.
+3. It sends them as one batch with the number n, until the target's leader has committed it. That
+   leader appends no batch whose number is not above its log's mark.
+4. The next note says that they are done. Usually that is the plan of the next step.
+
+A new leader finds the last plan in the log, and sends the same records with the same number. So
+it does not matter whose call arrives, or how often. Cancellations are notes of the same log: one
+before the plan takes its record out, and one after it is too late.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Final, NamedTuple, Protocol
+
+from partitions.delays import notes
+from partitions.delays.index import Due, DueIndex, Waiting
+from partitions.delays.notes import Plan, Refusal, Step
+from partitions.delays.progress import Key, Progress
+from partitions.errors import ErrorCode, KafkaError
+from partitions.records import HEADER_BYTES
+from partitions.replicas.replica import PartitionReplica
+from raftlog.boundary import Duty
+from raftlog.errors import ReadFailed, WouldBlock
+from raftlog.logs import get_logger
+from raftlog.seams import Reactor
+
+log = get_logger()
+
+STEP_RECORDS_MAX: Final = 2000
+STEP_BYTES_MAX: Final = 512 * 1024
+CANCELLED_MAX: Final = 10_000
+"""Cancelled records of a partition whose time has not come."""
+CANCELLED_KEPT: Final = 1000
+"""Others are remembered while there are fewer in all, so that a repeated request is answered
+alike."""
+GAP_US: Final = 20_000
+"""The least time between the starts of two steps, unless records are left over."""
+CONCLUDE_US: Final = 200_000
+"""If no step follows within this time, a note says that the last one is done."""
+SLEEP_MAX_US: Final = 500_000
+"""The wall clock may jump while records wait."""
+AGAIN_US: Final = 20_000
+"""The first pause after a failure; it doubles with each."""
+AGAIN_MAX_US: Final = 1_000_000
+PATIENCE_US: Final = 5_000_000
+"""Failures are reported when they last longer: a new leader is found sooner."""
+_RECORD_BYTES: Final = 9
+"""The most that a batch needs for a record besides its body."""
+
+
+class Target(NamedTuple):
+    """A partition to which records can be sent."""
+
+    group: int
+    bytes_max: int
+    """Its largest batch."""
+
+
+class Targets(Protocol):
+    """The targets' partitions, on whichever brokers they are. Each `done` is called once, at once
+    or within a bounded time."""
+
+    def find(self, room: PartitionReplica) -> Target:
+        """Raises KafkaError with a reason that tells an operator what to do."""
+
+    def is_deleted(self, group: int) -> bool:
+        """False if this broker's metadata may only be too old to have it."""
+
+    def screen(
+        self,
+        group: int,
+        records: list[Waiting],
+        done: Callable[[dict[int, str] | KafkaError], None],
+    ) -> None:
+        """Find the records that the target refuses: reasons by offset."""
+
+    def send(
+        self,
+        group: int,
+        room_id: bytes,
+        number: int,
+        bodies: list[bytes],
+        time_ms: int,
+        done: Callable[[int | KafkaError], None],
+    ) -> None:
+        """Append the batch of a step, unless the target has it. `done` gets the committed mark."""
+
+
+@dataclass(slots=True)
+class Totals:
+    """Records since the broker's start."""
+
+    delivered: int = 0
+    refused: int = 0
+
+
+@dataclass(slots=True)
+class _Batch:
+    """The records of the present plan."""
+
+    bodies: list[bytes] = field(default_factory=list)
+    is_whole: bool = False
+    read_to: Key | None = None
+
+
+class Delivery:
+    """One leadership of one partition. Its notes count from their proposal on, because whatever
+    depends on one is committed after it."""
+
+    def __init__(
+        self,
+        *,
+        reactor: Reactor,
+        replica: PartitionReplica,
+        index: DueIndex,
+        targets: Targets,
+        totals: Totals,
+    ) -> None:
+        """All of the replica's log must be committed and applied, as far as it has notes."""
+        self.epoch = replica.leader_epoch
+        self._reactor = reactor
+        self._replica = replica
+        self._index = index
+        self._targets = targets
+        self._totals = totals
+        found = replica.log.states.notes
+        self._step = notes.decode_step(found.get(notes.STEP))
+        self.cancelled = notes.decode_cancelled(found.get(notes.CANCELLED))
+        self.refusals = notes.decode_refusals(found.get(notes.REFUSED))
+        self._batch = None if self._step.plan is None else _Batch()
+        """None if there is no plan, or the target has its batch."""
+        self._duty = Duty(reactor, "delivery of delayed records", self._turn)
+        self._is_busy = self._is_closed = False
+        self._began_us = self._not_before_us = self._failed_us = self._failures = 0
+        self._failure = ""
+        self._is_logged = False
+        index.advance(self._step.done)
+        self.wake()
+
+    @property
+    def is_current(self) -> bool:
+        """Does the leadership last?"""
+        replica = self._replica
+        return not self._is_closed and replica.is_leader and replica.leader_epoch == self.epoch
+
+    @property
+    def problem(self) -> str:
+        """Why records are not delivered; empty if there is no lasting reason."""
+        try:
+            self._targets.find(self._replica)
+        except KafkaError as error:
+            return error.message
+        return self._failure if self._is_logged else self._index.problem
+
+    def wake(self) -> None:
+        """There may be something new to do."""
+        if not self._is_busy and not self._is_closed:
+            self._duty.after(max(0, self._not_before_us - self._reactor.now_us()))
+
+    def close(self) -> None:
+        """The leadership has ended."""
+        self._is_closed = True
+        self._duty.cancel()
+
+    # --- turns
+
+    def _turn(self) -> None:
+        if self._is_busy or not self.is_current:
+            return
+        try:
+            if self._batch is None:
+                self._begin()
+            else:
+                self._send(self._batch)
+        except KafkaError as error:
+            self._failed(error.message)
+        except WouldBlock as blocked:
+            blocked.wait(self._await(self._read_ended))
+        except Exception:
+            self._is_busy = False  # The duty tries again.
+            raise
+
+    def _await(self, then: Callable[..., None]) -> Callable[..., None]:
+        """No turn is taken until the result is called."""
+        self._is_busy = True
+        return self._duty.later(partial(self._resume, then))
+
+    def _resume(self, then: Callable[..., None], result: object) -> None:
+        self._is_busy = False
+        if not self.is_current:
+            return
+        if isinstance(result, KafkaError):
+            self._failed(result.message)
+            return
+        try:
+            then(result)
+        except KafkaError as error:
+            self._failed(error.message)
+
+    def _read_ended(self, failure: ReadFailed | None) -> None:
+        if failure is None:
+            self._turn()
+        else:
+            self._failed(f"its records cannot be read: {failure}")
+
+    def _failed(self, reason: str) -> None:
+        now_us = self._reactor.now_us()
+        if not self._failures:
+            self._failed_us = now_us
+        self._not_before_us = now_us + min(AGAIN_US << min(self._failures, 16), AGAIN_MAX_US)
+        self._is_busy, self._failure = False, reason
+        self._failures += 1
+        if not self._is_logged and now_us - self._failed_us >= PATIENCE_US:
+            self._is_logged = True
+            log.error("delayed records cannot be delivered, and wait", **self._place, reason=reason)
+        self.wake()
+
+    def _solved(self) -> None:
+        if self._is_logged:
+            log.info("delayed records are delivered again", **self._place)
+        self._failures, self._is_logged = 0, False
+
+    @property
+    def _place(self) -> dict[str, object]:
+        return {"topic": self._replica.topic, "partition": self._replica.partition}
+
+    # --- planning a step
+
+    def _begin(self) -> None:
+        now_ms, now_us = self._reactor.wall_ms(), self._reactor.now_us()
+        next_ms, plan = self._index.next_due_ms(), self._step.plan
+        is_due = next_ms is not None and next_ms <= now_ms
+        if plan is not None and (self._failures or not is_due):
+            if now_us - self._began_us >= CONCLUDE_US:
+                self._note_step(Step(self._step.number, plan.after), self._noted)
+                return
+        if not is_due:
+            self._solved()
+            sleep_us = SLEEP_MAX_US if plan is None else CONCLUDE_US
+            if next_ms is not None:
+                self._duty.after(min(1000 * (next_ms - now_ms), sleep_us))
+            elif plan is not None:
+                self._duty.after(sleep_us)
+            return
+        target = self._targets.find(self._replica)
+        bytes_max = min(target.bytes_max, STEP_BYTES_MAX)
+        due = self._index.due(now_ms, STEP_RECORDS_MAX, bytes_max)
+        if due is None or not due.records:
+            self._duty.after(GAP_US)
+            return
+        due = due._replace(records=_fitting(due.records, bytes_max))
+        is_behind = due.records[-1].due_ms < now_ms - GAP_US // 1000
+        self._began_us = now_us
+        self._not_before_us = 0 if is_behind else now_us + GAP_US
+        wanted = [each for each in due.records if each.offset not in self.cancelled]
+        screened = self._await(partial(self._plan, target.group, due, now_ms))
+        self._targets.screen(target.group, wanted, screened)
+
+    def _plan(self, group: int, due: Due, now_ms: int, reasons: dict[int, str]) -> None:
+        wanted = [each for each in due.records if each.offset not in self.cancelled]
+        refused = [
+            Refusal(each.offset, each.due_ms, reasons[each.offset][: notes.REASON_CHARACTERS_MAX])
+            for each in wanted
+            if each.offset in reasons
+        ]
+        if refused:
+            self._refuse(refused)
+        bodies = [each.body for each in wanted if each.offset not in reasons]
+        # The log may have lost all notes to retention, but its indices never begin anew.
+        number = max(self._step.number, self._replica.log.last().index) + 1
+        offsets = tuple([each.offset for each in refused])
+        plan = Plan(group, now_ms, due.progress(), due.records[-1][:2], offsets)
+        self._note_step(Step(number, due.before, plan), self._noted)
+        self._batch = _Batch(bodies, is_whole=True)
+
+    def _refuse(self, refused: list[Refusal]) -> None:
+        refusals = self.refusals.with_more(refused)
+        self._replica.write_note(notes.REFUSED, notes.encode_refusals(refusals), None)
+        self.refusals = refusals
+        self._totals.refused += len(refused)
+        log.warning(
+            "the target refuses delayed records",
+            **self._place,
+            offsets=" ".join([str(each.offset) for each in refused]),
+            reason=refused[0].reason,
+        )
+
+    def _note_step(self, step: Step, then: Callable[[bool], None]) -> None:
+        self._replica.write_note(notes.STEP, notes.encode_step(step), self._await(then))
+        self._step = step
+
+    def _noted(self, is_committed: bool) -> None:
+        if is_committed:
+            self._turn()
+        else:
+            self.close()
+
+    # --- carrying it out
+
+    def _send(self, batch: _Batch) -> None:
+        plan = self._step.plan
+        assert plan is not None
+        if self._targets.is_deleted(plan.group):
+            self._abandon(self._step.number)
+        elif not batch.is_whole:
+            self._read_again(plan, batch)
+        elif not batch.bodies:
+            self._sent(plan, batch, self._step.number)
+        else:
+            time_ms = max(plan.time_ms, self._reactor.wall_ms())
+            sent = self._await(partial(self._sent, plan, batch))
+            room_id, number = self._replica.topic_id, self._step.number
+            self._targets.send(plan.group, room_id, number, batch.bodies, time_ms, sent)
+
+    def _read_again(self, plan: Plan, batch: _Batch) -> None:
+        """Read some more records of the plan of an earlier leader."""
+        counts, page = self._index.counts(plan.time_ms), None
+        if counts and self._replica.last_stable_offset - counts.unread >= plan.after.horizon:
+            page = self._index.listed(batch.read_to, STEP_RECORDS_MAX, STEP_BYTES_MAX)
+        if page is None:
+            self._duty.after(SLEEP_MAX_US)
+            return
+        refused = set(plan.refused)
+        batch.bodies += [
+            body
+            for due_ms, offset, body in page
+            if plan.after.is_done(due_ms, offset)
+            and offset not in refused
+            and offset not in self.cancelled
+        ]
+        batch.read_to = page[-1][:2] if page else plan.last
+        batch.is_whole = batch.read_to >= plan.last
+        self.wake()
+
+    def _sent(self, plan: Plan, batch: _Batch, mark: int) -> None:
+        if mark > self._step.number:
+            # Either another leader has gone on, and no note of this one is committed any more, or
+            # a forced recovery has taken entries from the room's log.
+            self._abandon(mark)
+            return
+        self._solved()
+        self._totals.delivered += len(batch.bodies)
+        self._index.advance(plan.after)
+        self._batch = None
+        self.wake()
+
+    def _abandon(self, number: int) -> None:
+        """No call can deliver the plan any more: its records wait as before."""
+        self._note_step(Step(number, self._step.done), self._noted)
+        self._batch = None
+
+    # --- cancelling
+
+    def still_cancelled(self) -> list[int]:
+        """The due times of the cancelled records that the index still has."""
+        return [due for _, due in self._not_in(self._index.progress)]
+
+    def _not_in(self, done: Progress) -> list[tuple[int, int]]:
+        start = self._replica.log_start_offset
+        return [
+            (offset, due)
+            for offset, due in self.cancelled.items()
+            if offset >= start and not done.is_done(due, offset)
+        ]
+
+    def cancel(self, found: Mapping[int, int], on_done: Callable[[bool], None]) -> None:
+        """Cancel those of these records, due times by offset, that no plan has. `on_done` tells
+        whether `cancelled`, as it is after this call, is committed. Raises KafkaError."""
+        step = self._step
+        taken = step.done if step.plan is None else step.plan.after
+        new = {at: due for at, due in found.items() if not taken.is_done(due, at)}
+        needed = dict(self._not_in(step.done)) | new
+        if len(needed) > CANCELLED_MAX:
+            raise KafkaError(
+                ErrorCode.POLICY_VIOLATION,
+                f"a partition can have {CANCELLED_MAX} cancelled records whose time has not come, "
+                f"and this would make {len(needed)}",
+            )
+        others = [each for each in self.cancelled.items() if each[0] not in needed]
+        spare = max(0, CANCELLED_KEPT - len(needed))
+        cancelled = dict(others[max(0, len(others) - spare) :]) | needed
+        self._replica.write_note(notes.CANCELLED, notes.encode_cancelled(cancelled), on_done)
+        self.cancelled = cancelled
+
+
+def _fitting(records: list[Waiting], bytes_max: int) -> list[Waiting]:
+    """As many as a batch of this size has room for, and at least one."""
+    size = HEADER_BYTES
+    for count, record in enumerate(records):
+        size += len(record.body) + _RECORD_BYTES
+        if size > bytes_max:
+            return records[: max(1, count)]
+    return records

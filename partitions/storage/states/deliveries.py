@@ -1,0 +1,32 @@
+"""The marks by which a target's log knows how far each waiting room has delivered.
+
+A room delivers one batch for each of its numbered steps. The batch's producer id stands for the
+room, and its epoch and sequence are the number. So the table of producers has the mark together
+with the batch, and keeps it through truncations, retention, compaction and snapshots. These
+producers never expire, and clients cannot use their ids.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+ROOM_ID_BITS: Final = 56
+ROOM_ID_PREFIX: Final = 0x7D
+"""The first byte of these producer ids. The controller counts from 0."""
+_SEQUENCE_BITS: Final = 31
+
+
+def room_producer_id(topic_id: bytes) -> int:
+    """The producer id of a room. A partition only gets records from one of its partitions."""
+    folded = int.from_bytes(topic_id) % (2**ROOM_ID_BITS - 5)
+    return ROOM_ID_PREFIX << ROOM_ID_BITS | folded
+
+
+def epoch_and_sequence(step: int) -> tuple[int, int]:
+    """The fields of the batch of a step."""
+    return divmod(step, 1 << _SEQUENCE_BITS)
+
+
+def step_of(epoch: int, sequence: int) -> int:
+    """The number in these fields."""
+    return epoch << _SEQUENCE_BITS | sequence

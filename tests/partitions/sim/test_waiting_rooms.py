@@ -1,0 +1,273 @@
+"""Waiting rooms on simulated brokers: never early, and exactly once."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from random import Random
+
+import pytest
+
+from partitions.api.data.deliveries import Deliveries
+from partitions.client import NO_RETRY, ClientError, configs, delays
+from partitions.delays.delivery import Delivery
+from partitions.errors import ErrorCode
+from partitions.records import Codec, Record, build_batch
+from partitions.registry.records import SchemaValue, schema
+from partitions.storage.states import producers
+from partitions.storage.states.deliveries import room_producer_id
+from partitions.testing import SimCluster
+from partitions.testing.consumer import visible
+from partitions.testing.logs import quiet_logs
+from tests.partitions.registry.kit import mirror
+
+pytestmark = pytest.mark.sim
+SECOND_US = 1_000_000
+ROOM = {"delay.target.topic": "t"}
+QUICK = {"log.retention.check.interval.ms": "1000", "log.cleaner.backoff.ms": "1000"}
+
+
+@pytest.fixture(autouse=True)
+def quiet() -> Iterator[None]:
+    with quiet_logs():
+        yield
+
+
+def after(delay: str, value: bytes, key: bytes | None = b"k") -> Record:
+    return Record(key=key, value=value, headers=(("deliver-after", delay.encode()),))
+
+
+class Scene:
+    """A cluster with the room `r` and its target `t`."""
+
+    def __init__(self, seed=1, target=None, room=None, settings=None) -> None:
+        self.cluster = SimCluster(seed, settings=QUICK | (settings or {}))
+        self.cluster.start()
+        self.client = self.cluster.client()
+        self.run = self.cluster.run
+        self.run(self.cluster.all_alive())
+        self.run(self.client.create_topic("t", 1, 3, target or {}))
+        self.run(self.client.create_topic("r", 1, 3, ROOM | (room or {})))
+
+    def batch(self, *records: Record, **options) -> bytes:
+        return bytes(build_batch(records, base_timestamp=self.client.network.wall_ms(), **options))
+
+    def send(self, *records: Record, topic: str = "r", **options) -> int:
+        return self.run(self.client.produce(topic, 0, self.batch(*records, **options)))
+
+    def wait(self, seconds: float) -> None:
+        async def sleep() -> None:
+            await self.cluster.sleep(int(seconds * SECOND_US))
+
+        self.run(sleep())
+
+    def until(self, condition) -> None:
+        reactor = self.cluster.reactor
+        assert reactor.run_until(condition, limit_us=reactor.now_us() + 60 * SECOND_US)
+
+    def records(self, topic: str = "t", start: int = 0) -> list[Record]:
+        found: list[Record] = []
+        while data := self.run(self.client.fetch(topic, 0, start)).records:
+            found += visible(data, ())
+            start = found[-1].offset + 1
+        return found
+
+    def values(self, topic: str = "t", start: int = 0) -> list[bytes]:
+        return [each.value for each in self.records(topic, start)]
+
+    def state(self):
+        return self.run(delays.describe(self.client, "r", 0, 100))
+
+    def cancel(self, *offsets: int) -> list[int]:
+        return self.run(delays.cancel(self.client, "r", 0, offsets))
+
+    def alter(self, topic: str, settings: dict[str, str | None]) -> None:
+        self.run(configs.alter(self.client, configs.ResourceType.TOPIC, {topic: settings}))
+
+    def leading(self, topic: str):
+        self.until(lambda: self.cluster.leader(topic, 0) is not None)
+        return self.cluster.replicas(topic, 0)[self.cluster.leader(topic, 0).node]
+
+
+def test_records_arrive_in_the_order_of_their_times_unless_cancelled() -> None:
+    scene = Scene(room={"delay.default.ms": "3000"})
+    scene.send(after("4s", b"d"), after("1s", b"a"), Record(value=b"c"), after("2s", b"gone"))
+    scene.alter("r", {"delay.default.ms": "0"})
+    assert scene.cancel(3, 9) == [3]
+    state = scene.state()
+    assert (state.target, state.waiting, state.overdue) == ("t", 3, 0)
+    assert [each.value for each in state.records] == [b"a", b"c", b"d"]
+    assert state.next_due_time == state.records[0].due_time
+    assert scene.values() == []
+    scene.wait(5)
+    arrived = scene.records()
+    assert [(each.key, each.value) for each in arrived] == [
+        (b"k", b"a"),
+        (None, b"c"),
+        (b"k", b"d"),
+    ]
+    assert list(arrived[0].headers) == [("deliver-after", b"1s")]
+    assert all(a.timestamp >= b.due_time for a, b in zip(arrived, state.records, strict=True))
+    assert scene.cancel(0, 3) == [3]
+    assert (scene.state().waiting, scene.state().next_due_time) == (0, -1)
+
+
+def test_unreadable_times_and_reserved_producer_ids_are_refused() -> None:
+    scene = Scene(room={"delay.max.ms": "60000"})
+    for delay, words in [("soon", "soon"), ("2m", "delay.max.ms")]:
+        with pytest.raises(ClientError, match=f"record 1 of the batch.*{words}"):
+            scene.send(after("1s", b"a"), after(delay, b"b"), codec=Codec.ZSTD)
+    forged = room_producer_id(scene.leading("r").topic_id)
+    scene.client.retry = NO_RETRY
+    with pytest.raises(ClientError, match="reserved"):
+        scene.send(Record(), topic="t", producer_id=forged, producer_epoch=9, base_sequence=0)
+
+
+def test_only_committed_transactions_arrive() -> None:
+    scene = Scene()
+    producer = scene.cluster.transactional_producer("p")
+    scene.run(producer.start())
+    for value in (b"aborted", b"committed"):
+        scene.run(producer.add([("r", 0)]))
+        fields = {"producer_id": producer.identity[0], "producer_epoch": producer.identity[1]}
+        batch = scene.batch(Record(value=value), transactional=True, base_sequence=0, **fields)
+        scene.run(producer.produce("r", 0, batch))
+        scene.wait(1)
+        assert scene.values() == []
+        scene.run(producer.end(commits=value == b"committed"))
+    scene.wait(1)
+    assert scene.values() == [b"committed"]
+
+
+def test_refused_records_are_named_and_hold_up_no_other() -> None:
+    rules = {"cleanup.policy": "compact", "confluent.value.schema.validation": "true"}
+    scene = Scene(target=rules | {"max.message.bytes": "1000"})
+    scene.run(mirror(scene.cluster, schema("t-value", 1, SchemaValue(id=1, schema='"bytes"'))))
+    good, unknown = b"\0\0\0\0\1", b"\0\0\0\0\2"
+    values = [good + Random(1).randbytes(2000), b"plain", unknown, good + bytes(5000), good]
+    scene.send(after("1s", good, None), *[after("1s", each) for each in values])
+    scene.wait(3)
+    assert scene.values() == values[3:]
+    scene.cluster.leader("r", 0).crash()
+    state = scene.state()
+    assert (state.waiting, state.refused_count) == (0, 4)
+    words = ["has no key", "max.message.bytes", "does not begin", "schema 2"]
+    assert [each.offset for each in state.refused] == [0, 1, 2, 3]
+    assert all(word in each.reason for word, each in zip(words, state.refused, strict=True))
+
+
+def test_records_outlast_retention_and_a_target_that_was_deleted() -> None:
+    scene = Scene(room={"retention.ms": "1000"})
+    scene.send(after("0s", b"first"))
+    scene.wait(1)
+    scene.run(scene.client.delete_topic("t"))
+    scene.run(scene.client.create_topic("t", 1, 3))
+    scene.send(after("1s", b"second"))
+    scene.wait(10)
+    state = scene.state()
+    assert (state.overdue, scene.values(), scene.leading("r").log_start_offset) == (1, [], 1)
+    assert "was deleted" in state.problem
+    assert any(state.problem in w.text for w in scene.cluster.leader("r", 0).broker.warnings())
+    scene.alter("r", ROOM)
+    scene.until(lambda: scene.leading("r").log_start_offset == 2)
+    for broker in scene.cluster.running():
+        broker.crash()
+    scene.cluster.start()
+    scene.send(after("0s", b"third"))
+    scene.wait(2)
+    assert scene.values() == [b"second", b"third"]
+
+
+def test_only_an_empty_topic_becomes_a_room_also_as_the_target_of_one() -> None:
+    scene = Scene()
+    scene.run(scene.client.create_topic("last", 1, 3))
+    scene.send(Record(value=b"old"), topic="t")
+    with pytest.raises(ClientError, match="only an empty topic"):
+        scene.alter("t", {"delay.target.topic": "last"})
+    scene.run(scene.client.delete_records("t", 0))
+    scene.alter("t", {"delay.target.topic": "last"})
+    scene.send(after("2s", b"twice delayed"))
+    scene.wait(3)
+    assert scene.values("last") == []
+    scene.wait(2)
+    assert scene.values("last") == [b"twice delayed"]
+
+
+def through_a_crash(monkeypatch, moment: str, topic: str, seed: int = 1) -> list[bytes]:
+    """A leader crashes just after the room's leader has reached a method, or a little later."""
+    scene = Scene(seed)
+    owner = Deliveries if moment in ("send", "_serve") else Delivery
+    reached, original = [], getattr(owner, moment)
+
+    def noting(*args):
+        reached.append(moment)
+        if moment == "_sent" and len(reached) == 1 and topic == "r":
+            return None  # the answer comes too late for this leader
+        return original(*args)
+
+    monkeypatch.setattr(owner, moment, noting)
+    scene.send(after("1s", b"a"), after("1s", b"cancelled"), after("1s", b"b"), after("3s", b"c"))
+    assert scene.cancel(1) == [1]
+    scene.until(lambda: bool(reached))
+    scene.wait((seed - 1) / 2000)
+    scene.cluster.leader(topic, 0).crash()
+    scene.wait(4)
+    scene.cluster.start()
+    scene.wait(2)
+    return scene.values()
+
+
+@pytest.mark.parametrize("topic", ["r", "t"])
+@pytest.mark.parametrize("moment", ["_plan", "send", "_sent"])
+def test_a_crash_at_any_step_delivers_once(monkeypatch, moment: str, topic: str) -> None:
+    assert through_a_crash(monkeypatch, moment, topic) == [b"a", b"b", b"c"]
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("seed", range(2, 10))
+@pytest.mark.parametrize("topic", ["r", "t"])
+@pytest.mark.parametrize("moment", ["_plan", "send"])
+def test_a_crash_between_steps_delivers_once(monkeypatch, moment, topic, seed) -> None:
+    assert through_a_crash(monkeypatch, moment, topic, seed) == [b"a", b"b", b"c"]
+
+
+def test_mutant_a_target_without_marks_gets_records_twice(monkeypatch) -> None:
+    monkeypatch.setattr(producers.ProducerTable, "delivered", lambda table, producer: 0)
+    assert through_a_crash(monkeypatch, "_sent", "r") == [b"a", b"b", b"a", b"b", b"c"]
+
+
+@pytest.mark.parametrize("policy", ["delete", "compact,delete"])
+def test_a_late_call_adds_nothing_after_expiry_retention_and_restarts(monkeypatch, policy) -> None:
+    calls, send = [], Deliveries.send
+    monkeypatch.setattr(Deliveries, "send", lambda *args: calls.append(args[1:-1]) or send(*args))
+    target = {"retention.ms": "4000", "segment.ms": "1000", "cleanup.policy": policy}
+    scene = Scene(target=target, settings={"producer.id.expiration.ms": "1000"})
+    behind = next(b for b in scene.cluster.running() if b is not scene.cluster.leader("t", 0))
+    behind.crash()
+    scene.send(after("0s", b"once"))
+    scene.wait(2)
+    identity = scene.run(scene.client.init_producer_id())
+    fields = {"producer_id": identity[0], "producer_epoch": identity[1], "base_sequence": 0}
+    scene.send(Record(key=b"k"), topic="t", **fields)
+    scene.until(lambda: scene.leading("t").log.snapshot().position.offset == 2)
+    scene.until(lambda: not scene.leading("t").knows_producer(identity[0]))
+    scene.wait(5)
+    behind.start()
+    scene.wait(3)
+    for broker in scene.cluster.running():
+        broker.crash()
+    scene.cluster.start()
+    scene.wait(5)
+    _, room_id, number, *_ = calls[-1]
+    tables = [each.log.producers for each in scene.cluster.replicas("t", 0).values()]
+    assert [each.delivered(room_producer_id(room_id)) for each in tables] == [number] * 3
+    answers: list[int] = []
+    send(behind.broker.services.deliveries, *calls[-1], answers.append)
+    scene.until(lambda: bool(answers))
+    assert (answers, scene.leading("t").end_offset) == ([number], 2)
+
+
+def test_a_topic_that_is_no_room_says_so() -> None:
+    scene = Scene()
+    with pytest.raises(ClientError) as caught:
+        scene.run(delays.describe(scene.client, "t", 0))
+    assert caught.value.code is ErrorCode.INVALID_TOPIC_EXCEPTION
