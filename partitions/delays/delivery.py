@@ -14,14 +14,14 @@ before the plan takes its record out, and one after it is too late.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import partial
 from typing import Final, NamedTuple, Protocol
 
 from partitions.delays import notes
 from partitions.delays.index import Due, DueIndex, Waiting
 from partitions.delays.notes import Plan, Refusal, Step
-from partitions.delays.progress import Key, Progress
+from partitions.delays.progress import Progress
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import HEADER_BYTES
 from partitions.replicas.replica import PartitionReplica
@@ -100,15 +100,6 @@ class Totals:
     refused: int = 0
 
 
-@dataclass(slots=True)
-class _Batch:
-    """The records of the present plan."""
-
-    bodies: list[bytes] = field(default_factory=list)
-    is_whole: bool = False
-    read_to: Key | None = None
-
-
 class Delivery:
     """One leadership of one partition. Its notes count from their proposal on, because whatever
     depends on one is committed after it."""
@@ -133,8 +124,9 @@ class Delivery:
         self._step = notes.decode_step(found.get(notes.STEP))
         self.cancelled = notes.decode_cancelled(found.get(notes.CANCELLED))
         self.refusals = notes.decode_refusals(found.get(notes.REFUSED))
-        self._batch = None if self._step.plan is None else _Batch()
-        """None if there is no plan, or the target has its batch."""
+        self._unsent = self._step.plan
+        """The plan, until the target has its batch."""
+        self._bodies: list[bytes] | None = None
         self._duty = Duty(reactor, "delivery of delayed records", self._turn)
         self._is_busy = self._is_closed = False
         self._began_us = self._not_before_us = self._failed_us = self._failures = 0
@@ -174,10 +166,10 @@ class Delivery:
         if self._is_busy or not self.is_current:
             return
         try:
-            if self._batch is None:
+            if self._unsent is None:
                 self._begin()
             else:
-                self._send(self._batch)
+                self._send(self._unsent)
         except KafkaError as error:
             self._failed(error.message)
         except WouldBlock as blocked:
@@ -275,9 +267,9 @@ class Delivery:
         # The log may have lost all notes to retention, but its indices never begin anew.
         number = max(self._step.number, self._replica.log.last().index) + 1
         offsets = tuple([each.offset for each in refused])
-        plan = Plan(group, now_ms, due.progress(), due.records[-1][:2], offsets)
+        plan = Plan(group, now_ms, due.progress(), offsets)
         self._note_step(Step(number, due.before, plan), self._noted)
-        self._batch = _Batch(bodies, is_whole=True)
+        self._unsent, self._bodies = plan, bodies
 
     def _refuse(self, refused: list[Refusal]) -> None:
         refusals = self.refusals.with_more(refused)
@@ -303,57 +295,41 @@ class Delivery:
 
     # --- carrying it out
 
-    def _send(self, batch: _Batch) -> None:
-        plan = self._step.plan
-        assert plan is not None
+    def _send(self, plan: Plan) -> None:
         if self._targets.is_deleted(plan.group):
             self._abandon(self._step.number)
-        elif not batch.is_whole:
-            self._read_again(plan, batch)
-        elif not batch.bodies:
-            self._sent(plan, batch, self._step.number)
-        else:
-            time_ms = max(plan.time_ms, self._reactor.wall_ms())
-            sent = self._await(partial(self._sent, plan, batch))
-            room_id, number = self._replica.topic_id, self._step.number
-            self._targets.send(plan.group, room_id, number, batch.bodies, time_ms, sent)
-
-    def _read_again(self, plan: Plan, batch: _Batch) -> None:
-        """Read some more records of the plan of an earlier leader."""
-        counts, page = self._index.counts(plan.time_ms), None
-        if counts and self._replica.last_stable_offset - counts.unread >= plan.after.horizon:
-            page = self._index.listed(batch.read_to, STEP_RECORDS_MAX, STEP_BYTES_MAX)
-        if page is None:
-            self._duty.after(SLEEP_MAX_US)
             return
-        refused = set(plan.refused)
-        batch.bodies += [
-            body
-            for due_ms, offset, body in page
-            if plan.after.is_done(due_ms, offset)
-            and offset not in refused
-            and offset not in self.cancelled
-        ]
-        batch.read_to = page[-1][:2] if page else plan.last
-        batch.is_whole = batch.read_to >= plan.last
-        self.wake()
+        if self._bodies is None:  # An earlier leader has made the plan.
+            records = self._index.covered(plan.after)
+            if records is None:
+                self._duty.after(SLEEP_MAX_US)
+                return
+            left_out = {*plan.refused, *self.cancelled}
+            self._bodies = [each.body for each in records if each.offset not in left_out]
+        bodies, number = self._bodies, self._step.number
+        if not bodies:
+            self._sent(plan, 0, number)
+            return
+        time_ms = max(plan.time_ms, self._reactor.wall_ms())
+        sent = self._await(partial(self._sent, plan, len(bodies)))
+        self._targets.send(plan.group, self._replica.topic_id, number, bodies, time_ms, sent)
 
-    def _sent(self, plan: Plan, batch: _Batch, mark: int) -> None:
+    def _sent(self, plan: Plan, count: int, mark: int) -> None:
         if mark > self._step.number:
             # Either another leader has gone on, and no note of this one is committed any more, or
             # a forced recovery has taken entries from the room's log.
             self._abandon(mark)
             return
         self._solved()
-        self._totals.delivered += len(batch.bodies)
+        self._totals.delivered += count
         self._index.advance(plan.after)
-        self._batch = None
+        self._unsent = self._bodies = None
         self.wake()
 
     def _abandon(self, number: int) -> None:
         """No call can deliver the plan any more: its records wait as before."""
         self._note_step(Step(number, self._step.done), self._noted)
-        self._batch = None
+        self._unsent = self._bodies = None
 
     # --- cancelling
 

@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 import cbor2
 
-from partitions.delays.progress import NO_PROGRESS, Key, Progress, decode_progress, encode_progress
+from partitions.delays.progress import NO_PROGRESS, Progress, decode_progress, encode_progress
 from raftlog.cbor_schema import Bytes, Int, Items, Maybe, Text, tuple_of
 from raftlog.untrusted_cbor import decode_stored
 
@@ -23,14 +23,7 @@ REASON_CHARACTERS_MAX: Final = 300
 
 _KEY: Final = Struct(">qq")
 _PROGRESS: Final = Bytes(4096)
-_PLAN: Final = tuple_of(
-    group=Int(0),
-    time_ms=Int(),
-    after=_PROGRESS,
-    due=Int(),
-    offset=Int(),
-    refused=Items(Int(0), 2**20),
-)
+_PLAN: Final = tuple_of(group=Int(0), time_ms=Int(), after=_PROGRESS, refused=Items(Int(0), 2**20))
 _STEP: Final = tuple_of(number=Int(0), done=_PROGRESS, plan=Maybe(_PLAN))
 _REFUSAL: Final = tuple_of(offset=Int(0), due_ms=Int(), reason=Text(4 * REASON_CHARACTERS_MAX))
 _REFUSALS: Final = tuple_of(total=Int(0), latest=Items(_REFUSAL, REFUSALS_KEPT))
@@ -44,7 +37,6 @@ class Plan(NamedTuple):
     time_ms: int
     """The leader's clock, by which they were all due."""
     after: Progress
-    last: Key
     refused: tuple[int, ...]
     """Offsets."""
 
@@ -83,7 +75,7 @@ def encode_step(step: Step) -> bytes:
     """The note STEP."""
     plan, fields = step.plan, None
     if plan is not None:
-        fields = [plan.group, plan.time_ms, encode_progress(plan.after), *plan.last, plan.refused]
+        fields = [plan.group, plan.time_ms, encode_progress(plan.after), plan.refused]
     return cbor2.dumps([step.number, encode_progress(step.done), fields])
 
 
@@ -94,8 +86,8 @@ def decode_step(data: bytes | None) -> Step:
     number, done, fields = _STEP.unpack(_decoded(data))
     plan = None
     if fields is not None:
-        group, time_ms, after, due, offset, refused = fields
-        plan = Plan(group, time_ms, decode_progress(after), (due, offset), refused)
+        group, time_ms, after, refused = fields
+        plan = Plan(group, time_ms, decode_progress(after), refused)
     return Step(number, decode_progress(done), plan)
 
 

@@ -18,7 +18,7 @@ _SEQUENCE_BITS: Final = 31
 
 def room_producer_id(topic_id: bytes) -> int:
     """The producer id of a room. A partition only gets records from one of its partitions."""
-    folded = int.from_bytes(topic_id) % (2**ROOM_ID_BITS - 5)
+    folded = int.from_bytes(topic_id) % ((1 << ROOM_ID_BITS) - 5)
     return ROOM_ID_PREFIX << ROOM_ID_BITS | folded
 
 

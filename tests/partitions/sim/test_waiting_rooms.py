@@ -141,6 +141,7 @@ def test_only_committed_transactions_arrive() -> None:
 def test_refused_records_are_named_and_hold_up_no_other() -> None:
     rules = {"cleanup.policy": "compact", "confluent.value.schema.validation": "true"}
     scene = Scene(target=rules | {"max.message.bytes": "1000"})
+    scene.run(scene.client.create_topic("_schemas", 1, 3, {"cleanup.policy": "compact"}))
     scene.run(mirror(scene.cluster, schema("t-value", 1, SchemaValue(id=1, schema='"bytes"'))))
     good, unknown = b"\0\0\0\0\1", b"\0\0\0\0\2"
     values = [good + Random(1).randbytes(2000), b"plain", unknown, good + bytes(5000), good]
