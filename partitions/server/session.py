@@ -216,7 +216,7 @@ class Session:
         return (
             self.close_reason is None
             and not self._requested
-            and not self.is_delayed
+            and not ((self._delayed or self._throttled or self._unwatch_disk) and self.is_delayed)
             and len(self._slots) < self._limits.in_flight_max
             and self.unsent_bytes < self._limits.unsent_bytes_max
             # Above either limit, only sessions without pending requests are served: one request at

@@ -33,6 +33,7 @@ class TermRuns:
         "_position",
         "_runs",
         "_starts",
+        "last_term",
     )
 
     def __init__(self, position: LogPosition, epochs: Sequence[tuple[int, int]]) -> None:
@@ -41,11 +42,12 @@ class TermRuns:
         self._runs: list[TermRun] = []
         self._starts: list[int] = []
         self._epochs: tuple[tuple[int, int], ...] | None = None
-
-    @property
-    def last_term(self) -> int:
+        self.last_term = position.term
         """Term of the last entry."""
-        return self._runs[-1].term if self._runs else self._position.term
+
+    def _changed(self) -> None:
+        self._epochs = None
+        self.last_term = self._runs[-1].term if self._runs else self._position.term
 
     def restored(self, epoch: int, offset: int) -> None:
         """The log has records of this epoch from `offset` on, below its first entry."""
@@ -55,14 +57,14 @@ class TermRuns:
         """Add a run that starts with the entry at `run.index`."""
         self._runs.append(run)
         self._starts.append(run.index)
-        self._epochs = None
+        self._changed()
 
     def cut(self, first: int) -> None:
         """Remove entries from `first` on."""
         while self._runs and self._runs[-1].index >= first:
             self._runs.pop()
             self._starts.pop()
-            self._epochs = None
+            self._changed()
 
     def term(self, index: int) -> int:
         """Term of `index`, which must be in the log, or the snapshot's last one."""
@@ -80,7 +82,7 @@ class TermRuns:
         self._runs = kept
         self._starts = [run.index for run in kept]
         self._position = position
-        self._epochs = None
+        self._changed()
 
     def epochs(self, until: int | None = None) -> tuple[tuple[int, int], ...]:
         """(epoch, start offset), both rising; with `until` only runs at or below that index."""

@@ -179,6 +179,8 @@ def aborted_transactions(
 
 def may_have_aborted(segments: Sequence[Segment], low: int) -> bool:
     """False if no aborted transaction has records from offset `low` on. Reads nothing."""
+    if low >= segments[-1].base:
+        return segments[-1].tables.has_aborted
     return any(each.tables.has_aborted for each in segments[_place_of(segments, low) :])
 
 

@@ -290,7 +290,8 @@ class Segment(BatchFile):
             self.first_timestamp = latest
         if latest > self.max_timestamp:
             self.max_timestamp = latest
-        self.extend(position + header.length + LENGTH_PREFIX_BYTES, header.next_offset)
+        end_offset = header.base_offset + header.last_offset_delta + 1
+        self.extend(position + header.length + LENGTH_PREFIX_BYTES, end_offset)
 
     def extend(self, position: int, offset: int) -> None:
         """The newest entry ends at `position` and `offset`."""

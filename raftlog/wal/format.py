@@ -187,13 +187,13 @@ def decode_part_header(sector: bytes) -> PartHeader | None:
     return PartHeader(*layout.unpack_from(sector)[2:])
 
 
-def encode_round_header(epoch: int, header: RoundHeader) -> bytes:
+def encode_round_header(epoch: int, header: RoundHeader, salt: int | None = None) -> bytes:
     """Encode a round header; `body_crc` is the salted CRC of the table and the payloads."""
     flags, number, durable, low, records, body_bytes, body_crc = header
     fixed = _ROUND.pack(
         ROUND_MAGIC, flags, epoch, number, durable, low, records, 0, body_bytes, body_crc
     )
-    return fixed + _CRC.pack(crc32c(fixed, salt_of(epoch)))
+    return fixed + _CRC.pack(crc32c(fixed, salt_of(epoch) if salt is None else salt))
 
 
 def decode_round_header(epoch: int, data: Buffer, at: int = 0) -> RoundHeader | None:

@@ -458,7 +458,8 @@ class Wal:
 
         More than RECORDS_MAX records make several rounds, of which the last is returned.
         """
-        self._check()
+        if self._failed is not None:
+            raise self._failed
         if not self._rows and not self._owed:
             return 0
         return self._write(0)
@@ -504,7 +505,7 @@ class Wal:
         header = RoundHeader(
             flags, self._last_round, self._durable, self._contents.low, len(rows), body_bytes, crc
         )
-        vectors.append(encode_round_header(part.epoch, header) + table)
+        vectors.append(encode_round_header(part.epoch, header, part.salt) + table)
         vectors.extend(payloads)
 
     def _account(self, part: Part, size: int) -> None:

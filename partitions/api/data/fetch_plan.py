@@ -166,8 +166,7 @@ class FetchPlan:
     def watch(self, changed: Callable[[], None]) -> list[Callable[[], None]]:
         """Call `changed` once when a high watermark or a leader changes. Returns functions that
         cancel it."""
-        found = [target.replica for target in self.targets if target.replica is not None]
-        return [replica.watch(changed) for replica in found]
+        return [each.replica.watch(changed) for each in self.targets if each.replica is not None]
 
     def refresh(self) -> None:
         """Find the replicas again: the leadership may have moved since the poll began, or returned
@@ -380,9 +379,12 @@ class FetchPlan:
             return None
         if not len(records):
             return ()
+        aborted = replica.aborted_transactions(target.offset, records)
+        if not aborted:
+            return []
         return [
             schema.AbortedTransaction(producer_id=each.producer_id, first_offset=each.first_offset)
-            for each in replica.aborted_transactions(target.offset, records)
+            for each in aborted
         ]
 
     def _diverged(self, target: Target, replica: Replica) -> _Part | None:
@@ -447,7 +449,12 @@ class FetchPlan:
 
     def _endpoints(self, answers: list[_Part]) -> list[schema.NodeEndpoint]:
         """Addresses of the leaders that the answers name (KIP-951)."""
-        nodes = {a.current_leader.leader_id: None for a in answers if a.current_leader is not None}
+        nodes: dict[int, None] = {}
+        for answer in answers:
+            if answer.current_leader is not None:
+                nodes[answer.current_leader.leader_id] = None
+        if not nodes:
+            return []
         leadership, listener = self._services.leadership, self._context.listener
         return leadership.node_endpoints(schema.NodeEndpoint, listener, nodes)
 

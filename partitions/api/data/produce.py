@@ -188,7 +188,7 @@ class _Produce(Gather[schema.ProduceResponse]):
     ) -> None:
         header = _only_batch(records, self._context.api_version)
         assert records is not None
-        if header.transactional and self.transactional is None:
+        if self.transactional is None and header.transactional:
             text = "a transactional batch in a request without transactional_id"
             raise KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, text)
         now_ms, sent = self._services.reactor.wall_ms(), records
@@ -203,7 +203,7 @@ class _Produce(Gather[schema.ProduceResponse]):
         if (self._checks.starts is not None or self._services.schemas.waiting) and not has_waited:
             if self._waits_for_schemas(topic, replica, sent, acks, answer):
                 return
-        if header.transactional and self.transactional is not None:
+        if self.transactional is not None and header.transactional:
             if acks != ALL:
                 text = f"acks is {acks}; transactions need acks=all"
                 raise KafkaError(ErrorCode.INVALID_REQUIRED_ACKS, text)
@@ -314,7 +314,7 @@ class _Produce(Gather[schema.ProduceResponse]):
         after_refused = self._code_after_refused(replica, header)
         if after_refused is not None and not replica.knows_producer(header.producer_id):
             raise _follows_refused(after_refused, header)
-        if header.transactional and self.transactional is not None:
+        if self.transactional is not None and header.transactional:
             self.transactional.check_first_sequence(replica, header)
         answer.error_code = _OPEN_CODE
         answer.error_message = _OPEN_MESSAGE

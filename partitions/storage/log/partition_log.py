@@ -430,19 +430,12 @@ class PartitionLog:
 
     # --- appends
 
-    def append(self, entries: Sequence[Entry]) -> None:
+    def append(self, entries: Sequence[Entry], *, may_queue: bool = False) -> None:
         """Append entries, with one write to the segment and at most one to the sidecar.
 
         Raises CorruptLog if an entry does not continue the log or does not match its batch: this
         replica has diverged and must go offline. Raises ValueError for a gap in the indices.
         """
-        self._append(entries, False)
-
-    def append_direct(self, entries: Sequence[Entry]) -> None:
-        """See `raftlog.storage.DirectLog`."""
-        self._append(entries, True)
-
-    def _append(self, entries: Sequence[Entry], may_queue: bool) -> None:
         if self._receiver is not None:
             self._receive_no_more()
         data: list[Buffer] = []
@@ -478,6 +471,10 @@ class PartitionLog:
             and active.size + DIRECT_ROOM_BYTES <= self.config.segment_bytes
         )
         self._write(active, written, data, side, is_direct)
+
+    def append_direct(self, entries: Sequence[Entry]) -> None:
+        """See `raftlog.storage.DirectLog`."""
+        self.append(entries, may_queue=True)
 
     def _checked_header(self, entry: Entry) -> BatchHeader:
         if len(entry.payload) < 61:
@@ -545,7 +542,8 @@ class PartitionLog:
             if not position and self._may_save_times(active):
                 side.append(Times(active.max_timestamp, b""))
                 active.times_saved = True
-        if active.tables.unsaved_points >= POINTS_PER_RECORD:
+        has_new_point = active.next_point - self.config.index_interval_bytes >= position
+        if has_new_point and active.tables.unsaved_points >= POINTS_PER_RECORD:
             side.append(active.tables.take_points())
         if side:
             self._write_sidecar(active, side)

@@ -119,20 +119,17 @@ def spent_controls(controls: Sequence[tuple[int, int, Buffer]]) -> set[int]:
 class PendingControls:
     """The CONTROL entries of one log that are not committed yet."""
 
-    __slots__ = ("_pending",)
+    __slots__ = ("_pending", "first_index")
 
     def __init__(self, entries: Iterable[Entry] = ()) -> None:
         self._pending: deque[tuple[Entry, Control]] = deque()
+        self.first_index = 0
+        """The index of the oldest one; 0 if there is none."""
         for entry in entries:
             self.appended(entry)
 
     def __len__(self) -> int:
         return len(self._pending)
-
-    @property
-    def first_index(self) -> int:
-        """The index of the oldest one; 0 if there is none."""
-        return self._pending[0][0].index if self._pending else 0
 
     def before_tiering(self, index: int) -> int:
         """`index`, or less: no entry about the remote tier waits up to the result."""
@@ -142,14 +139,21 @@ class PendingControls:
     def appended(self, entry: Entry) -> None:
         """A CONTROL entry was written."""
         self._pending.append((entry, decode_control(entry.payload)))
+        self._find_first()
 
     def truncated(self, index: int) -> None:
         """Entries from `index` on are removed."""
         while self._pending and self._pending[-1][0].index >= index:
             self._pending.pop()
+        self._find_first()
 
     def due(self, index: int) -> tuple[Entry, Control] | None:
         """The next one up to entry `index`, which is committed; it is forgotten."""
         if self._pending and self._pending[0][0].index <= index:
-            return self._pending.popleft()
+            found = self._pending.popleft()
+            self._find_first()
+            return found
         return None
+
+    def _find_first(self) -> None:
+        self.first_index = self._pending[0][0].index if self._pending else 0

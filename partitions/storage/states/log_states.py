@@ -92,7 +92,7 @@ class LogStates:
         self.transactions.committed(offset)
         changes: list[tuple[int, Trim | TierControl]] = []
         expired_below = 0
-        while (due := self.controls.due(index)) is not None:
+        while self.controls.first_index and (due := self.controls.due(index)) is not None:
             entry, control = due
             if isinstance(control, Clock):
                 self.expiry.committed(control, entry.base)
