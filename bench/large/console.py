@@ -18,7 +18,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import urlencode
-from urllib.request import urlopen
+from urllib.request import Request, urlopen
 
 import click
 
@@ -30,15 +30,21 @@ from partitions.client import Client, TopicPartition, offsets, records, sockets,
 from partitions.records import Record, build_batch
 
 PARTITIONS, GROUPS, SEARCH_BYTES = 5000, 1000, 10**9
+SUBJECTS = 250
 SMALL = 10
 """Partitions of each small topic. They have half of all partitions, and one topic has the rest."""
 CACHED_S = 2.2
+KEPT_S = 10.2
+KEPT = ("/topics/wide/groups", "/groups?sort=-lag")
+"""These pages share what they have asked for, and keep it for longer."""
 VALUE = b'{"order": 1234567, "text": "%b"}' % (b"lorem ipsum " * 80)
 PER_BATCH = 500
 PAGES = (
     *("/", "/topics", "/topics/wide", "/topics/wide/settings", "/topics/wide/records"),
-    *("/topics/small-0/records", "/groups", "/groups/wide", "/groups/group-1", "/queues"),
-    *("/transactions", "/reassignments", "/consensus"),
+    *("/topics/small-0/records", "/groups", "/groups/wide", "/groups/group-2", "/queues"),
+    *("/transactions", "/reassignments", "/consensus", "/topics/wide/groups", "/groups/partly"),
+    *("/brokers/1", "/brokers/1/settings", "/schemas", "/schemas/small-0-value"),
+    *("/topics?sort=-bytes", "/topics/wide?sort=-bytes", "/groups?sort=-lag"),
 )
 
 
@@ -66,25 +72,51 @@ def bench_console(
     with (
         tempfile.TemporaryDirectory(prefix="quorate-bench-") as directory,
         running(Path(directory), "--unsafe-no-fsync") as cluster,
-        _console(cluster) as console,
+        _registry(cluster) as registry,
+        _console(cluster, registry) as console,
     ):
         client = Client(sockets.Sockets("bench"), list(cluster.addresses.values()), timeout_s=90)
         sockets.run(_write_haystack(client, search_bytes))
         for start in ("oldest", "newest"):
             _search(console, start)
+        _register(registry)
         sockets.run(_fill(client, partitions, groups))
         client.close()
-        click.echo(f"{partitions:,} partitions, {groups:,} groups")
+        click.echo(f"{partitions:,} partitions, {groups:,} groups, {SUBJECTS:,} subjects")
         for path in PAGES:
             _page(cluster, console, path)
         say("console", peak_mib=console.peak_mib())
 
 
 @contextmanager
-def _console(cluster: BenchCluster) -> Iterator[Console]:
+def _registry(cluster: BenchCluster) -> Iterator[str]:
+    """Yields its URL."""
+    command = [sys.executable, "-m", "cli.main", "registry", "serve", "--listen=0"]
+    command += [f"--bootstrap={cluster.bootstrap}", "--output=json", "--stop-with-stdin"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        assert process.stdout is not None
+        yield json.loads(process.stdout.readline())["url"]
+
+
+def _register(registry: str) -> None:
+    """The first subject has two versions, so that its page compares them."""
+    for number, size in [*[(number, 20) for number in range(SUBJECTS)], (0, 21)]:
+        fields = [{"name": f"field_{n}", "type": "string", "default": ""} for n in range(size)]
+        schema = json.dumps({"type": "record", "name": f"Event{number}", "fields": fields})
+        request = Request(
+            f"{registry}/subjects/small-{number}-value/versions",
+            json.dumps({"schema": schema}).encode(),
+            {"Content-Type": "application/json"},
+        )
+        urlopen(request, timeout=START_S).close()
+
+
+@contextmanager
+def _console(cluster: BenchCluster, registry: str) -> Iterator[Console]:
     address = f"127.0.0.1:{free_port_range(1)}"
     command = [sys.executable, "-m", "cli.main", "console", "-b", cluster.bootstrap]
-    with subprocess.Popen([*command, "--listen", address], stdout=subprocess.DEVNULL) as process:
+    command += ["--listen", address, "--schema-registry", registry]
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL) as process:
         try:
             console, deadline = (
                 Console(f"http://{address}", process.pid),
@@ -129,7 +161,8 @@ def _search(console: Console, start: str) -> None:
 
 
 async def _fill(client: Client, partitions: int, groups: int) -> None:
-    """Each partition of `wide` and `small-0` has a record, and each group reads one topic."""
+    """Each partition of `wide` and `small-0` has a record, and each group reads one topic. The
+    group `partly` has committed in only one partition of `wide`."""
     small = [f"small-{number}" for number in range(max(1, partitions // 2 // SMALL))]
     sizes = dict.fromkeys(small, SMALL) | {"wide": max(1, partitions - SMALL * len(small))}
     await topics.create(client, "wide", sizes["wide"], 3)
@@ -141,13 +174,14 @@ async def _fill(client: Client, partitions: int, groups: int) -> None:
         batch = build_batch([Record(value=VALUE)], base_timestamp=client.network.wall_ms())
         await records.produce(client, place, bytes(batch), idempotent=True)
     await offsets.commit(client, "wide", dict.fromkeys(places["wide"], 0))
-    for number in range(1, groups):
+    await offsets.commit(client, "partly", {places["wide"][0]: 0})
+    for number in range(2, groups):
         own = places[small[number % len(small)]]
         await offsets.commit(client, f"group-{number}", dict.fromkeys(own, 0))
 
 
 def _page(cluster: BenchCluster, console: Console, path: str) -> None:
-    time.sleep(CACHED_S)
+    time.sleep(KEPT_S if path in KEPT else CACHED_S)
     began, own_s, brokers_s = time.monotonic(), cpu_of(console.pid), sum(cluster.cpu_seconds())
     size = len(console.get(path))
     say(
@@ -161,7 +195,7 @@ def _page(cluster: BenchCluster, console: Console, path: str) -> None:
 
 @click.command(help=__doc__)
 @click.option("--partitions", type=click.IntRange(1), default=PARTITIONS)
-@click.option("--groups", type=click.IntRange(2), default=GROUPS)
+@click.option("--groups", type=click.IntRange(3), default=GROUPS)
 @click.option("--search", "search_bytes", type=Amount(BYTES, 1), default=SEARCH_BYTES)
 def main(partitions: int, groups: int, search_bytes: int) -> None:
     """Measure at the given sizes."""
