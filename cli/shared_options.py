@@ -203,17 +203,19 @@ def registry_option(command: Command) -> Command:
 
 
 def registry_target_options(command: Command) -> Command:
-    """As `target_options`, for a command that only asks a schema registry."""
+    """As `target_options`, for a command that only asks a schema registry. The cluster is not
+    asked: its address only says whether the default registry is its own."""
 
     def target(given: dict[str, Any]) -> Target:
-        for name in ("schema_registry", "profile", "client_config", "client_settings"):
+        for name in ("schema_registry", "bootstrap", "profile", "client_config", "client_settings"):
             del given[name]
         found = destination.registry_of(click.get_current_context())
         for warning in found.warnings:
             note(f"quorate: warning: {warning}")
         return Target((), given.pop("timeout_s"), tuple(found.settings.items()), found.registry)
 
-    return passed_as("target", target, [registry_option, *_client_options()], command)
+    about = "The cluster whose registry is meant. Only the registry is asked."
+    return passed_as("target", target, [registry_option, *_target_options(about)], command)
 
 
 def members_options(command: Command) -> Command:
@@ -294,7 +296,9 @@ def _profile_option() -> Callable[[Any], Any]:
     )
 
 
-def _target_options() -> list[Callable[[Any], Any]]:
+def _target_options(
+    about: str = "Addresses of the cluster; one that responds is enough.",
+) -> list[Callable[[Any], Any]]:
     return [
         click.option(
             "--bootstrap",
@@ -305,15 +309,9 @@ def _target_options() -> list[Callable[[Any], Any]]:
             default=DEFAULT_BOOTSTRAP,
             show_default=True,
             envvar=variables.BOOTSTRAP_VARIABLE,
-            help="Addresses of the cluster; one that responds is enough. [env: QUORATE_BOOTSTRAP]",
+            help=f"{about} [env: QUORATE_BOOTSTRAP]",
         ),
         also_spelled("bootstrap", "--bootstrap-servers", "--broker-list"),
-        *_client_options(),
-    ]
-
-
-def _client_options() -> list[Callable[[Any], Any]]:
-    return [
         _timeout_option(),
         _profile_option(),
         click.option(

@@ -56,6 +56,15 @@ def test_the_default_is_only_that_of_the_default_cluster(quorate):
             chosen("-b", other)
 
 
+def test_commands_that_only_ask_the_registry_take_the_clusters_address(quorate, tmp_path):
+    with prepared() as server:
+        server.responses["GET /subjects"], cluster = [], ("-b", "prod.example")
+        assert quorate("schema", "list", *cluster, "--schema-registry", server.url).code == 0
+    assert "no schema registry is known for this cluster" in quorate("schema", "list", *cluster).err
+    (tmp_path / "a.proto").write_text('syntax = "proto3"; message A {}')
+    assert quorate("schema", "register-tree", str(tmp_path), "--dry-run", *cluster).code == 0
+
+
 def test_the_command_line_wins_and_other_places_have_to_agree(file, monkeypatch):
     config = file("schema.registry.url=https://a.example/sr/, http://b.example:8081\n")
     assert chosen(*config).startswith("https://a.example:443/sr,http://b.example:8081 (")
