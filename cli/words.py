@@ -53,7 +53,12 @@ def sentence(text: str) -> str:
 
 def counted(count: int, noun: str) -> str:
     """`1 broker`, `3 brokers`."""
-    return f"{count:,} {noun}{'' if count == 1 else 's'}"
+    return f"{count:,} {noun_for(count, noun)}"
+
+
+def noun_for(count: int, noun: str) -> str:
+    """The singular or the plural, for a number that scripts may read, and that is not grouped."""
+    return noun if count == 1 else f"{noun}s"
 
 
 def _short(value: float) -> str:

@@ -44,6 +44,7 @@ from cli.shared_options import (
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.output import note
 from cli.terminal.progress import SILENT_S, Progress, Reachability
+from cli.words import noun_for
 from metadata.input.text import hint
 from metadata.input.units import MILLISECONDS
 from raftlog.system import reader_left
@@ -278,7 +279,7 @@ def consume(
     else:
         shown = consume_partitions(wanted, count, printer, target, idle_ms, wants)
     if wanted.ends or count is not None or idle_ms is not None:
-        note(f"{shown} records")
+        note(f"{shown} {noun_for(shown, 'record')}")
     if decoding is not None:
         decoding.finish()
 

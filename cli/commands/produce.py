@@ -43,6 +43,7 @@ from cli.shared_options import (
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.output import emit_json, note
 from cli.terminal.progress import Progress, waiting
+from cli.words import noun_for
 from metadata.input.files import RECORDS, InvalidFile
 from metadata.input.text import hint
 from metadata.input.units import BYTES, MILLISECONDS
@@ -372,8 +373,9 @@ def send_all(
         kinds = tally.kinds | ({TimedOut} if left else set())
         kind = kinds.pop() if len(kinds) == 1 else Failed
         advice = "see `quorate cluster status`" if left or TimedOut in tally.kinds else tally.advice
-        count = f"{tally.failed + left} of {tally.sent} records"
-        raise Incomplete([kind(f"{count} were not acknowledged", advice)])
+        count = f"{tally.failed + left} of {tally.sent} {noun_for(tally.sent, 'record')}"
+        verb = "was" if tally.sent == 1 else "were"
+        raise Incomplete([kind(f"{count} {verb} not acknowledged", advice)])
 
 
 def require_topic(client: Producer, topic: str, partition: int, target: Target) -> None:
@@ -481,6 +483,7 @@ def _report(tally: Tally, left: int, started: float, output: str) -> None:
         return
     rate = acknowledged / seconds
     note(
-        f"{acknowledged} records acknowledged, {failed} failed, {tally.sent_bytes} bytes in "
+        f"{acknowledged} {noun_for(acknowledged, 'record')} acknowledged, {failed} failed, "
+        f"{tally.sent_bytes} {noun_for(tally.sent_bytes, 'byte')} in "
         f"{seconds:.2f} s: {rate:,.0f} records/s"
     )

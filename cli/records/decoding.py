@@ -65,4 +65,5 @@ class Decoding:
     def finish(self) -> None:
         """Fails if something could not be decoded."""
         if self._failed:
-            raise Failed(f"{self._failed} keys or values could not be decoded")
+            what = "key or value" if self._failed == 1 else "keys or values"
+            raise Failed(f"{self._failed} {what} could not be decoded")
