@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, Generic, TypeVar
 
 T = TypeVar("T")
 ROWS: Final = 50
+Keys = Mapping[str, Callable[[T], object]]
+"""What rows are sorted by, for the columns that are not simply one of their fields."""
 
 
 @dataclass(frozen=True)
@@ -32,22 +34,26 @@ def paged(rows: Sequence[T], page: int, size: int = ROWS, parameter: str = "page
     )
 
 
-def ordered(rows: Sequence[T], order: str) -> Sequence[T]:
+def ordered(rows: Sequence[T], order: str, keys: Keys[T] | None = None) -> Sequence[T]:
     """By the field that `order` names, descending after a minus. Rows in which it is unknown, or
     neither a text nor a number, stay last."""
     name = order.removeprefix("-")
-    keys = [(_key(row, name), row) for row in rows] if name else []
-    known = [each for each in keys if each[0] is not None]
+    value_of = (keys or {}).get(name, lambda row: _field(row, name))
+    ranked = [(_rank(value_of(row)), row) for row in rows] if name else []
+    known = [each for each in ranked if each[0] is not None]
     if not known:
         return rows
     known.sort(key=lambda each: each[0], reverse=order != name)
-    return [*[row for _, row in known], *[row for key, row in keys if key is None]]
+    return [*[row for _, row in known], *[row for key, row in ranked if key is None]]
 
 
-def _key(row: object, name: str) -> Any:
-    value = row.get(name) if isinstance(row, Mapping) else None
+def _field(row: object, name: str) -> object:
     if isinstance(row, tuple) and name in getattr(row, "_fields", ()):
-        value = getattr(row, name)
+        return getattr(row, name)
+    return row.get(name) if isinstance(row, Mapping) else None
+
+
+def _rank(value: object) -> Any:
     if isinstance(value, str):
         return 1, value.casefold()
     return (0, value) if isinstance(value, int | float) else None

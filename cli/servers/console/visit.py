@@ -106,12 +106,19 @@ class Visit:
         """Whether the query asks for the order of one of these fields."""
         return self.text("sort").removeprefix("-") in names
 
+    def ordered(self, rows: Sequence[T], keys: paging.Keys[T] | None = None) -> list[T]:
+        """In the order of the query's `sort`."""
+        return list(paging.ordered(rows, self.text("sort"), keys))
+
     def paged(
-        self, rows: Sequence[T], size: int = paging.ROWS, parameter: str = "page"
+        self,
+        rows: Sequence[T],
+        size: int = paging.ROWS,
+        parameter: str = "page",
+        keys: paging.Keys[T] | None = None,
     ) -> Paged[T]:
         """The page that the query asks for, in the order of its `sort`."""
-        rows = paging.ordered(rows, self.text("sort"))
-        return paging.paged(rows, self.number(parameter, 1, 1), size, parameter)
+        return paging.paged(self.ordered(rows, keys), self.number(parameter, 1, 1), size, parameter)
 
     # --- what is shared
 

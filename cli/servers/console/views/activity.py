@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from functools import partial
 from typing import Final
 from weakref import WeakKeyDictionary
@@ -31,15 +30,22 @@ async def open_transactions(visit: Visit) -> Data:
     """The oldest first. With `all`, also the ids without an open transaction."""
     states = () if visit.flag("all") else OPEN
     found, missing = await visit.shared(("txns", states), partial(_listed, visit.client, states))
-    page = visit.paged(forms.searched(visit, found, lambda each: each.transactional_id))
     now_ms = visit.client.network.wall_ms()
+
+    def open_ms(each: Transaction) -> int | None:
+        return None if each.started_ms is None else max(0, now_ms - each.started_ms)
+
+    page = visit.paged(
+        forms.searched(visit, found, lambda each: each.transactional_id),
+        keys={"open_ms": open_ms, "partition_count": lambda each: len(each.partitions)},
+    )
     rows = [
         {
             "transactional_id": each.transactional_id,
             "state": each.state,
             "producer_id": str(each.producer_id),
             "coordinator": each.coordinator,
-            "open_ms": None if each.started_ms is None else max(0, now_ms - each.started_ms),
+            "open_ms": open_ms(each),
             "timeout_ms": each.timeout_ms if each.timeout_ms >= 0 else None,
             "partition_count": len(each.partitions),
             "partitions": [place._asdict() for place in each.partitions[:PARTITIONS_SHOWN]],
@@ -75,17 +81,22 @@ async def abort(visit: Visit, name: str) -> Done:
 async def reassignments(visit: Visit) -> Data:
     """The partitions that move, and how far they are."""
     moving = await visit.shared(("moving",), partial(topics.reassignments, visit.client))
-    page = visit.paged(forms.searched(visit, sorted(moving), lambda place: place.topic))
-    if not page.rows:
-        return {"reassignments": page}
-    adding: dict[Place, list[int]] = {x: list(moving[x].adding_replicas) for x in page.rows}
+    places = forms.searched(visit, sorted(moving), lambda place: place.topic)
+    if not places:
+        return {"reassignments": visit.paged(places)}
+    adding: dict[Place, list[int]] = {x: list(moving[x].adding_replicas) for x in places}
     now = await visit.shared(("copied", *adding), partial(progress.sample, visit.client, adding))
     older, newer = _samples.get(visit.user, (None, None))
     if newer is None or now.at_s - newer.at_s >= RATE_S:
         older, newer = newer, now
     _samples[visit.user] = older, newer
-    rows = [_move(place, moving[place], older or newer, now) for place in page.rows]
-    return {"reassignments": forms.with_rows(page, rows)}
+    rows = [_move(place, moving[place], older or newer, now) for place in places]
+    return {"reassignments": visit.paged(rows, keys={"progress": _share_copied})}
+
+
+def _share_copied(row: Data) -> float | None:
+    copied, left = row["bytes_copied"], row["bytes_left"]
+    return None if left is None else copied / (copied + left) if left else 1.0
 
 
 def _move(
@@ -93,7 +104,7 @@ def _move(
     part: wire.list_partition_reassignments.OngoingPartitionReassignment,
     before: progress.Sample,
     now: progress.Sample,
-) -> Mapping[str, object]:
+) -> Data:
     pace = progress.pace(before if place in before.left else None, now, [place])
     return {
         "topic": place[0],

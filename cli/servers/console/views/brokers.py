@@ -14,7 +14,7 @@ from cli.servers.console.plots import Plot
 from cli.servers.console.routes import Data, Refused, Routes
 from cli.servers.console.views import forms
 from cli.servers.console.views.overview import DISKS_S, brokers
-from cli.servers.console.views.topics import leader_of, setting_row
+from cli.servers.console.views.topics import leader_of, ordered_settings, setting_row
 from cli.servers.console.visit import Visit
 from metadata.cluster.access_rules import Operation
 from partitions.client import Address, Client
@@ -102,4 +102,4 @@ async def settings(visit: Visit, broker: str) -> Data:
     rows = await visit.shared(("broker's settings", broker), work)
     found = [setting_row(row) for row in forms.searched(visit, rows, lambda row: row["name"])]
     found.sort(key=lambda row: row["source"] == "default")
-    return {"broker": about, "settings": found}
+    return {"broker": about, "settings": ordered_settings(visit, found)}

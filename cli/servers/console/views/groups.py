@@ -126,16 +126,20 @@ async def preview(visit: Visit, group: str) -> Data:
             if isinstance(error, Denied | Unavailable | TimedOut) or error.__cause__ is not None:
                 raise
             raise Refused(f"This cannot be reset: {error.reason}.", 400) from None
-    shifts = [row["new"] - row["old"] for row in rows if row["old"] is not None]
+    shifts = [each for each in map(_change, rows) if each is not None]
     fields = {name: visit.text(name) for name in ("to", "topic", "partitions")}
     return {
         "group": head,
-        "moves": visit.paged(rows),
+        "moves": visit.paged(rows, keys={"change": _change}),
         "fields": fields | {"at": str(goal.number)},  # "1h" would be another time later
         "uncommitted": len(rows) - len(shifts),
         "again": -sum(each for each in shifts if each < 0),
         "skipped": sum(each for each in shifts if each > 0),
     }
+
+
+def _change(row: Mapping[str, Any]) -> int | None:
+    return None if row["old"] is None else int(row["new"] - row["old"])
 
 
 @routes.action("/groups/{group}/reset", confirm="group")

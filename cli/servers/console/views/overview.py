@@ -46,6 +46,7 @@ async def overview(visit: Visit) -> Data:
     drawn: list[Plot] = []
     await visit.client.network.gather([draw(), *([ask_for_disks()] if sees_all else [])])
     nothing = dict.fromkeys(("bytes", "free_bytes", "total_bytes"))
+    rows = [row | disks.get(row["id"], nothing) for row in brokers(health)]
     return {
         "status": advice.status(health, visit.target.servers),
         "cluster": {
@@ -53,11 +54,19 @@ async def overview(visit: Visit) -> Data:
             **{name: summary.get(name) for name in ("topics", "partitions")},
             **{n: len(summary[n]) if summary else None for n in ("leaderless", "under_replicated")},
         },
-        "brokers": [row | disks.get(row["id"], nothing) for row in brokers(health)],
+        "brokers": visit.ordered(rows, {"state": _state, "role": _role}),
         "sees_all": sees_all,
         "is_dev": visit.site.dev is not None,
         "plots": drawn,
     }
+
+
+def _state(row: Data) -> str:
+    return "down" if not row["up"] else "draining" if row["draining"] else "up"
+
+
+def _role(row: Data) -> int:
+    return 0 if row["controller"] else 1 if row["voter"] else 2
 
 
 def brokers(health: Health) -> list[dict[str, Any]]:

@@ -47,6 +47,8 @@ KEYS: Final = 50
 VERSIONS: Final = 20
 LOCK_KEYS: Final = 20_000
 """So many keys are searched for locks at once."""
+SORTED_MAX: Final = 20_000
+"""The store only lists keys in their own order. For another, so many are read without values."""
 _ESCAPE: Final = re.compile(rb"\\(\\|x[0-9a-fA-F]{2})")
 
 routes = Routes()
@@ -224,21 +226,40 @@ async def _keys(
     )
 
 
+async def _all_keys(store: Store, prefix: bytes) -> list[KeyValue]:
+    """Without their values. Raises Refused if they are too many to sort."""
+    found = await _keys(store, prefix, b"", SORTED_MAX, values=False)
+    if len(found) > SORTED_MAX:
+        raise Refused(f"More than {SORTED_MAX:,} keys cannot be sorted. Give a longer prefix.", 400)
+    return found
+
+
 @routes.page("/store", "store.html")
 async def keys(visit: Visit) -> Data:
-    """The keys with a `prefix`. `next` is the value of `from` for the next page."""
+    """The keys with a `prefix`. `next` is the value of `from` for the next page. In another
+    order than that of the keys, pages have numbers."""
     prefix, start = unspelled(visit.text("prefix")), unspelled(visit.text("from"))
+    order, number = visit.text("sort"), visit.number("page", 1, 1)
 
     async def read(store: Store) -> Data:
-        found = await _keys(store, prefix, start, KEYS, values=True)
-        return {
+        about = {
             "status": (await store.status())._asdict(),
             "count": await store.count(prefix=prefix),
-            "entries": [_row(each, "text", 200) for each in found[:KEYS]],
-            "next": spelled(found[KEYS].key) if len(found) > KEYS else None,
         }
+        if order in ("", "key"):
+            found = await _keys(store, prefix, start, KEYS, values=True)
+            return about | {
+                "entries": [_row(each, "text", 200) for each in found[:KEYS]],
+                "next": spelled(found[KEYS].key) if len(found) > KEYS else None,
+            }
+        found = await _all_keys(store, prefix)
+        found = found[::-1] if order == "-key" else found
+        page = visit.paged(found, KEYS, keys={"lease": lambda each: each.lease or None})
+        current = [await store.get(each.key) for each in page.rows]
+        rows = [_row(each, "text", 200) for each in current if each is not None]
+        return about | {"entries": rows, "next": None, "page": forms.with_rows(page, [])}
 
-    return await _page(visit, ("keys", prefix, start), read)
+    return await _page(visit, ("keys", prefix, start, order, number), read)
 
 
 @routes.page("/store/keys/{key}", "store_key.html")
@@ -304,22 +325,45 @@ async def leases(visit: Visit) -> Data:
 async def locks(visit: Visit) -> Data:
     """Locks and elections, by the form of their keys. The oldest key holds each."""
     prefix, start = unspelled(visit.text("prefix")), unspelled(visit.text("from"))
+    order, number = visit.text("sort"), visit.number("page", 1, 1)
 
     async def read(store: Store) -> Data:
-        found = await _keys(store, prefix, start, LOCK_KEYS, values=False)
-        queues: dict[bytes, list[KeyValue]] = {}
-        after = found[LOCK_KEYS].key if len(found) > LOCK_KEYS else None
-        for each in found[:LOCK_KEYS]:
-            name = each.key.rpartition(b"/")[0]
-            if each.lease and each.key == key_of(name, each.lease):
-                if name not in queues and len(queues) == KEYS:
-                    after = each.key
-                    break
-                queues.setdefault(name, []).append(each)
-        rows = [await _lock(store, name) for name in queues]
-        return {"locks": list(filter(None, rows)), "next": after and spelled(after)}
+        if order:
+            queues = _queues(await _all_keys(store, prefix))
+            page = visit.paged([_standing(name, own) for name, own in queues.items()], KEYS)
+            names = [unspelled(each["name"]) for each in page.rows]
+            more: Data = {"next": None, "page": forms.with_rows(page, [])}
+        else:
+            found = await _keys(store, prefix, start, LOCK_KEYS, values=False)
+            queues = _queues(found[:LOCK_KEYS])
+            names = list(queues)[:KEYS]
+            later = [own[0] for own in queues.values()][KEYS:] + found[LOCK_KEYS:]
+            more = {"next": spelled(later[0].key) if later else None}
+        rows = [await _lock(store, name) for name in names]
+        return {"locks": list(filter(None, rows)), **more}
 
-    return await _page(visit, ("locks", prefix, start), read)
+    return await _page(visit, ("locks", prefix, start, order, number), read)
+
+
+def _queues(found: list[KeyValue]) -> dict[bytes, list[KeyValue]]:
+    """The keys of each lock among these."""
+    queues: dict[bytes, list[KeyValue]] = {}
+    for each in found:
+        name = each.key.rpartition(b"/")[0]
+        if each.lease and each.key == key_of(name, each.lease):
+            queues.setdefault(name, []).append(each)
+    return queues
+
+
+def _standing(name: bytes, queue: list[KeyValue]) -> Data:
+    """What locks are sorted by."""
+    holder = min(queue, key=lambda each: each.created)
+    return {
+        "name": spelled(name),
+        "lease": holder.lease,
+        "token": holder.created,
+        "waiting": len(queue) - 1,
+    }
 
 
 async def _lock(store: Store, name: bytes) -> Data | None:

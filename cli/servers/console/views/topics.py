@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from functools import partial
 from itertools import accumulate
@@ -18,6 +19,7 @@ from cli.servers.console.routes import Data, Done, Refused, Routes, url
 from cli.servers.console.views import forms, lags
 from cli.servers.console.views.overview import brokers
 from cli.servers.console.visit import Visit
+from cli.words import counted
 from metadata.input.units import unit_of
 from partitions import wire
 from partitions.client import ALL_ERRORS, Client, ClientError, TopicPartition, topics
@@ -145,13 +147,13 @@ async def _rows(client: Client, shown: Mapping[str, Sequence[Partition]], most: 
         return []
     by_size = sorted(shown, key=lambda name: len(shown[name]))
     sums = accumulate(len(shown[name]) for name in by_size)
-    counted = {name for name, total in zip(by_size, sums, strict=True) if total <= most}
-    parts = {TopicPartition(t, each.partition_index): each for t in counted for each in shown[t]}
+    asked = {name for name, total in zip(by_size, sums, strict=True) if total <= most}
+    parts = {TopicPartition(t, each.partition_index): each for t in asked for each in shown[t]}
     usage = await _usage(client, parts)
     settings = await describe(client, TOPIC, shown, [POLICY], accept=ALL_ERRORS)
     rows: list[Data] = []
     for name, own in shown.items():
-        used = [usage[TopicPartition(name, x.partition_index)] for x in own if name in counted]
+        used = [usage[TopicPartition(name, x.partition_index)] for x in own if name in asked]
         policy = settings.get(name, {}).get(POLICY)
         rows.append(
             {
@@ -297,7 +299,17 @@ async def settings(visit: Visit, topic: str) -> Data:
     )
     found = [setting_row(row) for row in forms.searched(visit, rows, lambda row: row["name"])]
     found.sort(key=lambda row: (row["source"] != "topic", row["source"] == "default"))
-    return {"topic": topic, "summary": summary(parts), "settings": found}
+    return {"topic": topic, "summary": summary(parts), "settings": ordered_settings(visit, found)}
+
+
+def ordered_settings(visit: Visit, rows: Sequence[Data]) -> list[Data]:
+    """Values that are numbers are sorted as such."""
+
+    def value(row: Data) -> object:
+        text = row["value"]
+        return float(text) if text and re.fullmatch(r"-?[0-9]+(\.[0-9]+)?", text) else text
+
+    return visit.ordered(rows, {"value": value})
 
 
 def setting_row(row: Mapping[str, Any]) -> Data:
@@ -347,7 +359,7 @@ async def grow(visit: Visit, topic: str) -> Done:
     """Add partitions."""
     total = forms.whole(visit.text("total"), "The number of partitions", 1, PARTITIONS_MAX)
     await topics.grow(visit.client, topic, total)
-    return Done(f"Topic {topic} has {total:,} partitions.", url("/topics/{}", topic))
+    return Done(f"Topic {topic} has {counted(total, 'partition')}.", url("/topics/{}", topic))
 
 
 @routes.action("/topics/{topic}/delete", confirm="topic")

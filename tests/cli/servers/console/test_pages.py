@@ -129,7 +129,13 @@ async def test_a_replica_that_is_behind_and_a_move_that_waits_for_it(console):
     assert "entries behind" in (await console.get("/topics/t")).text
     (move,) = (await console.data("/reassignments"))["reassignments"]["rows"]
     assert (move["adding"], move["bytes_copied"]) == ([lost], 0) and move["bytes_left"] > 1000
-    assert f"{lost} joins" in (await console.get("/reassignments")).text
+    assert f"{lost} joins" in (await console.get("/reassignments?sort=progress")).text
+    await topics.create(console.client, "small", 1, 1)
+    await topics.reassign(console.client, {TopicPartition("small", 0): [lost]})
+    rows = (await console.data("/reassignments?sort=bytes_left"))["reassignments"]["rows"]
+    assert [row["topic"] for row in rows] == ["small", "single"]
+    for order, place in (("state", 0), ("-state", -1)):
+        assert (await console.data(f"/?sort={order}"))["brokers"][place]["id"] == lost
 
 
 @pytest.mark.parametrize("console", [{"remote.log.storage.url": "file:///b"}], indirect=True)
@@ -349,6 +355,20 @@ async def test_lists_are_sorted_over_all_their_pages(tab, monkeypatch):
     ]
 
 
+async def test_transactions_and_settings_are_sorted_by_what_they_show(tab):
+    for name in ("b", "a", "c"):
+        await begin_transaction(tab.client, name, "t")
+        await tab.wait(1)
+    for order, wanted in (("", "bac"), ("open_ms", "cab"), ("-transactional_id", "cba")):
+        rows = (await tab.data(f"/transactions?sort={order}"))["transactions"]["rows"]
+        assert "".join(row["transactional_id"] for row in rows) == wanted
+    assert 'name="sort" value="state"' in (await tab.get("/transactions?sort=state")).text
+    for path in ("/topics/t/settings", "/brokers/1/settings"):
+        shown = [row["value"] or "" for row in (await tab.data(f"{path}?sort=value"))["settings"]]
+        numbers = [int(each) for each in shown if each.isdecimal()]
+        assert numbers == sorted(numbers) != sorted(numbers, key=str)
+
+
 async def test_a_broker_has_a_page(tab):
     await write(tab.client, "t", b"v", partition=1)
     rows = (await tab.data("/brokers/1?sort=-bytes"))["replicas"]["rows"]
@@ -418,7 +438,8 @@ async def test_a_page_of_groups_asks_only_for_its_own(tab, asked):
         await offsets.commit(tab.client, f"g{number:02}", {TopicPartition("t", 0): 0})
     rows = (await tab.data("/groups?page=2"))["groups"]["rows"]
     assert [row["group"] for row in rows] == ["g50", "g51"]
-    assert (asked[ApiKey.OFFSET_FETCH], asked[ApiKey.LIST_OFFSETS]) == (2, 1)
+    # The page asks once for the ends, and for both ends of the partitions without a commit.
+    assert (asked[ApiKey.OFFSET_FETCH], asked[ApiKey.LIST_OFFSETS]) == (2, 3)
 
 
 @pytest.mark.parametrize("console", [SMALL | {"admin.listener": "0.0.0.0:9644"}], indirect=True)

@@ -81,6 +81,29 @@ async def test_keys_their_history_leases_and_locks(tab, store, monkeypatch):
             assert holder["lease"] in (await tab.get(path)).text
 
 
+async def test_keys_and_locks_are_sorted_over_all_their_pages(tab, store, monkeypatch):
+    async def listed(path, name, field):
+        pages = [await tab.data(f"{path}&page={number}") for number in (1, 2)]
+        return "".join(row[field][-1] for page in pages for row in page[name])
+
+    monkeypatch.setattr(pages, "KEYS", 2)
+    leases = [await store.grant(600) for _ in range(2)]
+    for name in "bcab":
+        await store.put(f"k/{name}", name)
+    for name, lease in (("y", 0), ("z", 0), ("x", 0), ("z", 1)):
+        await store.put(f"{name}/{leases[lease]:x}", "", lease=leases[lease])
+    await tab.post("/store/login", secret="open")
+    for order, wanted in (("-key", "cba"), ("-modified", "bac")):
+        assert await listed(f"/store?prefix=k/&sort={order}", "entries", "key") == wanted
+    for order, wanted in (("token", "yzx"), ("-waiting", "zxy")):
+        assert await listed(f"/store/locks?sort={order}", "locks", "name") == wanted
+    assert (await tab.data("/store/locks"))["next"].startswith("z/")
+    assert "1 to 2 of 7" in (await tab.get("/store?sort=version")).text
+    monkeypatch.setattr(pages, "SORTED_MAX", 3)
+    assert "Give a longer prefix" in (await tab.get("/store?sort=version")).text
+    assert (await tab.get("/store?sort=key")).status == 200
+
+
 @pytest.mark.soak
 async def test_each_session_needs_the_stores_own_login(tab, store):
     await store.put("jobs/1", "mine")
