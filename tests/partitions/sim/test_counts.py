@@ -16,9 +16,9 @@ MARGIN = 1.1
 TURNS = {"record": 24, "read": 24, "batches": 8, "mib": 6}
 FIGURES = ("calls", "passes", "messages", "sends", "writes", "syncs")
 MEASURED = {
-    "record": (750, 8, 4, 4, 9, 3),
-    "read": (910, 8, 4, 4, 9, 3),
-    "batches": (840, 7, 4, 3.7, 8.3, 2.5),
+    "record": (710, 8, 4, 4, 9, 3),
+    "read": (870, 8, 4, 4, 9, 3),
+    "batches": (815, 7, 4, 3.7, 8.3, 2.5),
     "mib": (850, 8, 4, 4.2, 9, 6),
 }
 REPLICAS = 3
