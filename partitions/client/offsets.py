@@ -9,12 +9,15 @@ from partitions import wire
 from partitions.client.client import Client
 from partitions.client.errors import ClientError
 from partitions.client.routing import Coordinator, TopicPartition, by_topic
+from partitions.errors import ErrorCode
 from raftlog.addresses import Address
 
 LATEST: Final = -1
 EARLIEST: Final = -2
 MAX_TIMESTAMP: Final = -3
 """In the place of a time: the end, the start, and the record with the latest timestamp."""
+GROUPS_MAX: Final = 100
+"""So many groups are in one OffsetFetch request, which bounds its response."""
 
 
 class Offset(NamedTuple):
@@ -104,6 +107,47 @@ async def committed(
         )
         for topic in response.topics
         for part in topic.partitions
+    }
+
+
+async def committed_of_all(
+    client: Client, groups: Iterable[str]
+) -> dict[str, dict[TopicPartition, Committed] | ClientError]:
+    """All offsets of these groups, with a request for many of them. Brokers before Kafka 3.0 are
+    asked for each."""
+
+    async def ask(
+        coordinator: Address, names: list[str]
+    ) -> dict[str, dict[TopicPartition, Committed] | ClientError]:
+        answers: dict[str, dict[TopicPartition, Committed] | ClientError] = {}
+        for start in range(0, len(names), GROUPS_MAX):
+            wanted = [
+                wire.offset_fetch.OffsetFetchRequestGroup(group_id=name, topics=None)
+                for name in names[start : start + GROUPS_MAX]
+            ]
+            request = wire.offset_fetch.OffsetFetchRequest(groups=wanted)
+            response = await client.send(coordinator, request, version=range(8, 10))
+            answers |= {each.group_id: _of_group(each, coordinator) for each in response.groups}
+        return answers
+
+    found = await client.per_coordinator(groups, ask)
+    old = [
+        name
+        for name, own in found.items()
+        if isinstance(own, ClientError) and own.code is ErrorCode.UNSUPPORTED_VERSION
+    ]
+    return found | await client.gather({name: committed(client, name) for name in old})
+
+
+def _of_group(
+    group: wire.offset_fetch.OffsetFetchResponseGroup, coordinator: Address
+) -> dict[TopicPartition, Committed] | ClientError:
+    parts = [(topic.name, part) for topic in group.topics for part in topic.partitions]
+    if code := group.error_code or next((x.error_code for _, x in parts if x.error_code), 0):
+        return ClientError.of(code, address=coordinator)
+    return {
+        TopicPartition(name, part.partition_index): Committed(part.committed_offset, part.metadata)
+        for name, part in parts
     }
 
 

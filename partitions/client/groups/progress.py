@@ -57,10 +57,7 @@ async def positions(
 ) -> dict[TopicPartition, Position]:
     """Of every partition that the group has read. A group that does not exist has none."""
     if kind is not Kind.SHARE:
-        committed = await offsets.committed(client, group)
-        return {
-            p: Position(c.offset, c.metadata or None) for p, c in committed.items() if c.offset >= 0
-        }
+        return _positions(await offsets.committed(client, group))
     schema = wire.describe_share_group_offsets
     wanted = schema.DescribeShareGroupOffsetsRequestGroup(group_id=group, topics=None)
     request = schema.DescribeShareGroupOffsetsRequest(groups=[wanted])
@@ -72,6 +69,14 @@ async def positions(
         for topic in found.topics
         for part in topic.partitions
         if part.start_offset >= 0
+    }
+
+
+def _positions(
+    committed: Mapping[TopicPartition, offsets.Committed],
+) -> dict[TopicPartition, Position]:
+    return {
+        p: Position(c.offset, c.metadata or None) for p, c in committed.items() if c.offset >= 0
     }
 
 
@@ -88,7 +93,12 @@ async def progress_of_all(
     client: Client, groups: Mapping[str, Kind]
 ) -> dict[str, Progress | ClientError]:
     """In the partitions that these groups have read. Each leader is asked once."""
-    known = await client.gather({name: positions(client, name, groups[name]) for name in groups})
+    shared = [name for name, kind in groups.items() if kind is Kind.SHARE]
+    known = await client.gather({name: positions(client, name, Kind.SHARE) for name in shared})
+    others = [name for name in groups if name not in known]
+    for name, said in (await offsets.committed_of_all(client, others)).items():
+        known[name] = said if isinstance(said, ClientError) else _positions(said)
+    known = {name: known[name] for name in groups}
     read = {each for own in known.values() if isinstance(own, dict) for each in own}
     ends = await offsets.list_offsets(client, dict.fromkeys(sorted(read), offsets.LATEST))
     return {

@@ -20,7 +20,8 @@ from cli.servers.console.routes import url
 from cli.servers.console.views import lags
 from cli.servers.console.views.table import ALL
 from metadata.cluster.access_rules import Operation, ResourceType
-from partitions.client import TopicPartition, offsets, topics
+from partitions.client import Client, ClientError, TopicPartition, offsets, topics
+from partitions.errors import ErrorCode
 from partitions.records import Record
 from partitions.testing.network import SimConnection
 from partitions.wire import ApiKey
@@ -439,7 +440,28 @@ async def test_a_page_of_groups_asks_only_for_its_own(tab, asked):
     rows = (await tab.data("/groups?page=2"))["groups"]["rows"]
     assert [row["group"] for row in rows] == ["g50", "g51"]
     # The page asks once for the ends, and for both ends of the partitions without a commit.
-    assert (asked[ApiKey.OFFSET_FETCH], asked[ApiKey.LIST_OFFSETS]) == (2, 3)
+    assert (asked[ApiKey.OFFSET_FETCH], asked[ApiKey.LIST_OFFSETS]) == (1, 3)
+
+
+async def test_the_offsets_of_many_groups_take_few_requests(tab, asked, monkeypatch):
+    async def lags_and_requests():
+        asked.clear()
+        rows = (await tab.data("/topics/t/groups"))["groups"]["rows"]
+        return [row["lag"] for row in rows], asked[ApiKey.OFFSET_FETCH]
+
+    async def before_kafka_3(self, address, key, wanted, timeout_s):
+        if key is ApiKey.OFFSET_FETCH and 7 not in wanted:
+            raise ClientError.of(ErrorCode.UNSUPPORTED_VERSION)
+        return await version(self, address, key, wanted, timeout_s)
+
+    await write(tab.client, "t", *[b"v"] * 5)
+    for number in range(5):
+        await offsets.commit(tab.client, f"g{number}", {TopicPartition("t", 0): number})
+    monkeypatch.setattr(offsets, "GROUPS_MAX", 3)
+    assert await lags_and_requests() == ([5, 4, 3, 2, 1], 2)
+    version = Client._version
+    monkeypatch.setattr(Client, "_version", before_kafka_3)
+    assert await lags_and_requests() == ([5, 4, 3, 2, 1], 5)
 
 
 @pytest.mark.parametrize("console", [SMALL | {"admin.listener": "0.0.0.0:9644"}], indirect=True)
