@@ -11,7 +11,9 @@ has answered. Otherwise a process that is behind would get more messages the fur
 
 A follower that has not been heard for an election timeout is *silent*: it gets heartbeats at that
 interval only, so that the loss of one process does not keep every group busy. The full rate resumes
-as soon as it answers or asks for votes.
+as soon as it answers or asks for votes. If the host says that it has no connection to a follower
+(*absent*), that one gets no heartbeats at all. Once it is silent too, a leader with a covered
+majority hibernates without it.
 """
 
 from __future__ import annotations
@@ -25,11 +27,21 @@ from raftlog.messages import Heartbeat
 
 def quiet(replica: Replica, leader: Leader) -> bool:
     """True if no follower needs anything, so that the leader may hibernate."""
+    if leader.reads.waiting:
+        return False
     log = replica.log
     for progress in leader.peers.values():
         if not progress.rests(log.last_index, log.commit):
-            return False
-    return not leader.reads.waiting and leader.transfer is None
+            if not progress.absent or not _may_rest_without(replica, leader, progress):
+                return False
+    return leader.transfer is None
+
+
+def _may_rest_without(replica: Replica, leader: Leader, absent: Progress) -> bool:
+    """A leader without a majority needs its timer, to step down."""
+    if leader.departing or leader.outgoing or not silent(replica, absent):
+        return False
+    return agreed([int(not progress.absent) for progress in leader.voters]) == 1
 
 
 def silent(replica: Replica, progress: Progress) -> bool:
@@ -65,12 +77,16 @@ def hurry(replica: Replica, leader: Leader, progress: Progress) -> None:
 
 
 def _resting(replica: Replica, leader: Leader) -> bool:
-    """True if only silent followers need messages."""
+    """True if only silent or absent followers need messages."""
+    if leader.reads.waiting:
+        return False
     log = replica.log
     for progress in leader.peers.values():
-        if not progress.rests(log.last_index, log.commit) and not silent(replica, progress):
+        if progress.absent or progress.rests(log.last_index, log.commit):
+            continue
+        if not silent(replica, progress):
             return False
-    return not leader.reads.waiting and leader.transfer is None
+    return leader.transfer is None
 
 
 def beat(replica: Replica, leader: Leader, progress: Progress) -> None:
@@ -99,17 +115,22 @@ def tick(replica: Replica, leader: Leader) -> bool:
     slow = replica.timing.election_max_us
     resting = _resting(replica, leader)
     leader.heartbeat_us = now + (slow if resting else replica.timing.heartbeat_us)
-    log = replica.log
-    reading = bool(leader.reads.rounds)
     for progress in leader.peers.values():
-        if not reading:
-            if progress.rests(log.last_index, log.commit) or _is_flowing(replica, progress):
-                continue
-            is_asked = progress.covered and progress.heard_us < progress.beat_us
-            if now - progress.beat_us < slow and (is_asked or silent(replica, progress)):
-                continue
-        beat(replica, leader, progress)
+        if not progress.absent and _needs_heartbeat(replica, leader, progress):
+            beat(replica, leader, progress)
     return True
+
+
+def _needs_heartbeat(replica: Replica, leader: Leader, progress: Progress) -> bool:
+    if leader.reads.rounds and (progress in leader.voters or progress in leader.outgoing):
+        return True
+    log = replica.log
+    if progress.rests(log.last_index, log.commit) or _is_flowing(replica, progress):
+        return False
+    if replica.now_us - progress.beat_us >= replica.timing.election_max_us:
+        return True
+    is_asked = progress.covered and progress.heard_us < progress.beat_us
+    return not is_asked and not silent(replica, progress)
 
 
 def _is_flowing(replica: Replica, progress: Progress) -> bool:

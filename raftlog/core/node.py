@@ -327,6 +327,17 @@ class Node:
                 leader.check_us, self._replica.now_us
             )  # it counted as heard until now
 
+    def set_absent(self, replica: ReplicaId, absent: bool) -> bool:
+        """Leader: the host has no connection to `replica`, or has one again. A host that says the
+        first must say the second. Returns True if that is news."""
+        leader = self._replica.state
+        progress = leader.peers.get(replica) if type(leader) is Leader else None
+        if type(leader) is not Leader or progress is None or progress.absent == absent:
+            return False
+        heartbeats.wake(self._replica, leader)
+        progress.absent = absent
+        return True
+
     def coverable(self, replica: ReplicaId) -> bool:
         """Leader: `replica` has the whole log and knows the commit index, so it may be covered."""
         leader = self._replica.state

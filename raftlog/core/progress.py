@@ -28,6 +28,7 @@ class Progress:
     """The leader's view of one follower, during one term."""
 
     __slots__ = (
+        "absent",
         "asked_us",
         "beat_us",
         "beats",
@@ -86,6 +87,8 @@ class Progress:
         self.covered = False
         """True while the host's peer heartbeat covers the follower."""
         self.was_covered = False
+        self.absent = False
+        """True while the host has no connection to the follower, and has said so."""
         self.delegated = False
         """True while that heartbeat also tells the follower every new commit index."""
         self.told_commit = 0

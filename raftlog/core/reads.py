@@ -42,7 +42,8 @@ def ask(replica: Replica, context: int, now_us: int) -> None:
 
 
 def begin_round(replica: Replica, leader: Leader) -> None:
-    """Start one round for all reads since the last round."""
+    """Start one round for all reads since the last round. Learners cannot confirm it, and are not
+    asked: a large cluster has many, and all of them read."""
     reads = leader.reads
     reads.last_round += 1
     rounds = reads.rounds
@@ -50,7 +51,8 @@ def begin_round(replica: Replica, leader: Leader) -> None:
     reads.contexts = []
     leader.own.read_round = reads.last_round
     for progress in leader.peers.values():
-        heartbeats.beat(replica, leader, progress)
+        if progress in leader.voters or progress in leader.outgoing:
+            heartbeats.beat(replica, leader, progress)
     _answer(replica, leader)
 
 

@@ -29,6 +29,9 @@ from raftlog.types import Buffer, ReplicaId, Role
 STOPPED_FACTOR = 10
 """A silent peer is disconnected this many times later if its machine still acknowledges data: a new
 connection would only add work for a process that is late."""
+MANY_GROUPS = 256
+"""With so many groups, leaders are told which followers have no connection, and hibernate without
+them. Otherwise each would keep a timer for heartbeats that are dropped."""
 
 
 class Traffic:
@@ -105,6 +108,8 @@ class Links:
         for group in self._groups.values():
             if group.node.role is Role.LEADER:
                 self._consider(peer, group)
+                if group.node.set_absent(replica, False):
+                    self._touch(group)
 
     def disconnected(self, replica: ReplicaId) -> None:
         """The connection to `replica` has ended: the groups that it led need new leaders."""
@@ -114,6 +119,10 @@ class Links:
             self._reach.version += 1
             peer.disconnected(self._reactor.now_us(), self._groups, self._touch)
             self._succeed(replica)
+            if len(self._groups) >= MANY_GROUPS:
+                for group in self._groups.values():
+                    if group.node.set_absent(replica, True):
+                        self._touch(group)
 
     def tell_rounds(self, node: int, *, wanted: bool) -> None:
         """Say whether the next connection to `node` is told `durable_round`."""
@@ -315,6 +324,10 @@ class Links:
                 peer.stopped_leading(group)
             if peer.up and peer.replica in members:
                 peer.candidates[group.id] = group
+        if members and state.confirmed and len(self._groups) >= MANY_GROUPS:
+            for member in members:
+                if not self._reach.is_up(member) and group.node.set_absent(member, True):
+                    self._touch(group)
 
     def membership(self, group: Group) -> None:
         """A group's configuration changed: cover new members, and uncover removed ones."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
+from itertools import islice
 
 from raftlog.engine.group import Group
 from raftlog.engine.network.commits import CommitNotices
@@ -109,10 +110,9 @@ class Peer:
         if len(self.removed) > ADDITIONS_MAX:
             self.uncover_led(groups)
         added: list[tuple[int, int]] = []
-        for group in list(self.candidates.values()):
+        has_more = len(self.candidates) > ADDITIONS_MAX
+        for group in list(islice(self.candidates.values(), ADDITIONS_MAX)):
             node = group.node
-            if len(added) == ADDITIONS_MAX:
-                break
             if node.is_known_to(self.replica) or node.coverable(self.replica):
                 node.cover(self.replica, True)
                 self.leads.add(group.id, node.term)
@@ -120,6 +120,8 @@ class Peer:
                 del self.candidates[group.id]
                 if node.progress[self.replica].delegated:  # it may have committed meanwhile
                     self.commits.add((group.id,))
+            elif has_more:
+                self.candidates[group.id] = self.candidates.pop(group.id)  # the others come first
         removed, self.removed = self.removed, []
         self.sequence += 1
         self.sent.append((self.sequence, now_us))

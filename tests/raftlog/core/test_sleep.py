@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from raftlog.messages import Heartbeat, HeartbeatReply, VoteRequest
-from raftlog.types import EntryKind, Role
+from raftlog.types import Configuration, EntryKind, Role
 
 from .harness import MS, TIMING, World, voters
 from .values import rid
@@ -241,3 +241,20 @@ class TestSilentFollowers:
             world.inject("C", "A", VoteRequest(2, 9, 9, True))
             world.tick("A")
         assert world["A"].leader is None
+
+
+def test_a_read_is_confirmed_without_a_word_to_a_learner() -> None:
+    world = World()
+    configuration = Configuration(tuple(map(rid, "ABC")), learners=(rid("D"),))
+    for name in "ABCD":
+        world.add(name, configuration)
+    world.elect("A")
+    world.advance(TIMING.heartbeat_us)
+    leader = world["A"]
+    for name in "BCD":
+        leader.cover(rid(name), True)
+    leader.read(1)
+    for _ in range(3):  # the round, and its repetitions
+        leader.tick(world.now)
+        assert {to for to, _ in leader.ready().messages} == {rid("B"), rid("C")}
+        world.now += TIMING.heartbeat_us
