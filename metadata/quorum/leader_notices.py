@@ -2,25 +2,39 @@
 
 For each connected peer, a broker tracks the version of its own table that was sent last. Changes of
 a few milliseconds are sent together; a new connection gets the whole table.
+
+Brokers also pass on each other's rows, which bridges broken links. If all did, each broker would
+get every row from every other one. So it keeps a few *relays*, the connected brokers that follow it
+in the ring of node ids, and asks the rest for their own leaderships only:
+
+    notice "leaders_own": true or false; false on a new connection
+
+Earlier releases ignore that notice, and remain relays.
 """
 
 from __future__ import annotations
 
+from bisect import bisect
 from collections.abc import Callable, Sequence
+from functools import cache
 
 from metadata.cluster.image import ImageDelta, MetadataImage
-from metadata.cluster.leaders import NOBODY, ROWS, LeaderRow, LeaderTable
+from metadata.cluster.leaders import NOBODY, ROWS, LeaderDelta, LeaderRow, LeaderTable
 from metadata.rpc import Rpc
 from raftlog.boundary import Duty
+from raftlog.cbor_schema import BOOL
 from raftlog.seams import Reactor
 from raftlog.types import ReplicaId
 
 TOPIC = "leaders"
 RESIGNED = "leaders_resigned"
 """Topic for rows with NOBODY, which earlier releases would treat as malformed."""
+OWN_ONLY = "leaders_own"
+RELAYS = 4
 BATCH_US = 5_000
 EARLY_GROUPS_MAX = 100_000
 """Maximum rows to keep for groups that this broker's image does not have yet."""
+_Body = list[list[int]]
 
 
 class LeaderNotices:
@@ -36,9 +50,14 @@ class LeaderNotices:
         self._me = me
         self._image = image
         self._sent: dict[int, int] = {}
+        self._get_own_only: set[int] = set()
+        """The peers for which this broker is no relay."""
+        self._send_own_only: set[int] = set()
+        """The peers that are no relays for this broker."""
         self._pushes = Duty(reactor, "notices of leaders", self._push)
         rpc.listen(TOPIC, ROWS, self._receive)
         rpc.listen(RESIGNED, ROWS, self._receive)
+        rpc.listen(OWN_ONLY, BOOL, self._asked)
 
     def watch(self, watcher: Callable[[], None]) -> None:
         """Call `watcher` whenever leaders have changed."""
@@ -53,11 +72,33 @@ class LeaderNotices:
     def connected(self, node: int) -> None:
         """Send the whole table to `node`."""
         self._sent[node] = 0
+        self._send_own_only.discard(node)
+        self._choose_relays()
         self._schedule()
 
     def disconnected(self, node: int) -> None:
         """Stop sending to `node`."""
         self._sent.pop(node, None)
+        self._get_own_only.discard(node)
+        self._send_own_only.discard(node)
+        self._choose_relays()
+
+    def _choose_relays(self) -> None:
+        ring = sorted(self._sent)
+        after_me = bisect(ring, self._me.node)
+        others = set((ring[after_me:] + ring[:after_me])[RELAYS:])
+        for node in sorted(others ^ self._send_own_only):
+            self._rpc.notify(node, OWN_ONLY, node in others)
+        self._send_own_only = others
+
+    def _asked(self, sender: ReplicaId, own_only: bool) -> None:
+        if own_only:
+            self._get_own_only.add(sender.node)
+            return
+        self._get_own_only.discard(sender.node)
+        if sender.node in self._sent:
+            self._sent[sender.node] = 0  # it has missed rows
+            self._schedule()
 
     def image_changed(self, delta: ImageDelta) -> None:
         """Remove the groups of deleted topics."""
@@ -85,12 +126,19 @@ class LeaderNotices:
             self._pushes.after(BATCH_US)
 
     def _push(self) -> None:
+        notices = cache(self._notices)  # most peers get the same
         for node, version in self._sent.items():
-            delta = self.table.since(version)
-            for topic, resigned in ((TOPIC, False), (RESIGNED, True)):
-                rows = [row for row in delta.rows if (row.node == NOBODY) is resigned]
-                if rows:
-                    self._rpc.notify(node, topic, list(map(list, rows)))
+            delta, bodies = notices(version, node in self._get_own_only)
+            for topic, body in bodies.items():
+                self._rpc.notify(node, topic, body)
             self._sent[node] = delta.version
             if not delta.complete:
                 self._schedule()
+
+    def _notices(self, version: int, own_only: bool) -> tuple[LeaderDelta, dict[str, _Body]]:
+        """What has changed after `version`, and the notices for that by topic."""
+        delta, me = self.table.since(version), self._me.node
+        led = [row for row in delta.rows if (row.node == me if own_only else row.node != NOBODY)]
+        resigned = [row for row in delta.rows if row.node == NOBODY]
+        topics = ((TOPIC, led), (RESIGNED, resigned))
+        return delta, {topic: list(map(list, rows)) for topic, rows in topics if rows}
