@@ -20,6 +20,7 @@ import structlog
 
 from metadata.rpc import Rpc
 from partitions.replicas.preferred_leaders import clients_away_us, obstacle
+from partitions.replicas.transfer_turns import TransferTurns
 from raftlog.boundary import Duty
 from raftlog.cbor_schema import BOOL
 from raftlog.engine import Engine, Group
@@ -53,6 +54,9 @@ class Draining:
         self._wanted = False
         self._left: Callable[[], None] | None = None
         """Called when there is nothing left to hand over, during shutdown."""
+        self._turns = TransferTurns(self._successor)
+        self._loads: dict[ReplicaId, int] = {}
+        """`_load` at the last search, with the successors that were chosen since."""
         self._duty = Duty(reactor, "draining", self._check)
         self._due_us = 0
         rpc.listen(TOPIC, BOOL, self._notified)
@@ -113,6 +117,7 @@ class Draining:
     def _changed(self, before: bool) -> None:
         if self.active == before:
             return
+        self._turns.forget()
         for node in sorted(self._connected):
             self._rpc.notify(node, TOPIC, self.active)
         log.info("draining" if self.active else "draining stopped", leads=self.leads)
@@ -139,19 +144,15 @@ class Draining:
 
     def _move(self) -> int:
         """Start the transfers that are possible; returns the number of pending ones."""
-        groups = self._engine.groups.values()
-        led = [group for group in groups if group.node.role is Role.LEADER]
+        self._abort_lost(self._turns.moving)
+        self._turns.run(self._search, MOVES_MAX)
+        return len(self._turns.moving)
+
+    def _search(self) -> list[Group]:
+        led = [group for group in self._engine.groups.values() if group.node.role is Role.LEADER]
         self._abort_lost(led)
-        moving = sum(group.node.transferring for group in led)
-        load = self._load() if moving < len(led) else {}
-        for group in led:
-            if moving >= MOVES_MAX:
-                break
-            target = None if group.node.transferring else self._successor(group, load)
-            if target is not None and group.try_transfer(target) is None:
-                load[target] = load.get(target, 0) + 1
-                moving += 1
-        return moving
+        self._loads = self._load() if led else {}
+        return led
 
     def _abort_lost(self, led: list[Group]) -> None:
         """Abort transfers to disconnected replicas, instead of waiting for an election time-out."""
@@ -179,7 +180,7 @@ class Draining:
                 load[leader] = load.get(leader, 0) + 1
         return load
 
-    def _successor(self, group: Group, load: dict[ReplicaId, int]) -> ReplicaId | None:
+    def _successor(self, group: Group) -> ReplicaId | None:
         """The replica to hand over to: among those that can lead, the one that clients reconnect to
         first, then the one with the fewest leaderships, then the first in the assignment."""
         able = [
@@ -191,9 +192,12 @@ class Draining:
 
         def cost(voter: ReplicaId) -> tuple[int, int]:
             away_s = clients_away_us(self._engine, now, voter) // 1_000_000
-            return away_s, load.get(voter, 0)
+            return away_s, self._loads.get(voter, 0)
 
-        return min(able, key=cost, default=None)
+        chosen = min(able, key=cost, default=None)
+        if chosen is not None:
+            self._loads[chosen] = self._loads.get(chosen, 0) + 1
+        return chosen
 
 
 def _nothing() -> None:

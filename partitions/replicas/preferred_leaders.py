@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterable
 
 import structlog
 
+from partitions.replicas.transfer_turns import TransferTurns
 from raftlog.boundary import Duty
 from raftlog.core.progress import ProgressState
 from raftlog.engine import Engine, Group
@@ -64,6 +65,10 @@ class PreferredLeaders:
         self._interval_us = interval_us
         self._started = False
         self._periodic = Duty(reactor, "preferred leaders", self._check)
+        self._periodic_turns = TransferTurns(self._successor)
+        self._return_turns = TransferTurns(self._successor)
+        self._receivers: list[ReplicaId] = []
+        """The brokers that got their partitions back at the last check."""
         self._returned: dict[ReplicaId, int] = {}
         """When brokers connected that may not have their partitions back yet."""
         self._settled_us = 0
@@ -98,19 +103,7 @@ class PreferredLeaders:
 
     def check(self) -> int:
         """Start the necessary transfers, up to the limit; returns the number under way."""
-        return self._transfer(list(self._groups()))
-
-    def _transfer(self, groups: list[Group]) -> int:
-        moving = before = sum(group.node.transferring for group in groups)
-        for group in groups:
-            if moving >= MOVES_PER_CHECK_MAX:
-                break
-            target = self._successor(group)
-            if target is not None and group.try_transfer(target) is None:
-                moving += 1
-        if moving > before:
-            log.info("transferring leaderships to preferred replicas", partitions=moving - before)
-        return moving
+        return _transfer(self._periodic_turns, lambda: list(self._groups()))
 
     def connected(self, replica: ReplicaId) -> None:
         """Another broker has connected: one of the two has started, or was cut off."""
@@ -155,13 +148,14 @@ class PreferredLeaders:
             and self._engine.reachability.is_up(replica)
             and now_us < since_us + self._interval_us
         }
-        due = [
-            group
+        receivers = [
+            replica
             for replica, since_us in self._returned.items()
             if now_us >= since_us + CLIENTS_BACK_US and self._engine.reachability.keeps_up(replica)
-            for group in owed.get(replica, ())
-            if not group.closed and not group.offline
         ]
+        if receivers != self._receivers:
+            self._receivers = receivers
+            self._return_turns.forget()
         self._first_led = {
             group: since_us
             for group, since_us in self._first_led.items()
@@ -169,11 +163,16 @@ class PreferredLeaders:
             and group.node.role is Role.LEADER
             and now_us < since_us + self._interval_us
         }
-        more = self._transfer(list(dict.fromkeys([*due, *self._first_led]))) >= MOVES_PER_CHECK_MAX
+        more = _transfer(self._return_turns, self._due) >= MOVES_PER_CHECK_MAX
         if self._returned or self._first_led:
             self._returns.after(MORE_US if more else RETURN_US)
         else:
             self._owed = {}
+            self._return_turns.forget()
+
+    def _due(self) -> list[Group]:
+        owed = [group for replica in self._receivers for group in self._owed.get(replica, ())]
+        return list(filter(self._engine.runs, dict.fromkeys([*owed, *self._first_led])))
 
     def _scan(self, now_us: int) -> None:
         groups, self._owed = list(self._groups()), {}
@@ -185,7 +184,7 @@ class PreferredLeaders:
     def _successor(self, group: Group) -> ReplicaId | None:
         """The preferred replica, if it is another one and can lead."""
         node = group.node
-        if node.role is not Role.LEADER or not node.confirmed or node.transferring:
+        if not node.confirmed:
             return None
         preferred = self._preferred(group.id)
         if preferred is None or preferred == node.me:
@@ -194,6 +193,13 @@ class PreferredLeaders:
             return None
         away_us = clients_away_us(self._engine, self._reactor.now_us(), preferred)
         return None if away_us else preferred
+
+
+def _transfer(turns: TransferTurns, search: Callable[[], list[Group]]) -> int:
+    started = turns.run(search, MOVES_PER_CHECK_MAX)
+    if started:
+        log.info("transferring leaderships to preferred replicas", partitions=started)
+    return len(turns.moving)
 
 
 def clients_away_us(engine: Engine, now_us: int, replica: ReplicaId) -> int:

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from functools import partial
 from random import Random
 
+from metadata.cluster.leaders import NOBODY
 from metadata.cluster.records import Listener
 from metadata.settings import BrokerSettings, load_settings
 from partitions.broker.broker import Broker, Host
@@ -129,7 +130,7 @@ class SimBroker:
         self.settings = {**SETTINGS, **drawn, **(settings or {}), "node.id": str(node)}
         """Settings for the next start."""
         self._connections = self._disks = self._formattings = 0
-        self._led: dict[int, tuple[int, int]] = {}
+        self._traced_version = 0
 
     @property
     def running(self) -> bool:
@@ -190,7 +191,7 @@ class SimBroker:
         world = self._world
         self.starts += 1
         self.failure = None
-        self._led = {}
+        self._traced_version = 0
         offset = Random(f"clock/{world.seed}/{self.node}/{self.starts}").randrange(_CLOCK_SPREAD_US)
         process = self.process = world.reactor.process(
             f"broker{self.node}",
@@ -360,11 +361,11 @@ class SimBroker:
     def _leaders_changed(self) -> None:
         """Add this broker's new leaders to the trace."""
         table = self.broker.leader_notices.table
-        for group in self.broker.metadata.image.groups:
-            leader = table.leader(group)
-            if leader is not None and self._led.get(group) != leader:
-                self._led[group] = leader
-                self._world.note_leader(self.node, group, leader.term, leader.node)
+        changed = table.since(self._traced_version, len(table))
+        self._traced_version = changed.version
+        for group, term, node in sorted(changed.rows):
+            if node != NOBODY:
+                self._world.note_leader(self.node, group, term, node)
 
     def _controller_changed(self, state: SoftState) -> None:
         if state.role is Role.LEADER:

@@ -1,0 +1,53 @@
+"""Transfers many leaderships, a limited number at a time.
+
+A search looks at all groups of a broker. One for each batch of transfers would cost the square of
+their number, so the next search waits until the groups of the last one have had their turn.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+
+from raftlog.engine import Group
+from raftlog.types import ReplicaId, Role
+
+
+class TransferTurns:
+    """The transfers under way, and the groups that wait for their turn."""
+
+    def __init__(self, successor: Callable[[Group], ReplicaId | None]) -> None:
+        """`successor(group)` is asked in the turn of a group that is led here."""
+        self._successor = successor
+        self._waiting: deque[Group] = deque()
+        self.moving: list[Group] = []
+
+    def forget(self) -> None:
+        """The last search is outdated."""
+        self._waiting.clear()
+
+    def run(self, search: Callable[[], list[Group]], limit: int) -> int:
+        """Start transfers until `limit` are under way. Returns the number of new ones."""
+        started = 0
+        if self._waiting:
+            self.moving = list(filter(_is_moving, self.moving))
+            started = self._take_turns(limit)
+        if not self._waiting:
+            self._waiting = deque(search())
+            self.moving = list(filter(_is_moving, self._waiting))
+            started += self._take_turns(limit)
+        return started
+
+    def _take_turns(self, limit: int) -> int:
+        before = len(self.moving)
+        while self._waiting and len(self.moving) < limit:
+            group = self._waiting.popleft()
+            if group.node.role is Role.LEADER and not group.node.transferring:
+                target = self._successor(group)
+                if target is not None and group.try_transfer(target) is None:
+                    self.moving.append(group)
+        return len(self.moving) - before
+
+
+def _is_moving(group: Group) -> bool:
+    return group.node.transferring and not group.closed and not group.offline

@@ -1,0 +1,64 @@
+"""Work that grows with the brokers or the partitions grows no faster than they do."""
+
+from __future__ import annotations
+
+import pytest
+
+from bench import many_brokers
+from partitions.replicas import draining, preferred_leaders
+from partitions.replicas.draining import Draining
+from partitions.replicas.preferred_leaders import PreferredLeaders
+from partitions.testing import SimCluster
+from partitions.testing.logs import quiet_logs
+
+pytestmark = pytest.mark.sim
+PARTITIONS = 60
+
+
+def test_the_controller_receives_a_few_messages_more_for_each_broker() -> None:
+    """Its peers' heartbeats are 20 a second from each, and every broker gets those."""
+    brokers = 10
+    with quiet_logs():
+        counts = many_brokers.measure(brokers)
+    more = counts["idle, the controller"].messages - counts["idle, a broker"].messages
+    assert 0 < more <= 8 * (brokers - 1)
+    assert counts["idle, a broker"].messages <= 22 * (brokers - 1)
+
+
+def counted(monkeypatch: pytest.MonkeyPatch, owner: type, name: str) -> list[int]:
+    """The lengths of the results of a search."""
+    found, search = [], getattr(owner, name)
+
+    def counting(self):
+        groups = search(self)
+        found.append(len(groups))
+        return groups
+
+    monkeypatch.setattr(owner, name, counting)
+    return found
+
+
+def test_leaderships_leave_and_return_in_batches_without_a_search_for_each(monkeypatch) -> None:
+    monkeypatch.setattr(draining, "MOVES_MAX", 2)
+    monkeypatch.setattr(preferred_leaders, "MOVES_PER_CHECK_MAX", 2)
+    leaving = counted(monkeypatch, Draining, "_search")
+    returning = counted(monkeypatch, PreferredLeaders, "_due")
+    cluster = SimCluster(1, 3)
+    cluster.start()
+
+    async def until_it_leads(wanted: int) -> None:
+        last = cluster.brokers[3]
+        while sum(cluster.leader("t", each) is last for each in range(PARTITIONS)) != wanted:
+            await cluster.sleep(100_000)
+
+    async def work() -> None:
+        await cluster.client().create_topic("t", PARTITIONS, 3)
+        await until_it_leads(PARTITIONS // 3)
+        await cluster.brokers[3].stop()
+        assert all(cluster.leader("t", each) for each in range(PARTITIONS))
+        cluster.brokers[3].start()
+        await until_it_leads(PARTITIONS // 3)
+
+    cluster.run(work())
+    assert PARTITIONS // 3 <= sum(leaving) <= PARTITIONS // 2
+    assert PARTITIONS // 3 <= sum(returning) <= PARTITIONS
