@@ -135,6 +135,8 @@ class ReplicaManager:
         self._opened: dict[int, PartitionReplica] = {}
         """Recovered replicas whose group is not running yet."""
         self._logged: Callable[[str], TopicConfig] | None = None
+        self._starting_configs: dict[str, tuple[TopicConfig, TopicConfig, LogConfig]] = {}
+        """By topic: the last result of `_starting_log_config`, after what it was made of."""
         self._were_offline: set[int] = set()
         self.replicas: dict[int, PartitionReplica] = {}
         self._by_partition: dict[tuple[bytes, int], PartitionReplica] = {}
@@ -247,12 +249,18 @@ class ReplicaManager:
         with self._files.fs.truncating_late():
             yield
         self._logged = None
+        self._starting_configs.clear()
 
     def _starting_log_config(self, topic: str, config: TopicConfig) -> LogConfig:
         """`config` is the image's. Only the size of segments and indexes comes from later entries.
         `reconcile` ends that."""
         assert self._logged is not None
-        return _with_layout(self._log_config(config), self._log_config(self._logged(topic)))
+        logged = self._logged(topic)
+        known = self._starting_configs.get(topic)
+        if known is None or known[0] is not config or known[1] is not logged:
+            made = _with_layout(self._log_config(config), self._log_config(logged))
+            known = self._starting_configs[topic] = config, logged, made
+        return known[2]
 
     def keeps(self, group: int) -> bool:
         return group not in STATE_DIRECTORIES

@@ -2,11 +2,15 @@
 
 One part at a time, the oldest first, on the background lane, so that the segments' syncs never
 delay the WAL's.
+
+After a start, the part of the last process has entries of nearly every group. Thousands of syncs
+would compete with the elections for the disk and the interpreter, so they wait for a while.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import NamedTuple
 
 from raftlog.disk.access import NO_ROOM
@@ -15,6 +19,13 @@ from raftlog.errors import CorruptLog, DiskFailed
 from raftlog.seams import Reactor
 from raftlog.storage import Checkpoint
 from raftlog.wal.wal import RetirablePart, Wal
+
+START_LOGS_MIN = 256
+"""A start does not put off the syncs of fewer logs."""
+START_US_EACH = 3_000
+"""It puts them off by this time for each, or until the write-ahead log moves to another part."""
+START_PARTS_MAX = 2
+"""Nor does it wait with more old parts: a process that always ends early would pile them up."""
 
 
 class _Capture(NamedTuple):
@@ -48,6 +59,7 @@ class WalRecycler:
         self._take_offline = take_offline
         self._busy = False
         self._used = 1 << 62
+        self._is_starting = True
 
     def check(self) -> None:
         """Called in every pass: start work if the WAL was just opened or moved to another part."""
@@ -60,9 +72,16 @@ class WalRecycler:
         """Retire the oldest part that is complete; if there is none, allocate missing spares."""
         if self._busy:
             return
-        part = next(self._wal.retirable(), None)
+        parts = self._wal.retirable()
+        part = next(parts, None)
+        is_starting, self._is_starting = self._is_starting, False
         if part is not None:
-            self._retire(part)
+            logs = len(part.dirty)
+            if is_starting and logs >= START_LOGS_MIN and 1 + len(list(parts)) <= START_PARTS_MAX:
+                due_us = self._reactor.now_us() + START_US_EACH * logs
+                self._reactor.call_at(due_us, partial(self._after_durable, self._work))
+            else:
+                self._retire(part)
             return
         job = self._wal.prepare_spare_job() if allocate else None
         if job is not None:

@@ -75,6 +75,8 @@ READY_LOG_S = 5.0
 READY_LOG_MAX_S = 60.0
 """Interval between log lines while the broker waits for the quorum."""
 EXIT_BROKEN = 70
+YOUNG_OBJECTS = 20_000
+"""New objects between two runs of the garbage collector."""
 HEAP_BLOCK_BYTES = 6 * 1024 * 1024
 HEAP_SPARE_BYTES = 12 * 1024 * 1024
 """The largest read of a Fetch fits into the first, and a few of them into the second."""
@@ -237,7 +239,7 @@ class _Process:
             budget_bytes=self._memory.budget_bytes,
             run_syncs=ParallelJobs(PARALLEL_SYNCS, "storage-sync").run_all,
         )
-        gc.set_threshold(20_000, 20, 50)  # nearly all objects of a recovery stay
+        gc.set_threshold(YOUNG_OBJECTS, 2**30)  # what survives one collection of a recovery stays
         broker = Broker(self._settings, self._properties, host)
         broker.certificates = self._tls.expiries
         mesh.events, compactor.boundary = broker, broker.engine.boundary
@@ -342,8 +344,9 @@ def _say_recovered(properties: Properties) -> None:
 def _tune_interpreter() -> None:
     """Exclude permanent objects from garbage collection, reduce the delay after an fdatasync, and
     keep the memory of batches for the next ones: touching fresh pages costs more than a copy."""
-    gc.collect()
+    gc.collect(0)
     gc.freeze()
+    gc.set_threshold(YOUNG_OBJECTS, 20, 50)
     sys.setswitchinterval(0.0005)
     system.keep_heap(HEAP_BLOCK_BYTES, HEAP_SPARE_BYTES)
 
