@@ -11,6 +11,7 @@ run more than once.
 - `cluster` and `kafka`: three brokers of ours, and of Apache Kafka.
 - `large`: terabytes, old data on slow disks, and starts with many partitions.
 - `many_brokers`: messages, bytes and calls of each broker in large simulated clusters.
+- `partition_costs`: what each of many partitions costs, and a restart beside the last release's.
 - `queues`: share groups beside Apache Kafka's, and RabbitMQ's quorum queues.
 - `client`: what runs in the client's process (produce, latency, transactions). Its producer is that
   of `quorate bench` (`cli.bench`).

@@ -32,6 +32,7 @@ class Brokers(Quorate):
     def __init__(self, directory: Path, count: int, settings: Mapping[str, str | int]) -> None:
         super().__init__(directory, nodes=range(1, count + 1))
         self._more = settings
+        self.patience_s = PATIENCE_S
         ports = free_ports.pick(count)
         self._metrics_at = {node: f"127.0.0.1:{ports[node - 1]}" for node in self.nodes}
 
@@ -49,7 +50,7 @@ class Brokers(Quorate):
 
     def wait_for(self, what: str, condition: Callable[[], bool], poll_s: float = 0.02) -> None:
         """Raises TimeoutError, or ChildProcessError if a broker has ended."""
-        end = time.monotonic() + PATIENCE_S
+        end = time.monotonic() + self.patience_s
         while time.monotonic() < end:
             try:
                 if condition():
@@ -59,7 +60,7 @@ class Brokers(Quorate):
             for node, how in self.ended():
                 raise ChildProcessError(f"broker {node} {how}")
             time.sleep(poll_s)
-        raise TimeoutError(f"waited {PATIENCE_S:g} s for {what}")
+        raise TimeoutError(f"waited {self.patience_s:g} s for {what}")
 
     def partitions(self, node: int, topic: str) -> list[wire.metadata.MetadataResponsePartition]:
         """A topic's partitions, as one broker describes them."""
@@ -90,7 +91,7 @@ class Brokers(Quorate):
         for process in processes:
             process.signal("SIGTERM")
         for node, process in zip(nodes, processes, strict=True):
-            process.wait(PATIENCE_S)
+            process.wait(self.patience_s)
             if process.poll() != 0:
                 raise ChildProcessError(f"broker {node} stopped with {process.poll()}")
             self.kill(node)

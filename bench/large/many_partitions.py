@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import time
 from collections import Counter
+from collections.abc import Mapping
 from pathlib import Path
 
 from confluent_kafka import Producer
@@ -40,7 +41,7 @@ def measure(directory: Path, sizes: Sizes, report: Report) -> None:
         progress(f"{name} are created", seconds=time.monotonic() - begin)
         for who, nodes in (("all", cluster.nodes), ("one", [RESTARTED])):
             for how in ("stopped", "killed"):
-                _write_to_all(cluster, each)
+                write_to_all(cluster, dict.fromkeys(TOPICS, each))
                 begin = time.monotonic()
                 if how == "stopped":
                     cluster.shut_down(nodes)
@@ -49,7 +50,7 @@ def measure(directory: Path, sizes: Sizes, report: Report) -> None:
                 _wait_until_served(cluster)
                 progress(f"{who} {how}, and the others lead", seconds=time.monotonic() - begin)
                 _start(cluster, report, f"{name}, {who} {how}")
-        _write_to_all(cluster, each)
+        write_to_all(cluster, dict.fromkeys(TOPICS, each))
 
 
 def _start(cluster: Brokers, report: Report, name: str) -> None:
@@ -99,11 +100,12 @@ def _wait_until_even(cluster: Brokers) -> Counter[int]:
     return led
 
 
-def _write_to_all(cluster: Brokers, each: int) -> None:
+def write_to_all(cluster: Brokers, topics: Mapping[str, int]) -> None:
+    """One record to each partition; `topics` has their numbers of partitions."""
     producer, done = Producer({"bootstrap.servers": cluster.bootstrap()}), Deliveries()
-    for topic in TOPICS:
+    for topic, each in topics.items():
         producer.list_topics(topic, PATIENCE_S)
         for partition in range(each):
             producer.produce(topic, bytes(100), partition=partition, on_delivery=done)
-    if producer.flush(PATIENCE_S) or done.bad:
+    if producer.flush(cluster.patience_s) or done.bad:
         raise ConnectionError(f"not every partition took a record: {done.last_error}")

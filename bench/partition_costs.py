@@ -1,0 +1,166 @@
+"""What a partition of three replicas costs three live brokers, and how soon they serve again.
+
+    python -m bench.partition_costs costs 5000 50000
+    python -m bench.partition_costs restart 5000
+
+Every partition has one record. The cluster *serves* when every broker names a running leader for
+every partition. Processor time and memory are sums over the brokers. Each cluster is measured by a
+process of its own, which runs the build in question.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+import click
+
+from bench.cluster import becomes_idle, cpu_of
+from bench.goals.builds import COMPILED, PLAIN, RELEASE, build
+from bench.large import brokers
+from bench.large.brokers import Brokers, heap_mib
+from bench.large.many_partitions import POLL_S, write_to_all
+from bench.rounds import Figures, medians
+from bench.table import say
+from jepsen.clients.client import Unsuitable
+
+PARTITIONS_A_TOPIC = 500
+FEW = 3
+"""The partitions of the cluster whose costs are those of the brokers themselves."""
+IDLE_S = 15.0
+"""One period of the check for compactions."""
+PATIENCE_S_EACH = 0.02
+SETTLE_S_EACH = 0.004
+COSTS = {
+    "heap_mib": ("memory, KiB", 1024),
+    "idle_processor_s": ("idle, processor us/s", 1e6 / IDLE_S),
+    "stopped_s": ("start after a stop, us", 1e6),
+    "stopped_processor_s": ("  processor us", 1e6),
+    "killed_s": ("start after a kill, us", 1e6),
+    "killed_processor_s": ("  processor us", 1e6),
+    "failover_s": ("failover, us", 1e6),
+    "failover_processor_s": ("  processor us", 1e6),
+    "down_processor_s": ("idle with a broker down, processor us/s", 1e6 / IDLE_S),
+}
+"""By figure: its row, and the factor to the row's unit."""
+
+_build_option = click.option(
+    "--build", "side", type=click.Choice([COMPILED, PLAIN]), default=COMPILED, show_default=True
+)
+
+
+@click.group(help=__doc__)
+def main() -> None:
+    os.environ["PYTHONDONTWRITEBYTECODE"] = ""  # starts are measured with compiled modules
+
+
+@main.command()
+@click.argument("sizes", nargs=-1, type=click.IntRange(2 * FEW), required=True)
+@_build_option
+def costs(sizes: tuple[int, ...], side: str) -> None:
+    """The cost for each partition at these numbers of partitions, beyond that of three brokers with
+    next to none; and the last size's as a multiple of the first one's."""
+    base, *found = (_measured(side, size) for size in (FEW, *sizes))
+    click.echo(f"{'':42}" + "".join(f"{size:>10,}" for size in sizes))
+    for figure, (name, factor) in COSTS.items():
+        row = [
+            factor * (figures[figure] - base[figure]) / (size - FEW)
+            for size, figures in zip(sizes, found, strict=True)
+        ]
+        ratio = f"{row[-1] / row[0]:>8.2f} x" if len(row) > 1 and row[0] > 0 else ""
+        click.echo(f"{name:42}" + "".join(f"{each:>10,.1f}" for each in row) + ratio)
+
+
+@main.command()
+@click.argument("size", type=click.IntRange(1))
+@click.option("--rounds", type=click.IntRange(1), default=3, show_default=True)
+@_build_option
+def restart(size: int, rounds: int, side: str) -> None:
+    """Seconds until all brokers serve after a restart, in turn with the last release."""
+    found: dict[str, list[Figures]] = {side: [], RELEASE: []}
+    for _ in range(rounds):
+        for name, measured in found.items():
+            measured.append(_measured(name, size, "--only-starts"))
+    ours, theirs = medians(found[side]), medians(found[RELEASE])
+    for figure, value in ours.items():
+        say(figure, **{side: value, RELEASE: theirs[figure]}, ratio=value / theirs[figure])
+
+
+def _measured(side: str, size: int, *flags: str) -> Figures:
+    with tempfile.TemporaryDirectory(prefix="quorate-bench-") as directory:
+        try:
+            built = build(side, Path(directory))
+        except Unsuitable as error:
+            raise click.ClickException(str(error)) from error
+        command = [*built.python, "bench.partition_costs", "one", directory, str(size), *flags]
+        done = subprocess.run(command, env=built.environment, stdout=subprocess.PIPE, check=False)
+    if done.returncode:
+        raise click.ClickException(f"{size:,} partitions were not measured with the {side} build")
+    figures: Figures = json.loads(done.stdout.splitlines()[-1])
+    say(f"{side}, {size:,} partitions", **figures, load=os.getloadavg()[0])
+    return figures
+
+
+@main.command(hidden=True)
+@click.argument("directory", type=click.Path(path_type=Path))
+@click.argument("size", type=int)
+@click.option("--only-starts", is_flag=True)
+def one(directory: Path, size: int, only_starts: bool) -> None:
+    """Print the figures of one cluster as JSON."""
+    topics = {
+        f"many-{first}": min(PARTITIONS_A_TOPIC, size - first)
+        for first in range(0, size, PARTITIONS_A_TOPIC)
+    }
+    with brokers.running(directory, 3) as cluster:
+        cluster.patience_s += PATIENCE_S_EACH * size
+        for topic, partitions in topics.items():
+            cluster.create_topic(topic, partitions)
+        write_to_all(cluster, topics)
+        cluster.shut_down(cluster.nodes)
+        figures = _until_served(cluster, topics, "stopped", cluster.heal)
+        _settle(cluster, size)
+        write_to_all(cluster, topics)
+        for node in cluster.nodes:
+            cluster.kill(node)
+        figures |= _until_served(cluster, topics, "killed", cluster.heal)
+        if not only_starts:
+            _settle(cluster, size)
+            figures["idle_processor_s"] = _idle(cluster)
+            figures["heap_mib"] = sum(map(heap_mib, cluster.pids))
+            figures |= _until_served(cluster, topics, "failover", lambda: cluster.kill(1))
+            becomes_idle(cluster.pids, IDLE_S)
+            figures["down_processor_s"] = _idle(cluster)
+    click.echo(json.dumps(figures))
+
+
+def _until_served(
+    cluster: Brokers, topics: dict[str, int], name: str, event: Callable[[], None]
+) -> Figures:
+    earlier, begin = {pid: cpu_of(pid) for pid in cluster.pids}, time.monotonic()
+    event()
+    for topic in topics:
+        cluster.wait_until_led(topic, POLL_S)
+    used = sum(cpu_of(pid) - earlier.get(pid, 0) for pid in cluster.pids)
+    return {f"{name}_s": time.monotonic() - begin, f"{name}_processor_s": used}
+
+
+def _settle(cluster: Brokers, size: int) -> None:
+    """After a start, the logs are synced, and leaderships return to preferred replicas."""
+    time.sleep(SETTLE_S_EACH * size)
+    becomes_idle(cluster.pids, IDLE_S + SETTLE_S_EACH * size)
+
+
+def _idle(cluster: Brokers) -> float:
+    """Processor time in IDLE_S."""
+    before = sum(map(cpu_of, cluster.pids))
+    time.sleep(IDLE_S)
+    return sum(map(cpu_of, cluster.pids)) - before
+
+
+if __name__ == "__main__":
+    main()
