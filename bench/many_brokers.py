@@ -1,6 +1,6 @@
 """What each broker of a large cluster receives and runs: idle, and through the loss of one.
 
-    python -m bench.many_brokers 10 30
+    python -m bench.many_brokers 10 30 100
 
 The clusters are simulated, with three voters and 30 idle replicas on each broker. Heartbeats have
 their default intervals, but brokers catch up with the controller twice a second, to look for
