@@ -21,7 +21,7 @@ from pathlib import Path
 import click
 
 from bench.cluster import becomes_idle, cpu_of
-from bench.goals.builds import COMPILED, PLAIN, RELEASE, build
+from bench.goals.builds import COMPILED, PLAIN, PLAIN_RELEASE, RELEASE, build
 from bench.large import brokers
 from bench.large.brokers import Brokers, heap_mib
 from bench.large.many_partitions import POLL_S, write_to_all
@@ -81,14 +81,16 @@ def costs(sizes: tuple[int, ...], side: str) -> None:
 @click.option("--rounds", type=click.IntRange(1), default=3, show_default=True)
 @_build_option
 def restart(size: int, rounds: int, side: str) -> None:
-    """Seconds until all brokers serve after a restart, in turn with the last release."""
-    found: dict[str, list[Figures]] = {side: [], RELEASE: []}
+    """Seconds until all brokers serve after a restart, in turn with the last release in the same
+    kind of build."""
+    release = RELEASE if side == COMPILED else PLAIN_RELEASE
+    found: dict[str, list[Figures]] = {side: [], release: []}
     for _ in range(rounds):
         for name, measured in found.items():
             measured.append(_measured(name, size, "--only-starts"))
-    ours, theirs = medians(found[side]), medians(found[RELEASE])
+    ours, theirs = medians(found[side]), medians(found[release])
     for figure, value in ours.items():
-        say(figure, **{side: value, RELEASE: theirs[figure]}, ratio=value / theirs[figure])
+        say(figure, **{side: value, release: theirs[figure]}, ratio=value / theirs[figure])
 
 
 def _measured(side: str, size: int, *flags: str) -> Figures:

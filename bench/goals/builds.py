@@ -20,6 +20,7 @@ EARLIER = "322b3de"
 """The last commit without a compiled build."""
 RELEASE = "b1acba00"
 """The code of `tests.releases.last_release`. It is measured in its compiled build."""
+PLAIN_RELEASE = f"{RELEASE}-plain"
 VARIABLE = "QUORATE_COMPILED"
 """It chooses the build. Brokers of a commit without a compiler refuse to start if it is set."""
 _COMPILER_PATH = "packaging/compiler/build.py"
@@ -55,6 +56,8 @@ def build(name: str, directory: Path) -> Build:
         if not _compile(_COMPILER):
             raise Unsuitable("there is no compiled build: `make compiled` says why")
         return Build({**os.environ, **_ONLY_COMPILED}, (sys.executable, "-c", _RUN_COMPILED))
+    if name == PLAIN_RELEASE:
+        return Build(neutral | _of(last_release(CACHE / "quorate" / RELEASE)) | {VARIABLE: "0"})
     if name == RELEASE:
         code = last_release(CACHE / "quorate" / RELEASE)  # its build stays there for the next run
         if not _compile(code / _COMPILER_PATH):
