@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import Final, NamedTuple
@@ -28,6 +29,7 @@ from partitions.registry.state import Schema, State, Version
 VERSION_PROPERTY: Final = "confluent:version"
 SIMILAR_MAX: Final = 200
 """So many of the latest Protobuf schemas with the same messages are compared with a new one."""
+_STRING_OR_EXPONENT: Final = re.compile(r'("(?:[^"\\]|\\.)*+")|e-0')
 
 
 class Draft(NamedTuple):
@@ -191,15 +193,18 @@ def parse(state: State, basis: Basis, draft: Draft, *, is_new: bool) -> Candidat
 
 
 def _as_karapace_stores(text: str) -> list[str]:
-    """It sorts the keys of all objects. Its releases differ in spacing and escapes."""
+    """It sorts the keys of all objects. Its releases differ in spacing and escapes. With the
+    library ujson, it escapes slashes, and writes 1e-7 for Python's 1e-07."""
     try:
         document = json.loads(text)
     except ValueError:  # Avro may have comments.
         return []
-    return [
+    texts = [
         json.dumps(document, sort_keys=True, separators=separators, ensure_ascii=escapes)
         for separators, escapes in (((",", ":"), False), ((",", ":"), True), (None, True))
     ]
+    short = _STRING_OR_EXPONENT.sub(lambda found: found[1] or "e-", texts[1])
+    return [*texts, short.replace("/", "\\/")]
 
 
 def _parsed(draft: Draft, imports: dict[str, str], *, is_strict: bool) -> formats.Schema:

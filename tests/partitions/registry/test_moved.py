@@ -173,6 +173,29 @@ def test_ids_that_release_b1acba00_gave_out_keep_their_schemas() -> None:
     cluster.run(check())
 
 
+def test_what_karapace_has_spelled_with_ujson_keeps_its_id() -> None:
+    cluster = started()
+    sent = {
+        "AVRO": {"type": "fixed", "name": "F", "size": 1, "doc": "km/h, Größe"},
+        "JSON": {"type": "number", "$id": "http://a.example/1e-07", "minimum": 1e-7},
+    }
+    stored = {
+        "AVRO": r'{"doc":"km\/h, Gr\u00f6\u00dfe","name":"F","size":1,"type":"fixed"}',
+        "JSON": r'{"$id":"http:\/\/a.example\/1e-07","minimum":1e-7,"type":"number"}',
+    }
+
+    async def check() -> None:
+        for number, (kind, text) in enumerate(stored.items(), 1):
+            await mirror(cluster, schema(kind, 1, number, schema=text, schemaType=kind))
+        registry = Instance(cluster).registry
+        for number, (kind, document) in enumerate(sent.items(), 1):
+            draft = Draft(json.dumps(document), kind)
+            assert (await registry.look_up(kind, draft)).schema.id == number
+            assert (await registry.register(f"other-{kind}", draft)).schema.id == number
+
+    cluster.run(check())
+
+
 def test_what_karapace_has_sorted_is_found_and_a_review_names_the_rest() -> None:
     cluster = started()
     field = {"name": "a", "type": {"type": "long", "logicalType": "date", "connect.version": 1}}
