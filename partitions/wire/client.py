@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import struct
 from collections import deque
+from io import BytesIO
 from typing import Final
 
 from partitions.wire.apikeys import ApiKey
@@ -25,28 +26,41 @@ _ID_MAX: Final = 0x7FFF_FFFF
 class Frames:
     """Splits a byte stream into frames."""
 
-    __slots__ = ("_bytes_max", "_received")
+    __slots__ = ("_bytes_max", "_frame", "_missing", "_prefix")
 
     def __init__(self, bytes_max: int = FRAME_BYTES_MAX) -> None:
         self._bytes_max = bytes_max
-        self._received = bytearray()
+        self._prefix = b""
+        """The beginning of a size prefix whose end has not arrived."""
+        self._frame = BytesIO()
+        """An incomplete frame is collected in a buffer of its size, which becomes the result
+        without another copy."""
+        self._missing = 0
 
     def cut(self, data: Buffer) -> list[bytes]:
         """The frames that are complete with `data`, without size prefixes. Raises
         MalformedFrame."""
-        received, frames, at = self._received, [], 0
-        received += data
-        end = len(received) - _SIZE.size
-        while at <= end:
-            (size,) = _SIZE.unpack_from(received, at)
+        view, frames, at = memoryview(self._prefix + data if self._prefix else data), [], 0
+        if self._missing:
+            at = self._frame.write(view[: self._missing])
+            self._missing -= at
+            if self._missing:
+                return []
+            frames.append(self._frame.getvalue())
+            self._frame.close()
+        end = len(view)
+        while at + _SIZE.size <= end:
+            (size,) = _SIZE.unpack_from(view, at)
             if not 0 < size <= self._bytes_max:
                 raise MalformedFrame(f"a frame of {size} bytes is announced")
             start = at + _SIZE.size
-            if start + size > len(received):
-                break
             at = start + size
-            frames.append(bytes(received[start:at]))
-        del received[:at]
+            if at <= end:
+                frames.append(bytes(view[start:at]))
+            else:
+                self._frame = BytesIO(bytes(size))
+                self._missing = size - self._frame.write(view[start:])
+        self._prefix = bytes(view[at:])
         return frames
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import struct
+from random import Random
 
 import pytest
 
@@ -30,6 +31,19 @@ def test_answers_come_in_order_wherever_their_bytes_are_torn(size: int) -> None:
     torn = [data[at : at + size] for at in range(0, len(data), size)]
     answers = [each for part in torn for each in client.receive(part)]
     assert [(number, body.controller_id) for number, body in answers] == [(1, 11), (2, 12), (3, 13)]
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_frames_are_whole_bytes_although_the_reader_reuses_its_buffer(seed: int) -> None:
+    random, frames, found = Random(seed), wire.Frames(), []
+    sent = [random.randbytes(random.choice((1, 4, 5, 300))) for _ in range(30)]
+    data = b"".join(struct.pack(">i", len(each)) + each for each in sent)
+    while data:
+        buffer = bytearray(data[: random.choice((0, 1, 2, 7, 100, 700))])
+        data = data[len(buffer) :]
+        found += frames.cut(buffer)
+        buffer.clear()
+    assert found == sent and {type(each) for each in found} == {bytes}
 
 
 def test_nothing_answers_a_write_that_wants_no_answer() -> None:
