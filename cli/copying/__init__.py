@@ -2,5 +2,5 @@
 
 `running` gives a copier its clients, its progress and its metrics on trio, and `objects` its object
 store. `store` reaches the brokers' key-value store. `backups` has the operations of `quorate
-backup`.
+backup`, and `mirrors` those of `quorate mirror`. `starting` prepares the process.
 """

@@ -10,6 +10,7 @@ from typing import Any, Final, TypeVar
 import trio
 
 from cli import errors
+from cli.copying.starting import keep_buffers
 from cli.kafka.connecting import failure, security
 from cli.logs import configure
 from cli.target import Target
@@ -33,6 +34,7 @@ PROGRESS_S: Final = 5.0
 def run(work: Callable[[], Awaitable[T]]) -> T:
     """The result of `work`. The errors of the client and of the copier become those of commands."""
     configure("text", "stderr")
+    keep_buffers()
     try:
         return trio.run(work)
     except BaseExceptionGroup as group:

@@ -29,8 +29,8 @@ from partitions.copy.pace import Pace
 
 T = TypeVar("T")
 
-READ_BYTES: Final = 16 * 1024 * 1024
-"""What is read at once. As much is being written meanwhile."""
+READ_BYTES: Final = 8 * 1024 * 1024
+"""What each half of the partitions reads at once. As much is being written meanwhile."""
 READ_PARTITIONS: Final = 256
 STALL_S: Final = 30.0
 """Partitions of which nothing can be read for this long are left to the next round."""
@@ -203,6 +203,13 @@ class Copier:
     # --- records
 
     async def _copy(self, tasks: dict[Place, _Task], survey: Survey) -> None:
+        """The two halves of the partitions do not wait for each other, so the target has work from
+        one while the other waits for its last sync, or checks what it has read."""
+        listed = list(tasks.items())
+        one, other = dict(listed[::2]), dict(listed[1::2])
+        await self._both(self._copy_half(one, survey), self._copy_half(other, survey))
+
+    async def _copy_half(self, tasks: dict[Place, _Task], survey: Survey) -> None:
         """Write the chunks of one read while the next read is under way."""
         chunks: dict[Place, Chunk] = {}
         moved_s = self._network.now_s()

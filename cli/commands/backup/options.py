@@ -26,7 +26,10 @@ def location_options(command: Command) -> Command:
     """Add the argument URL, `--endpoint` and `--region`, passed on as one Location."""
 
     def location(given: dict[str, Any]) -> Location:
-        from cli.copying.objects import Location
+        from cli.copying.starting import importing
+
+        with importing():
+            from cli.copying.objects import Location
 
         return Location(given.pop("url"), given.pop("endpoint") or "", given.pop("region") or "")
 
@@ -67,7 +70,10 @@ def store_options(command: Command) -> Command:
     """Add `--store` and `--no-store`, passed on as one StoreAccess."""
 
     def access(given: dict[str, Any]) -> StoreAccess:
-        from cli.copying.store import StoreAccess
+        from cli.copying.starting import importing
+
+        with importing():
+            from cli.copying.store import StoreAccess
 
         addresses, is_left_out = given.pop("store_addresses") or (), given.pop("no_store")
         if addresses and is_left_out:
