@@ -1,4 +1,4 @@
-"""The object store of a backup, on the backends of tiered storage."""
+"""Opens the object store of a backup, with the same backends as tiered storage."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ T = TypeVar("T")
 
 REQUEST_MS: Final = 30_000
 LIMIT_S: Final = 300.0
-"""For an operation with all its requests, and for a folder that hangs."""
+"""An operation fails after this time, also if it is a folder that hangs and not a request."""
 
 
 class Location(NamedTuple):
@@ -37,7 +37,7 @@ class Location(NamedTuple):
     region: str = ""
 
     def parsed(self) -> ObjectStoreUrl:
-        """A text without a scheme is the path of a folder. Raises Invalid."""
+        """Parse the URL; a text without a scheme is the path of a folder. Raises Invalid."""
         if not self.url.strip():
             raise Invalid("the backup's URL is empty")
         if "://" not in self.url:
@@ -51,7 +51,8 @@ class Location(NamedTuple):
 
 
 def open_objects(location: Location, *, creates: bool = False) -> ThreadedObjects:
-    """`creates`: make the folder, if the one above it exists. This sends no request."""
+    """Open the object store, without sending a request. With `creates`, a missing folder is made
+    if its parent exists. Raises Invalid and PreconditionFailed."""
     url = location.parsed()
     try:
         if url.scheme != "file":
@@ -82,26 +83,26 @@ def _cloud(url: ObjectStoreUrl, location: Location) -> Backend:
 
 
 class ThreadedObjects:
-    """Implements `Objects`."""
+    """Implements `Objects` by calling a backend, which blocks, in threads."""
 
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
 
     async def put(self, key: str, data: bytes) -> None:
-        """See `Objects`."""
+        """Write an object, and return when it is durable."""
         parts = (data[at : at + PART_BYTES] for at in range(0, len(data) or 1, PART_BYTES))
         await _in_thread(partial(self._backend.put, key, len(data), parts))
 
     async def get(self, key: str, length: int) -> bytes:
-        """See `Objects`."""
+        """Read at most `length` bytes from the beginning of an object."""
         return await _in_thread(partial(self._backend.get, key, 0, length))
 
     async def list(self, folder: str, after: str) -> Listing:
-        """See `Objects`."""
+        """List one page of the objects below a folder whose keys are greater than `after`."""
         return await _in_thread(partial(self._backend.list, folder, after))
 
     async def delete(self, keys: Sequence[str]) -> None:
-        """See `Objects`."""
+        """Remove objects. It is no error if some are missing."""
         await _in_thread(partial(self._backend.delete, keys))
 
 

@@ -12,6 +12,7 @@ T = TypeVar("T")
 
 SCHEMAS: Final = "_schemas"
 """The topic of the schema registry."""
+DELIVERY_COUNTS: Final = "delivery counts are not kept: the waiting messages of queues begin at 0"
 
 
 class CopyError(Exception):
@@ -93,7 +94,15 @@ class Committed(Struct, frozen=True, omit_defaults=True):
     offset: int
     metadata: str | None = None
     done: int = 0
-    """Of a share group: how many later records are done already."""
+    """A share group has done at most this many later records. A copy does not know which."""
+
+    @property
+    def repeats_text(self) -> str:
+        """The sentence about the records that are `done`."""
+        return (
+            f"up to {self.done} messages after offset {self.offset} may be done already, and are "
+            "delivered again"
+        )
 
 
 class Group(Struct, frozen=True, omit_defaults=True):

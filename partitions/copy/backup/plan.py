@@ -15,6 +15,7 @@ from partitions.copy.backup.layout import Point, Segment
 from partitions.copy.backup.repository import Repository, cover
 from partitions.copy.backup.source import absent, read_segment
 from partitions.copy.model import (
+    DELIVERY_COUNTS,
     SCHEMAS,
     Cause,
     Committed,
@@ -272,9 +273,8 @@ def _within(
         if each.offset > span.end and is_as_taken:
             plan.differences.append(f"{where} goes back from {each.offset} to the end, {span.end}")
         if each.done:
-            plan.differences.append(
-                f"{where}: up to {each.done} messages after offset {each.offset} were done, and "
-                "are delivered again"
-            )
+            plan.differences.append(f"{where}: {each.repeats_text}")
+        if group.is_share and each.offset < span.end and DELIVERY_COUNTS not in plan.notices:
+            plan.notices.append(DELIVERY_COUNTS)
         kept.append(replace(each, offset=min(each.offset, span.end)))
     return kept

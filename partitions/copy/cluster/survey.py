@@ -69,6 +69,8 @@ async def survey(client: Client, wanted: Callable[[str], bool], *, with_users: b
     """The cluster now. The order of the questions is a rule of the package."""
     omitted: list[str] = []
     before, positions = await client.retrying(lambda: _groups(client, omitted))
+    queued = {p for (_, is_share), own in positions.items() if is_share for p in own}
+    watermarks = await _high_watermarks(client, [p for p in sorted(queued) if wanted(p.topic)])
     listed = _topics_of(before, lambda name: name != SCHEMAS and wanted(name))
     taken_ms = client.network.wall_ms()
     spans = await _spans(client, listed)
@@ -83,7 +85,7 @@ async def survey(client: Client, wanted: Callable[[str], bool], *, with_users: b
     settings = await _optional(cluster_settings(client), "the cluster's settings", omitted) or {}
     omitted += [f"the secret setting {k} cannot be read" for k, v in settings.items() if v is None]
     users = await _optional(_users(client, omitted, with_users), "the users", omitted)
-    groups = await _with_settings(client, positions, topics, omitted)
+    groups = await _with_settings(client, positions, watermarks, topics, omitted)
     access_rules = await _optional(rules(client), "the access rules", omitted) or []
     if NO_RULES in omitted or await _hide_topics(client, access_rules, wanted):
         omitted.insert(0, HIDDEN_TOPICS)
@@ -261,28 +263,44 @@ def _coordinators(metadata: wire.metadata.MetadataResponse) -> list[tuple[int, i
     )
 
 
+async def _high_watermarks(
+    client: Client, places: Sequence[TopicPartition]
+) -> dict[TopicPartition, int]:
+    """The lag of a share group counts up to these, and not up to the last stable offsets."""
+    ends = await offsets.list_offsets(client, dict.fromkeys(places, offsets.LATEST))
+    return {place: end.offset for place, end in ends.items() if not isinstance(end, ClientError)}
+
+
 async def _with_settings(
-    client: Client, positions: _Positions, topics: Sequence[Topic], omitted: list[str]
+    client: Client,
+    positions: _Positions,
+    watermarks: Mapping[TopicPartition, int],
+    topics: Sequence[Topic],
+    omitted: list[str],
 ) -> list[Group]:
     settings = await _optional(group_settings(client), "the settings of groups", omitted) or {}
     by_name = {topic.name: topic for topic in topics}
     groups = {name: Group(name, settings=own) for name, own in settings.items()}
     for (name, is_share), own in positions.items():
-        committed = [
-            _committed(by_name[place.topic], place.partition, position)
-            for place, position in sorted(own.items())
-            if place.topic in by_name and place.partition < len(by_name[place.topic].partitions)
-        ]
+        committed = []
+        for place, at in sorted(own.items()):
+            topic = by_name.get(place.topic)
+            if topic is not None and place.partition < len(topic.partitions):
+                span = topic.partitions[place.partition]
+                done = _done(at, span, watermarks.get(place)) if is_share else 0
+                committed.append(Committed(topic.id, place.partition, at.offset, at.metadata, done))
         if committed:
             groups[name] = Group(name, is_share, committed, settings.get(name, {}))
     return [groups[name] for name in sorted(groups)]
 
 
-def _committed(topic: Topic, partition: int, position: progress.Position) -> Committed:
-    span, done = topic.partitions[partition], 0
-    if span is not None and position.lag is not None:
-        done = max(0, span.end - position.offset - position.lag)
-    return Committed(topic.id, partition, position.offset, position.metadata, done)
+def _done(position: progress.Position, span: Span | None, watermark: int | None) -> int:
+    """Return at most how many records after a share group's start offset are done. If its
+    coordinator does not know the lag, all of them may be."""
+    later = (span.end if span else watermark or 0) - position.offset
+    if watermark is not None and position.lag is not None:
+        later = min(later, watermark - position.offset - position.lag)
+    return max(0, later)
 
 
 async def group_settings(client: Client) -> dict[str, dict[str, str]]:

@@ -46,10 +46,11 @@ class MirrorTarget(ClusterTarget):
         self._source = source
         self._held: set[str] = set()
         self._is_copy: dict[tuple[str, bytes], bool] = {}
-        """Whether an open topic was promoted, by the source's id and the one here."""
+        """Remembers whether an open topic was promoted, by its ids in the source and here."""
 
     def obstacle(self, source: Survey, topic: Topic, entries: survey.Entries) -> Cause | None:
-        """A source that was truncated may grow again, so a stop outlasts the process."""
+        """Refuse a topic whose mark says that it was stopped. A source that was truncated may grow
+        again, so a stop has to outlast the process."""
         entry = entries.get(imports.SOURCE)
         mark = marks.parse(None if entry is None else entry.value)
         if mark is not None and mark.stopped and mark[:2] == (source.cluster_id, topic.id):
@@ -57,7 +58,8 @@ class MirrorTarget(ClusterTarget):
         return super().obstacle(source, topic, entries)
 
     async def begin(self, source: Survey, positions: dict[Place, Position]) -> dict[str, Cause]:
-        """See `Target`. After a promotion, not even the cluster's settings are written."""
+        """Create or update the copies of the topics, and return why some cannot be written. After
+        a promotion of all, this raises NothingToMirror before it changes even a setting."""
         await imports.require(self._client)
         names = {topic.name for topic in source.topics}
         present = {t.name: t for t in (await survey.latest_metadata(self._client)).topics if t.name}
@@ -104,14 +106,14 @@ class MirrorTarget(ClusterTarget):
         return self._is_copy[key]
 
     async def held(self) -> Collection[str]:
-        """See `Target`."""
+        """Return the names of the topics that the target mirrors from this source."""
         return self._held
 
     async def finish(
         self, source: Survey, positions: Mapping[Place, Position], faults: list[Fault]
     ) -> None:
-        """See `Target`. The groups of a topic that was promoted during this round keep their
-        offsets."""
+        """Write the groups, rules, quotas and users. The groups of a topic that was promoted during
+        this round keep the offsets that they have here."""
         filled = await imports.sources(self._client, [t.name for t in self._topics.values()])
         self._topics = {id: each for id, each in self._topics.items() if each.name in filled}
         if self._topics or not source.topics:
@@ -126,7 +128,7 @@ class MirrorTarget(ClusterTarget):
 
 
 class Mirror(Copier):
-    """The copier between two clusters."""
+    """Copies a live cluster to a cluster of quorate, round by round."""
 
     def __init__(
         self,
@@ -138,7 +140,8 @@ class Mirror(Copier):
         acting: Collection[str] = (),
         bytes_per_second: int | None = None,
     ) -> None:
-        """`wanted` chooses topics by name. `acting`: the settings to copy although they act."""
+        """`wanted` chooses topics by name. Settings that act, such as the URL of an object store,
+        are only copied if `acting` names them."""
         self.target = MirrorTarget(
             target, source=source, replication_factor=replication_factor, acting=acting
         )
@@ -151,8 +154,8 @@ class Mirror(Copier):
         self._clients = source, target
 
     async def round(self) -> Round:
-        """See `Copier`. A stop moves from memory to the topic's mark, so it ends when the copy is
-        deleted."""
+        """Copy all that the source has now. The reason why a topic is stopped is written to its
+        mark, so the stop ends when the copy is deleted."""
         if not self.progress.rounds and await _is_one_cluster(*self._clients):
             raise Refused("a cluster cannot be mirrored onto itself: the source is this cluster")
         done = await super().round()

@@ -13,12 +13,12 @@ _REASON_CHARACTERS_MAX: Final = 800
 
 
 class Mark(NamedTuple):
-    """What a topic is the mirror of."""
+    """Names the cluster and the topic of which a topic is the mirror."""
 
     cluster_id: str
     topic_id: str
     stopped: str | None = None
-    """Why it is not continued."""
+    """Says why the copy is not continued, and is None while it is."""
 
     def __str__(self) -> str:
         reason = re.sub(r"[\x00-\x20]+", " ", self.stopped or "")[:_REASON_CHARACTERS_MAX]
@@ -26,13 +26,13 @@ class Mark(NamedTuple):
 
 
 def parse(text: str | None) -> Mark | None:
-    """None if the topic is open, or is being restored from a backup."""
+    """Read a mark. Returns None if the topic is open, or is being restored from a backup."""
     found = _MARK.fullmatch(text or "")
     return None if found is None else Mark(found[1], found[2], found[3])
 
 
 async def mirrored(client: Client) -> dict[str, Mark]:
-    """The marks of a cluster's mirrored topics, by name."""
+    """Return the marks of a cluster's mirrored topics, by name."""
     names = [topic.name for topic in (await latest_metadata(client)).topics if topic.name]
     marks = {name: parse(text) for name, text in (await imports.sources(client, names)).items()}
     return {name: mark for name, mark in sorted(marks.items()) if mark is not None}

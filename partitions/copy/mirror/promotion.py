@@ -17,7 +17,7 @@ from partitions.client.groups import descriptions, progress
 from partitions.copy.mirror import marks, tails
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.status import Partition, State, Status, status
-from partitions.copy.model import CopyError, Missing, Survey, pages
+from partitions.copy.model import DELIVERY_COUNTS, CopyError, Missing, Survey, pages
 
 QUIET_S: Final = 2.0
 """The source counts as stopped when nothing in it has moved for this time."""
@@ -37,12 +37,12 @@ class Outcome(NamedTuple):
 
     @property
     def is_stopped(self) -> bool:
-        """Would waiting not help?"""
+        """Is the copy of a topic stopped, so that waiting would not help?"""
         return any(each.state is State.STOPPED for each in self.partitions)
 
 
 class Promotion:
-    """Of the mirrored topics that are `wanted`. A mirror that still runs does no harm."""
+    """Promotes the mirrored topics that are `wanted`. A mirror that still runs does no harm."""
 
     def __init__(
         self, source: Client | None, target: Client, wanted: Callable[[str], bool]
@@ -86,7 +86,7 @@ class Promotion:
             now = await status(self._target, source, names.__contains__)
             obstacles = await self._obstacles(source, before, now)
             notices = (*others, *(done.survey.omitted if done else ()), *mirror.target.differences)
-            outcome = Outcome(now.partitions, obstacles, notices=notices)
+            outcome = Outcome(now.partitions, obstacles, notices=(*notices, *_of_queues(now)))
             if not obstacles or outcome.is_stopped or self._network.now_s() >= give_up_s:
                 return outcome
             self.waits_for = obstacles[0]
@@ -176,6 +176,21 @@ class Promotion:
         return f"{name}: the record at offset {differing[0]} differs" if differing else None
 
 
+def _of_queues(now: Status) -> list[str]:
+    """Name what share groups lose, because only their start offsets are mirrored."""
+    assert now.survey is not None
+    topics, found = {topic.id: topic for topic in now.survey.topics}, []
+    for group in [each for each in now.survey.groups if each.is_share]:
+        for each in group.offsets:
+            topic = topics[each.topic_id]
+            if (span := topic.partitions[each.partition]) and each.offset < span.end:
+                found.append(DELIVERY_COUNTS)
+            if each.done:
+                where = f"group {group.name} in {topic.name}-{each.partition}"
+                found.append(f"{where}: {each.repeats_text}")
+    return list(dict.fromkeys(found))
+
+
 def _unfinished(partition: Partition, earlier_end: int | None) -> str | None:
     if partition.state is State.STOPPED:
         return partition.reason
@@ -189,7 +204,7 @@ def _unfinished(partition: Partition, earlier_end: int | None) -> str | None:
 
 
 async def _open_transactions(source: Client, partitions: list[Partition]) -> list[str]:
-    """They hold back all records after their first."""
+    """Name the partitions in which an open transaction holds back records from the copy."""
     stable = {TopicPartition(*each[:2]): each.source_end or 0 for each in partitions}
     ends = results(await offsets.list_offsets(source, dict.fromkeys(stable, offsets.LATEST)))
     return [

@@ -14,7 +14,7 @@ from partitions.copy.model import Span, Survey, Topic
 
 
 class State(StrEnum):
-    """Of a mirrored partition."""
+    """Says how the copy of a partition compares with its source."""
 
     CURRENT = "current"
     BEHIND = "behind"
@@ -24,19 +24,19 @@ class State(StrEnum):
 
 
 class Partition(NamedTuple):
-    """A mirrored partition."""
+    """Compares the end of a mirrored partition with that of its source."""
 
     topic: str
     partition: int
     state: State
     end: int | None
-    """Of the copy."""
+    """The copy ends before this offset. It is None if the leader has not answered."""
     source_end: int | None = None
     """The source's last stable offset."""
     lag: int | None = None
     """The offsets that the source has, and the copy lacks."""
     reason: str | None = None
-    """Why it is stopped."""
+    """Says why the copy is stopped, if it is."""
 
 
 class Status(NamedTuple):
@@ -44,11 +44,12 @@ class Status(NamedTuple):
 
     partitions: list[Partition]
     survey: Survey | None
-    """Of the same topics in the source."""
+    """Describes the same topics in the source. It is None if the source was not asked."""
 
 
 async def status(target: Client, source: Client | None, wanted: Callable[[str], bool]) -> Status:
-    """The target is asked first, so a copy that is ahead has a source that lost records."""
+    """Compare the ends of the mirrored partitions. The target is asked first, so a copy that is
+    ahead has a source that lost records."""
     own = {name: mark for name, mark in (await marks.mirrored(target)).items() if wanted(name)}
     listed = (await target.metadata(own)).topics if own else []
     places = [TopicPartition(t.name or "", n) for t in listed for n in range(len(t.partitions))]

@@ -11,11 +11,12 @@ from partitions.errors import ErrorCode, KafkaError
 from partitions.records import Record, iter_records, split_batches
 
 TAIL_OFFSETS: Final = 2
-"""The last offsets of a partition whose records are compared. The very last may be a marker's."""
+"""So many offsets at a partition's end are compared, because the very last may be a marker's."""
 
 
 async def has_the_last_records(source: Client, target: Client, topic: Topic) -> bool:
-    """Has the target the last records of each partition, at their offsets? False without any."""
+    """Does the target have the last records of each partition, at their offsets? A topic without
+    records proves nothing, so the answer is no."""
     is_shown = False
     for place, span in topic.spans():
         if span is None:
@@ -32,7 +33,8 @@ async def has_the_last_records(source: Client, target: Client, topic: Topic) -> 
 async def between(
     client: Client, place: TopicPartition, start: int, end: int
 ) -> dict[int, Record] | None:
-    """Those that consumers see between two offsets; None if they are deleted, or unreadable."""
+    """Return the records that consumers see between two offsets, or None if they are deleted or
+    cannot be read."""
     found: dict[int, Record] = {}
     try:
         while start < end:

@@ -1,0 +1,71 @@
+"""A copy keeps only the start offsets of share groups, and names what that loses."""
+
+from __future__ import annotations
+
+import pytest
+
+from partitions.client import TopicPartition
+from partitions.client.groups import progress, resets
+from partitions.client.groups.descriptions import Kind
+from partitions.client.groups.share_consumer import ShareConsumer
+from partitions.copy.cluster.survey import _done
+from partitions.copy.mirror.following import Mirror
+from partitions.copy.mirror.promotion import Promotion
+from partitions.copy.model import DELIVERY_COUNTS, Span
+from tests.partitions.copy.kit import Site
+
+PLACE = TopicPartition("t", 0)
+ACCEPT = 1
+REPEATS = (
+    "group q in t-0: up to 2 messages after offset 1 may be done already, and are delivered again"
+)
+
+
+async def work(site, accepted):
+    """Group `q` gets four messages, and acknowledges those at these offsets."""
+    await site.topic("t")
+    await site.write("t", b"a", b"b", b"c", b"d")
+    await resets.set_offsets(site.old, "q", Kind.SHARE, {PLACE: 0})
+    consumer = ShareConsumer(site.old, "q", "member", "t", lambda error: None)
+    while not (messages := await consumer.fetch(4, 1)):
+        pass
+    for offset in accepted:
+        assert await consumer.acknowledge(messages[offset], ACCEPT) is None
+    await consumer.close()
+
+
+@pytest.mark.parametrize(
+    ("accepted", "start", "differences", "has_counts"),
+    [((0, 2, 3), 1, [REPEATS], True), ((0,), 1, [], True), ((0, 1, 2, 3), 4, [], False)],
+)
+def test_a_restore_names_what_a_queue_loses(accepted, start, differences, has_counts):
+    site = Site()
+    site.run(work(site, accepted))
+    site.run(site.backup())
+    restore = site.run(site.restore())
+    assert restore.differences == differences
+    assert (DELIVERY_COUNTS in restore.plan.notices) == has_counts
+    assert site.run(progress.positions(site.new, "q", Kind.SHARE))[PLACE].offset == start
+
+
+def test_a_promotion_names_it_too():
+    site = Site()
+    site.run(work(site, (0, 2, 3)))
+    process = site.process()
+    clients = process.client(site.source), process.client(site.target)
+    site.run(Mirror(*clients).round())
+    outcome = site.run(Promotion(*clients, lambda name: True).run(0))
+    assert outcome.is_open and {REPEATS, DELIVERY_COUNTS} <= {*outcome.notices}
+
+
+@pytest.mark.parametrize(
+    ("lag", "watermark", "done"),
+    [
+        pytest.param(7, 20, 3, id="the lag is known"),
+        pytest.param(None, 20, 10, id="the coordinator has no replica"),
+        pytest.param(12, 25, 3, id="a transaction is open from the end on"),
+        pytest.param(7, None, 10, id="the leader did not answer at first"),
+    ],
+)
+def test_done_messages_are_never_counted_too_low(lag, watermark, done):
+    assert _done(progress.Position(10, lag=lag), Span(0, 20), watermark) == done
