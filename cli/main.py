@@ -52,6 +52,7 @@ COMMANDS = {
     "queue": Entry(
         "cli.commands.queue.main", "queue", "Run a shell command for each message of a queue."
     ),
+    "delay": Entry("cli.commands.delay", "delay", "Waiting rooms: records that arrive later."),
     "group": Entry(
         "cli.commands.group.main", "group", "Consumer groups: members, lag, moving their offsets."
     ),
@@ -93,7 +94,10 @@ COMMANDS = {
 }
 TASKS = {
     "Try it": ("dev", "console"),
-    "Topics and records": ("topic", "produce", "consume", "group", "queue", "txn", "schema"),
+    "Topics and records": (
+        *("topic", "produce", "consume", "group"),
+        *("queue", "delay", "txn", "schema"),
+    ),
     "Operate a cluster": ("cluster", "broker", "config", "quota", "log", "monitoring", "debug"),
     "Copy and protect data": ("backup", "mirror"),
     "Security": ("user", "acl", "security"),

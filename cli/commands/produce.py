@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from cli.commands.delaying import Delay, delay_options, room_for, warn_of_idle_headers
 from cli.errors import Failed, Incomplete, Invalid, NotFound, Terminated, TimedOut
 from cli.input.completion import complete_topics
 from cli.input.names import name_argument
@@ -95,7 +96,7 @@ class Tally:
         if error.name() == "INVALID_RECORD":  # librdkafka drops the broker's message
             self.advice = (
                 "a compacted topic needs keys, and one that checks schemas needs --value-schema "
-                "or --key-schema"
+                "or --key-schema; a waiting room needs a time that it can read, within delay.max.ms"
             )
         elif error.name() == "POLICY_VIOLATION":
             self.advice = (
@@ -200,6 +201,7 @@ def schema_options(command: Command) -> Command:
     help="Encoding of values in the input.",
 )
 @schema_options
+@delay_options
 @click.option(
     "--null",
     type=click.UNPROCESSED,
@@ -262,6 +264,7 @@ def produce(
     key_encoding: str,
     value_encoding: str,
     chosen: dict[str, tuple[str, str | None]],
+    delay: Delay | None,
     null: str | None,
     partition: int,
     acks: str,
@@ -285,6 +288,9 @@ def produce(
         raise Invalid("--key-schema needs --key, --key-separator or --input json")
     how = Text(key_separator or None, key_encoding, value_encoding, _encoded(null), _encoded(key))
     lines = reader(source, form, how, _encoders(topic, chosen, target))
+    warn_of_idle_headers(topic, headers, target)
+    if delay is not None:
+        topic, lines = room_for(topic, delay, target), delay.applied(lines)
     for option, names in _SETTINGS_OF_OPTIONS.items():
         target = target.without(*names) if is_given(option) else target
     if acks != "all":

@@ -26,7 +26,7 @@ Plan = Goal | Mapping[TopicPartition, Goal]
 """For all partitions of a group, or for each."""
 
 
-LOCKED, REDELIVERED = "locked", "redelivered"
+LOCKED, REDELIVERED, BACKOFF = "locked", "redelivered", "backoff"
 METRICS_S = 3.0
 """Time limit of one admin port."""
 COORDINATOR = "its coordinator and the leaders of its partitions"
@@ -143,9 +143,12 @@ async def _share_rows(
 
 
 async def record_counts(
-    client: Client, group: str, partitions: Iterable[TopicPartition]
+    client: Client,
+    group: str,
+    partitions: Iterable[TopicPartition],
+    kinds: Sequence[str] = (LOCKED, REDELIVERED),
 ) -> dict[TopicPartition, dict[str, int]]:
-    """How many records are locked and redelivered, from the metrics of the leaders that have just
+    """How many records of these kinds there are, from the metrics of the leaders that have just
     told the partitions' offsets, as far as they answer."""
     leaders = filter(None, [client.routes.known.get(Leader(*each)) for each in partitions])
     found: dict[TopicPartition, dict[str, int]] = {}
@@ -154,7 +157,7 @@ async def record_counts(
     except (Failed, ClientError):  # the client may not ask for brokers' settings
         return found
     tls = client.network.security.tls if isinstance(client.network, Sockets) else None
-    names = {f"quorate_share_group_{name}_records": name for name in (LOCKED, REDELIVERED)}
+    names = {f"quorate_share_group_{name}_records": name for name in kinds}
     for address, _ in ports.values():
         try:
             said = samples(address, step_s(METRICS_S, client.timeout_s), tls) if address else ()

@@ -38,6 +38,7 @@ OTHER_VERBS = {
         cluster recover, container found, backup prune, backup restore, mirror promote""",
     "it prints one value for a script": "container rack",
     "it handles messages, and not the queue": "queue send, queue dead-letters",
+    "it handles records, and not the room": "delay cancel",
     "it prints something to keep, and asks no server": """
         storage random-id, monitoring dashboard, monitoring rules""",
 }
@@ -48,6 +49,7 @@ OWN_VERBS = ("meta", "jepsen")
 DELETES_OR_MOVES = re.compile(
     r"delete.*|del|remove|unset|revoke.*|trim|prune|purge|compact|abort|reset-.*|resume"
     r"|reassign|balance|decommission|drain|refill|replace|update|move|recover|promote|dead-letters"
+    r"|cancel"
 )
 INSTEAD = {
     "--dry-run": ("--validate-only", "--preview", "--check-only", "--simulate", "--no-act"),

@@ -78,7 +78,8 @@ def test_locks_last_as_long_as_the_command(
     both = [worker(shared_cluster, "slow", script, log, "--until-end") for log in logs]
     wait_for(lambda: lines(*logs), PATIENCE_S, "the command")
     stats = json.loads(shared_quorate.succeeds("queue", "stats", "slow", "--output", "json"))
-    assert stats == [{"queue": "slow", "open": 1, "locked": 1, "done": 0, "dead": 0, "workers": 2}]
+    counts = {"open": 1, "locked": 1, "done": 0, "dead": 0, "workers": 2}
+    assert stats == [{"queue": "slow", **counts, "backoff": 0, "delayed": 0, "overdue": 0}]
     seen.touch()
     for each in both:
         _, said = each.communicate(timeout=PATIENCE_S)

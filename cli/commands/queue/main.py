@@ -3,21 +3,24 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
 import click
 
+from cli.commands.delaying import Delay, delay_options, room_for, warn_of_idle_headers
 from cli.commands.produce import Tally, reader, send_all
 from cli.commands.queue.dead_letters import dead_letters
 from cli.commands.queue.queues import SENT_S, sender
-from cli.commands.queue.work import work
-from cli.errors import AlreadyExists
+from cli.commands.queue.settings import DEFAULTS, settings_options
+from cli.commands.queue.work import require_settings, work
+from cli.errors import AlreadyExists, Invalid
 from cli.input.completion import complete_topics
 from cli.input.former_spellings import former_name
 from cli.input.paths import InputFile
-from cli.input.values import Seconds, Separator
-from cli.kafka import configs
+from cli.input.values import Separator
+from cli.kafka import configs, delays
 from cli.kafka.connecting import doing, run
 from cli.kafka.groups import COORDINATOR
 from cli.kafka.queues.stats import PREFIX, among, require_queue
@@ -38,7 +41,7 @@ queue.add_command(work)
 queue.add_command(dead_letters)
 
 
-@queue.command(epilog="Example: quorate queue create thumbnails --deliveries 3")
+@queue.command(epilog="Example: quorate queue create thumbnails --deliveries 3 --backoff 10s")
 @click.argument("name")
 @click.option(
     "--partitions",
@@ -49,34 +52,19 @@ queue.add_command(dead_letters)
     help="Number of partitions. One serves many workers. If there are more partitions than "
     "workers, each partition has one worker, and the others do not help it.",
 )
-@click.option(
-    "--deliveries",
-    type=click.IntRange(2, 25),
-    default=5,
-    show_default=True,
-    help="How often a message is delivered before it goes to the dead letters.",
-)
-@click.option(
-    "--lock",
-    "lock_s",
-    type=Seconds(1, 3600),
-    default=30.0,
-    show_default=True,
-    help="When others get the messages of a worker that hangs. Workers renew their locks, so "
-    "commands may take longer.",
-)
+@settings_options
 @click.option(
     "--if-not-exists",
     is_flag=True,
-    help="If the queue exists, set its --deliveries and --lock, also to their defaults.",
+    help="If the queue exists, set what is given, and --deliveries and --lock also to their "
+    "defaults.",
 )
 @output_option
 @target_options
 def create(
     name: str,
     partitions: int,
-    deliveries: int,
-    lock_s: float,
+    settings: dict[str, str],
     if_not_exists: bool,
     output: str,
     target: Target,
@@ -87,8 +75,8 @@ def create(
         "errors.deadletterqueue.copy.record.enable": "true",
         "errors.deadletterqueue.topic.name": letters,
         "share.auto.offset.reset": "earliest",
-        "share.delivery.count.limit": str(deliveries),
-        "share.record.lock.duration.ms": str(round(lock_s * 1000)),
+        **DEFAULTS,
+        **settings,
     }
     created = run(target, _create, name, partitions, settings, if_not_exists)
     about = {"queue": name, "outcome": "created" if created else "settings changed"}
@@ -116,6 +104,23 @@ async def _create(
     if not await _create_topic(client, letters, 1, accepts):
         await _set(client, configs.Owner(configs.TOPIC, letters), accepts)
     return await _create_topic(client, name, partitions, {})
+
+
+@queue.command(epilog="Example: quorate queue alter thumbnails --backoff 30s --backoff-max 1h")
+@click.argument("name", shell_complete=complete_topics)
+@settings_options
+@output_option
+@target_options
+def alter(name: str, settings: dict[str, str], output: str, target: Target) -> None:
+    """Change the given settings of a queue, also for workers that run.
+
+    A shorter backoff also applies to the messages that pause now: --backoff 0 ends their pauses.
+    """
+    if not settings:
+        raise Invalid("there is nothing to change: give an option such as --backoff")
+    run(target, require_settings, name)
+    run(target, _set, configs.Owner(configs.GROUP, name), settings)
+    emit_record(output, {"queue": name, "outcome": "settings changed"})
 
 
 async def _set(client: Client, owner: configs.Owner, values: dict[str, str]) -> None:
@@ -160,6 +165,7 @@ async def _create_topic(client: Client, name: str, partitions: int, config: dict
     multiple=True,
     help="A header to add to every message. May be repeated.",
 )
+@delay_options
 @output_option
 @target_options
 def send(
@@ -168,19 +174,23 @@ def send(
     source: Path,
     key_separator: bytes | None,
     headers: tuple[tuple[str, str], ...],
+    delay: Delay | None,
     output: str,
     target: Target,
 ) -> None:
     """Send messages: the arguments, or each line of standard input or of a file.
 
     Exits with 0 only if all of them are on the disks of a majority. `quorate produce` has more
-    options, and works as well.
+    options, and works as well. --delay and --at create the queue's waiting room if it has none.
     """
     run(target, require_queue, name)
     how = Text(key_separator or None)
     given = [Outgoing(None, os.fsencode(each)) for each in messages]
     common: Headers = [(key, os.fsencode(value)) for key, value in headers]
-    lines = given or reader(source, "text", how)
+    lines: Iterable[Outgoing] = given or reader(source, "text", how)
+    warn_of_idle_headers(name, headers, target)
+    if delay is not None:
+        name, lines = room_for(name, delay, target, creates=True), delay.applied(lines)
     send_all(sender(name, target), name, -1, common, lines, Tally(), SENT_S, output)
 
 
@@ -191,8 +201,10 @@ def send(
 def list_queues(names: tuple[str, ...], output: str, target: Target) -> None:
     """List queues, with their open, done and dead messages, and their workers.
 
-    Of the open ones, workers have locked some now, and others wait: the brokers' admin.listener
-    tells how many, `-` if it cannot be reached. Rejected messages are done, too.
+    Of the open ones, workers have locked some now, and some are in backoff after a failed delivery:
+    the brokers' admin.listener tells how many, `-` if it does not. Rejected messages are done, too.
+    Delayed messages are in the queue's waiting room, and not open yet; the time of the overdue ones
+    among them has passed.
 
     Up to 16 MiB of a topic are read to count its messages. Beyond that, and without the right to
     read, every offset counts, also those of transaction markers and of compacted messages.
@@ -204,15 +216,21 @@ def list_queues(names: tuple[str, ...], output: str, target: Target) -> None:
         "done": "DONE",
         "dead": "DEAD",
         "workers": "WORKERS",
+        "backoff": "BACKOFF",
+        "delayed": "DELAYED",
+        "overdue": "OVERDUE",
     }
     emit_rows(output, rows, {"queue": "QUEUE"} | columns)
 
 
 async def _rows(client: Client, names: tuple[str, ...]) -> list[dict[str, Any]]:
     there, rows = await require_queue(client, *names), []
-    for name in names or among(there):
+    chosen = names or among(there)
+    rooms = await delays.all_rooms(client, chosen)
+    for name in chosen:
         with doing(f"asking for the progress of group {name!r}", COORDINATOR):
-            rows.append(await stats_of(client, name, has_letters=PREFIX + name in there))
+            has_letters = PREFIX + name in there
+            rows.append(await stats_of(client, name, has_letters=has_letters, rooms=rooms))
     return rows
 
 

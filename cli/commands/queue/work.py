@@ -45,7 +45,11 @@ EMPTY_S = 1.0
     help="Number of commands that run at the same time.",
 )
 @click.option(
-    "--until-end", "-e", is_flag=True, help="Stop when every message is done, also by others."
+    "--until-end",
+    "-e",
+    is_flag=True,
+    help="Stop when every message is done, also by others. It waits for messages in backoff, but "
+    "not for delayed ones.",
 )
 @target_options
 def work(

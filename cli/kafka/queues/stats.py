@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from typing import Any
 
 from cli.errors import NotFound
-from cli.kafka import configs
-from cli.kafka.groups import LOCKED, record_counts
+from cli.kafka import configs, delays
+from cli.kafka.groups import BACKOFF, LOCKED, record_counts
 from cli.kafka.queues.progress import RecordCounter, offsets
 from cli.kafka.topic_partitions import positions, why_unlisted
 from metadata.input.text import hint
@@ -48,32 +48,45 @@ async def stats(
     name: str,
     *,
     has_letters: bool,
+    rooms: Sequence[delays.Room] = (),
     with_locks: bool = True,
     counted_bytes: int | None = None,
 ) -> dict[str, Any]:
-    """Done messages were accepted, rejected, or deleted by the topic's retention. `with_locks`: ask
-    the admin ports for the locked messages, which blocks. `counted_bytes`: how much is read to
-    count messages, in place of the usual."""
+    """Done messages were accepted, rejected, or deleted by the topic's retention. `rooms`: those
+    of the cluster. `with_locks`: ask the admin ports for the messages that are locked or in
+    backoff, which blocks. `counted_bytes`: how much is read to count messages, in place of the
+    usual."""
     partitions = await offsets(client, name)
     group = await describe(client, name, [Kind.SHARE])
     workers = 0 if group is None else len(group.members)
-    isolation = (await settings_of(client, name)).get("share.isolation.level", {}).get("value")
+    settings = await settings_of(client, name)
+    isolation = settings.get("share.isolation.level", {}).get("value")
     counter = RecordCounter(
         client, committed=isolation == "read_committed", bytes_max=counted_bytes
     )
     ahead = {at: await counter.count(at, each.start, each.end) for at, each in partitions.items()}
     left = sum(min(ahead[at], each.lag) for at, each in partitions.items())
     before = [x.first + await counter.count(at, x.first, x.start) for at, x in partitions.items()]
-    counts = await record_counts(client, name, partitions) if workers and with_locks else {}
+    may_pause = left and settings.get("share.redelivery.backoff.ms", {}).get("value", "0") != "0"
+    counts = {}
+    if with_locks and (workers or may_pause):
+        counts = await record_counts(client, name, partitions, (LOCKED, BACKOFF))
+    locked = [each[LOCKED] for each in counts.values() if LOCKED in each]
+    pausing = [each[BACKOFF] for each in counts.values() if BACKOFF in each]
+    own = [room for room in rooms if room.target == name and not room.is_orphan]
+    delayed = delays.totals([row for room in own for row in await delays.states(client, room)])
     return {
         "queue": name,
         "open": left,
-        "locked": sum(each[LOCKED] for each in counts.values()) if counts or not workers else None,
+        "locked": sum(locked) if locked or not workers else None,
         "done": sum(before) + sum(ahead.values()) - left,
         "dead": await _size(client, TopicPartition(PREFIX + name, 0), counted_bytes)
         if has_letters
         else None,
         "workers": workers,
+        "backoff": min(left, sum(pausing)) if pausing or not may_pause else None,
+        "delayed": delayed["waiting"],
+        "overdue": delayed["overdue"],
     }
 
 

@@ -33,6 +33,7 @@ LIMIT_S: Final = 4.0
 FOR_PAGES: Final = frozenset(
     [
         "quorate_replica_lag_entries",
+        "quorate_share_group_backoff_records",
         "quorate_share_group_locked_records",
         "quorate_share_group_redelivered_records",
     ]

@@ -16,11 +16,13 @@ from cli.kafka.groups import LOCKED
 from cli.kafka.queues import letters
 from cli.kafka.queues.stats import PREFIX, among, stats
 from cli.records.filters import Filter
+from cli.servers.console.paging import ordered
 from cli.servers.console.records import sending
 from cli.servers.console.records.chunks import Field, Found, Wanted
 from cli.servers.console.records.scan import Span
 from cli.servers.console.routes import Data, Done, Refused, Routes, url
 from cli.servers.console.views import forms, records
+from cli.servers.console.views.delays import all_rooms
 from cli.servers.console.views.groups import share_counts
 from cli.servers.console.views.topics import partitions_of
 from cli.servers.console.visit import Visit
@@ -30,6 +32,11 @@ from partitions.records import Record
 
 PER_PAGE: Final = 20
 """Each queue takes a dozen requests."""
+SORTED_MAX: Final = 200
+"""Queues that can be sorted by their numbers, for which all of them are asked."""
+SORTED_S: Final = 10.0
+"""How long their numbers are kept then."""
+NUMBERS: Final = ("waiting", "locked", "backoff", "delayed", "overdue", "done", "dead", "workers")
 COUNTED_BYTES: Final = 4 * 1024 * 1024
 """What the page of a queue reads to count messages. The list counts offsets."""
 REPLAY_S: Final = 20.0
@@ -45,13 +52,14 @@ async def _names(visit: Visit) -> list[str]:
 
 
 async def _stats(visit: Visit, name: str, counted_bytes: int) -> Data:
-    """`waiting` are the open messages that no worker has."""
+    """`waiting` are the open messages that no worker has, and that are not in backoff."""
     row = await visit.shared(
         ("queue", name, counted_bytes),
         partial(
             stats,
             *(visit.client, name),
             has_letters=True,
+            rooms=await all_rooms(visit),
             with_locks=False,
             counted_bytes=counted_bytes,
         ),
@@ -59,7 +67,21 @@ async def _stats(visit: Visit, name: str, counted_bytes: int) -> Data:
     locked = row["locked"]
     if locked is None and (counts := await share_counts(visit, name)):
         locked = min(row["open"], sum(each.get(LOCKED, 0) for each in counts.values()))
-    return {**row} | {"locked": locked, "waiting": row["open"] - (locked or 0), "problem": None}
+    backoff, free = row["backoff"], row["open"] - (locked or 0)
+    if backoff is None and (pausing := await _in_backoff(visit, name)):
+        backoff = min(free, sum(pausing))
+    counted = {"locked": locked, "backoff": backoff, "waiting": free - (backoff or 0)}
+    return {**row} | counted | {"problem": None}
+
+
+async def _in_backoff(visit: Visit, name: str) -> list[int]:
+    """For each partition whose leader tells it."""
+    return [
+        int(value)
+        for samples in (await visit.metrics()).values()
+        for metric, labels, value in samples
+        if metric == "quorate_share_group_backoff_records" and labels["group"] == name
+    ]
 
 
 @routes.page("/queues", "queues.html")
@@ -73,9 +95,21 @@ async def listing(visit: Visit) -> Data:
             reason = told(error) if isinstance(error, ClientError) else error.reason
             return {"queue": name, "problem": reason}
 
-    page = visit.paged(forms.searched(visit, await _names(visit), str), PER_PAGE)
-    rows = results(await visit.client.gather({name: row(name) for name in page.rows}))
-    return {"queues": forms.with_rows(page, list(rows.values()))}
+    async def rows(some: list[str]) -> list[Data]:
+        found: list[Data] = []
+        for at in range(0, len(some), PER_PAGE):
+            asked = {name: row(name) for name in some[at : at + PER_PAGE]}
+            found += results(await visit.client.gather(asked)).values()
+        return found
+
+    names = forms.searched(visit, await _names(visit), str)
+    if visit.sorts_by(*NUMBERS):
+        if len(names) > SORTED_MAX:
+            raise Refused(f"More than {SORTED_MAX} queues cannot be sorted by this.", 400)
+        everything = await visit.shared(("queues", *names), partial(rows, names), SORTED_S)
+        return {"queues": visit.paged(everything, PER_PAGE)}
+    page = visit.paged([{"queue": name} for name in names], PER_PAGE)
+    return {"queues": forms.with_rows(page, await rows([each["queue"] for each in page.rows]))}
 
 
 async def _letters(visit: Visit, queue: str) -> tuple[records.Search, dict[int, Span]]:
@@ -107,7 +141,7 @@ async def one(visit: Visit, queue: str) -> Data:
     return {
         "queue": await _stats(visit, queue, COUNTED_BYTES),
         "dead_letter_topic": PREFIX + queue,
-        "dead_letters": rows,
+        "dead_letters": ordered(rows, visit.text("sort")),
         "problems": [told(error) for error in scan.failures.values()][:1],
         "lag": await visit.lag_plot(queue),
     }

@@ -1,0 +1,307 @@
+"""`quorate delay`: waiting rooms, and the records in them."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from typing import Any
+
+import click
+
+from cli.errors import Failed, Invalid
+from cli.input.completion import complete_topics
+from cli.input.values import Duration
+from cli.kafka import delays
+from cli.kafka.connecting import doing, run
+from cli.kafka.delays import LEADERS, ROOM_PREFIX, Room, Waiting
+from cli.kafka.topic_partitions import no_partition
+from cli.records.rendering import json_value
+from cli.shared_options import Target, dry_run_option, output_option, target_options
+from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
+from cli.words import counted, moment
+from metadata.input.text import printable
+from metadata.settings.delays import DELAY_DEFAULT, DELAY_MAX
+from partitions.client import Client
+from partitions.client.delays import cancel as cancel_offsets
+
+SHOWN_BYTES = 60
+"""Of a key or a value in a table."""
+CANCELLED, TOO_LATE, WOULD_BE = "cancelled", "does not wait", "would be cancelled"
+_PLACE = {"room": "ROOM", "partition": "PARTITION"}
+_COUNTS = {"waiting": "WAITING", "overdue": "OVERDUE", "refused": "REFUSED", "next": "NEXT DUE"}
+
+
+@click.group()
+def delay() -> None:
+    """Waiting rooms: records that reach a topic later.
+
+    `quorate produce --delay 90s` and `--at` send such records, and so does any Kafka client with a
+    header `deliver-after` or `deliver-at`. NAME is a waiting room, or the topic that it delivers
+    to.
+    """
+
+
+@delay.command(epilog="Example: quorate delay create orders")
+@click.argument("topic", shell_complete=complete_topics)
+@click.option("--room", metavar="NAME", help=f"The room's name. [default: {ROOM_PREFIX}TOPIC]")
+@click.option(
+    "--default-delay",
+    "default_ms",
+    type=Duration(),
+    help="How long a record without a header waits. [default: not at all]",
+)
+@click.option(
+    "--max-delay",
+    "max_ms",
+    type=Duration(),
+    help="Records that ask for a longer delay are refused. [default: 366d]",
+)
+@click.option(
+    "--if-not-exists", is_flag=True, help="Succeed if the topic has this room; it is not changed."
+)
+@output_option
+@target_options
+def create(
+    topic: str,
+    room: str | None,
+    default_ms: int | None,
+    max_ms: int | None,
+    if_not_exists: bool,
+    output: str,
+    target: Target,
+) -> None:
+    """Create a waiting room for a topic, with as many partitions and replicas.
+
+    The room is a topic, too: `quorate config set` changes it, and `quorate topic delete` deletes it
+    with the records that wait.
+    """
+    given = {DELAY_DEFAULT: default_ms, DELAY_MAX: max_ms}
+    settings = {name: str(value) for name, value in given.items() if value is not None}
+    name = ROOM_PREFIX + topic if room is None else room
+    made, is_new = run(target, delays.create, topic, name, settings, if_not_exists)
+    about = {"room": made.name, "target": topic, "partitions": made.partitions}
+    emit_record(output, about | {"outcome": "created" if is_new else "existed"})
+
+
+@delay.command(epilog="Example: quorate delay describe orders")
+@click.argument("name", shell_complete=complete_topics)
+@output_option
+@target_options
+def describe(name: str, output: str, target: Target) -> None:
+    """Show for each partition of a room what waits, and why records do not arrive.
+
+    Overdue records wait although their time has passed. The latest records that the target has
+    refused are named, with the reasons.
+    """
+    rows = [row for _, own in run(target, _states, name) for row in own]
+    if output == "json":
+        emit_json(rows)
+        return
+    emit_rows(output, _with_times(rows), _PLACE | {"target": "TARGET"} | _COUNTS)
+    for row in rows:
+        place = f"partition {row['partition']} of {row['room']}"
+        if row["problem"]:
+            echo(f"{place}: {row['problem']}")
+        for each in row["latest_refused"]:
+            echo(f"{place}: offset {each['offset']} was refused: {each['reason']}")
+
+
+async def _states(client: Client, name: str | None) -> list[tuple[Room, list[dict[str, Any]]]]:
+    """Of the rooms of `name`, or of all."""
+    rooms = await (
+        delays.all_rooms(client) if name is None else delays.required_rooms(client, name)
+    )
+    found = []
+    for room in rooms:
+        with doing(f"asking what waits in {room.name!r}", LEADERS):
+            rows = await delays.states(client, room)
+        found.append((room, [row | {"target": room.target} for row in rows]))
+    return found
+
+
+def _with_times(rows: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
+    return [
+        x | {"next": None if x["next_due_ms"] is None else moment(x["next_due_ms"])} for x in rows
+    ]
+
+
+@delay.command(
+    "list", epilog="Example: quorate delay list    or, the records: quorate delay list orders"
+)
+@click.argument("name", required=False, shell_complete=complete_topics)
+@click.option("--partition", "-p", type=click.IntRange(min=0), help="Only this partition.")
+@click.option("--key", "-k", type=click.UNPROCESSED, help="Only records with this key.")
+@click.option(
+    "--max-messages",
+    "-n",
+    "limit",
+    type=click.IntRange(1, 100_000),
+    default=100,
+    show_default=True,
+    help="The most records to list.",
+)
+@output_option
+@target_options
+def list_delays(
+    name: str | None,
+    partition: int | None,
+    key: str | None,
+    limit: int,
+    output: str,
+    target: Target,
+) -> None:
+    """List the waiting rooms, or with NAME the records that wait, the next one first.
+
+    The table cuts long keys and values; --output json has them whole, with the headers.
+    """
+    if name is None:
+        if partition is not None or key is not None:
+            raise Invalid("--partition and --key need the NAME of a room or of its target")
+        _list_rooms(output, target)
+        return
+    found = run(target, _next_due, name, partition, _bytes(key), limit + 1)
+    rows = [(_as_json if output == "json" else _as_text)(each) for each in found[:limit]]
+    columns = {"offset": "OFFSET", "due": "DUE", "key": "KEY", "value": "VALUE"}
+    emit_rows(output, rows, _PLACE | columns)
+    if len(found) > limit:
+        note(f"quorate: more than {counted(limit, 'record')} wait; --max-messages lists more")
+
+
+def _list_rooms(output: str, target: Target) -> None:
+    rows = [
+        {"room": room.name, "target": room.target, "partitions": room.partitions}
+        | delays.totals(own)
+        for room, own in run(target, _states, None)
+    ]
+    columns = {"room": "ROOM", "target": "TARGET"} | _COUNTS
+    if any(row["problem"] for row in rows):
+        columns["problem"] = "PROBLEM"
+    emit_rows(output, rows if output == "json" else _with_times(rows), columns)
+
+
+async def _places(client: Client, name: str, partition: int | None) -> list[tuple[str, int]]:
+    rooms = await delays.required_rooms(client, name)
+    found = [each for each in delays.places_of(rooms) if partition in (None, each[1])]
+    if partition is not None and not found:
+        raise no_partition(rooms[0].name, partition, rooms[0].partitions)
+    return found
+
+
+async def _next_due(
+    client: Client, name: str, partition: int | None, key: bytes | None, limit: int
+) -> list[Waiting]:
+    places = await _places(client, name, partition)
+    with doing(f"listing what waits for {name!r}", LEADERS):
+        return await delays.next_due(client, places, limit, key)
+
+
+def _as_json(record: Waiting) -> dict[str, Any]:
+    return record._asdict() | {
+        "key": json_value(record.key),
+        "value": json_value(record.value),
+        "headers": [[json_value(name), json_value(value)] for name, value in record.headers],
+    }
+
+
+def _as_text(record: Waiting) -> dict[str, Any]:
+    shown = {"due": moment(record.due_ms), "key": _cut(record.key), "value": _cut(record.value)}
+    return record._asdict() | shown
+
+
+def _cut(data: bytes | None) -> str | None:
+    if data is None:
+        return None
+    return printable(data[:SHOWN_BYTES]) + ("..." if len(data) > SHOWN_BYTES else "")
+
+
+def _bytes(text: str | None) -> bytes | None:
+    return None if text is None else os.fsencode(text)
+
+
+@delay.command(
+    epilog="Example: quorate delay cancel orders --key order-17    or: "
+    "quorate delay cancel orders --partition 0 --offset 41"
+)
+@click.argument("name", shell_complete=complete_topics)
+@click.option(
+    "--partition",
+    "-p",
+    type=click.IntRange(min=0),
+    help="Only in this partition. --offset needs it if the room has several.",
+)
+@click.option(
+    "--offset",
+    "offsets",
+    type=click.IntRange(0, 2**63 - 1),
+    multiple=True,
+    help="A record's offset in the room, as `quorate delay list` shows it. May be repeated.",
+)
+@click.option("--key", "-k", type=click.UNPROCESSED, help="All waiting records with this key.")
+@dry_run_option("Only print what would be cancelled.")
+@output_option
+@target_options
+def cancel(
+    name: str,
+    partition: int | None,
+    offsets: tuple[int, ...],
+    key: str | None,
+    dry_run: bool,
+    output: str,
+    target: Target,
+) -> None:
+    """Cancel records that wait, so that they never arrive.
+
+    Exits with 1 if one of them does not wait any more, or if no waiting record has the key.
+    """
+    if bool(offsets) == (key is not None):
+        raise Invalid("choose the records with either --offset or --key")
+    rows: list[dict[str, Any]] = []
+    try:
+        run(target, _cancel, name, partition, sorted(set(offsets)), _bytes(key), dry_run, rows)
+    finally:
+        if rows:  # a cancellation stands, also if a later one has failed
+            emit_rows(output, rows, _PLACE | {"offset": "OFFSET", "outcome": "OUTCOME"})
+    if not rows:
+        raise Failed("no waiting record has this key")
+    if late := sum(row["outcome"] == TOO_LATE for row in rows):
+        raise Failed(
+            f"{late} of {counted(len(rows), 'record')} did not wait: delivered, refused or "
+            "cancelled before, or never written"
+        )
+
+
+async def _cancel(
+    client: Client,
+    name: str,
+    partition: int | None,
+    offsets: list[int],
+    key: bytes | None,
+    dry_run: bool,
+    rows: list[dict[str, Any]],
+) -> None:
+    """Adds the outcome of each record to `rows`."""
+    places = await _places(client, name, partition)
+    if offsets and len(places) > 1:
+        rooms = sorted({room for room, _ in places})
+        wanted = f"one of the rooms {', '.join(rooms)} as NAME" if rooms[1:] else "--partition"
+        raise Invalid(f"--offset needs {wanted}")
+    for room, number in places:
+        with doing(f"cancelling records in partition {number} of {room!r}", LEADERS):
+            chosen = offsets
+            if key is not None or dry_run:
+                chosen = await _matching(client, room, number, set(offsets), key)
+            done = set(chosen if dry_run else await cancel_offsets(client, room, number, chosen))
+        for offset in offsets or chosen:
+            outcome = TOO_LATE if offset not in done else WOULD_BE if dry_run else CANCELLED
+            rows.append({"room": room, "partition": number, "offset": offset, "outcome": outcome})
+
+
+async def _matching(
+    client: Client, room: str, partition: int, offsets: set[int], key: bytes | None
+) -> list[int]:
+    return [
+        each.offset
+        async for page in delays.waiting(client, room, partition)
+        for each in page
+        if (each.offset in offsets if key is None else each.key == key)
+    ]

@@ -1,0 +1,123 @@
+"""`--delay` and `--at` of the commands that send: a header, and the room that obeys it."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Iterable, Iterator
+from typing import Any, NamedTuple
+
+import click
+
+from cli.errors import Invalid
+from cli.records.parsing import Outgoing
+from cli.shared_options import Command, Target, passed_as
+from cli.terminal.output import note
+from cli.words import duration
+from metadata.input.text import hint
+
+HEADERS = ("deliver-at", "deliver-after")
+
+
+class Delay(NamedTuple):
+    """When the records of a command are due."""
+
+    header: tuple[str, bytes]
+    length_ms: int
+    """From now, by this machine's clock."""
+
+    def applied(self, lines: Iterable[Outgoing]) -> Iterator[Outgoing]:
+        """The records with this time, in place of one that they have."""
+        for line in lines:
+            kept = [each for each in line.headers or () if each[0] not in HEADERS]
+            yield line._replace(headers=[*kept, self.header])
+
+
+def delay_options(command: Command) -> Command:
+    """Add `--delay` and `--at`, passed on as `delay`: a Delay, or None."""
+    options = [
+        click.option(
+            "--delay",
+            "delay_text",
+            metavar="DURATION",
+            help="Consumers get each record so long after it was sent, such as 90s or 1h30m. "
+            "Until then it is in the topic's waiting room: see `quorate delay`.",
+        ),
+        click.option(
+            "--at",
+            "at_text",
+            metavar="TIME",
+            help="The same with a time: ISO 8601 with a zone, such as 2030-01-31T09:00+01:00, or "
+            "milliseconds since 1970.",
+        ),
+    ]
+    return passed_as("delay", _delay, options, command)
+
+
+def _delay(given: dict[str, Any]) -> Delay | None:
+    after, at = given.pop("delay_text"), given.pop("at_text")
+    if after is None and at is None:
+        return None
+    from partitions.delays.times import DELIVER_AFTER, DELIVER_AT, after_ms, at_ms
+
+    option, name = ("--delay", DELIVER_AFTER) if at is None else ("--at", DELIVER_AT)
+    value = os.fsencode(after if at is None else at)
+    if after is not None and at is not None:
+        raise Invalid("--delay excludes --at")
+    if any(header in HEADERS for header, _ in given["headers"]):
+        raise Invalid(f"{option} excludes the headers {' and '.join(HEADERS)}")
+    if not value:
+        raise Invalid(f"{option} is empty")
+    try:
+        length_ms = after_ms(value) if at is None else at_ms(value) - time.time_ns() // 1_000_000
+    except ValueError as error:
+        text = str(error).replace(f"the header {name}", option, 1)
+        raise Invalid(text) from None
+    return Delay((name, value), length_ms)
+
+
+def room_for(topic: str, delay: Delay, target: Target, *, creates: bool = False) -> str:
+    """The topic to which delayed records for `topic` are sent. `creates`: also if it is missing."""
+    from cli.kafka import delays
+    from cli.kafka.connecting import run
+
+    rooms = run(target, delays.rooms_of if creates else delays.required_rooms, topic)
+    if rooms:
+        room = rooms[0]
+    else:
+        room, _ = run(target, delays.create, topic, delays.ROOM_PREFIX + topic, {}, True)
+        note(f"quorate: created the waiting room {room.name}")
+    delays.require_bound(room)
+    if room.max_ms is not None and delay.length_ms > room.max_ms:
+        raise Invalid(
+            f"a delay of {duration(delay.length_ms)} is longer than delay.max.ms of the waiting "
+            f"room {room.name}, which is {duration(room.max_ms)}"
+        )
+    if delay.length_ms < 0:
+        ago = duration(-delay.length_ms)
+        note(f"quorate: warning: --at was {ago} ago, so the records are due at once")
+    if room.target_partitions is None:
+        note(f"quorate: warning: the target {room.target} is deleted, or hidden from you")
+    elif room.target_partitions != room.partitions:
+        total = f"--total {room.target_partitions}"
+        note(
+            f"quorate: warning: {room.name} has fewer partitions than {room.target}, so a key's "
+            "delayed records may go to another partition than its other ones; "
+            f"{hint('quorate topic add-partitions', room.name, options=total)} changes that"
+        )
+    return room.name
+
+
+def warn_of_idle_headers(topic: str, headers: Iterable[tuple[str, str]], target: Target) -> None:
+    """Only waiting rooms obey a header with a time."""
+    names = [name for name, _ in headers if name in HEADERS]
+    if not names:
+        return
+    from cli.kafka import delays
+    from cli.kafka.connecting import run
+
+    if all(room.name != topic for room in run(target, delays.rooms_of, topic)):
+        note(
+            f"quorate: warning: {topic} is no waiting room, so the header {names[0]} delays "
+            "nothing; --delay and --at do"
+        )
