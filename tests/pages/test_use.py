@@ -28,6 +28,12 @@ def test_queues(desk):
         pass
 
 
+@pytest.mark.guard
+def test_delays(desk):
+    with reading("use/delays.md", desk) as page:
+        page.start("python retry.py")
+
+
 def test_schemas(site):
     machine = site.machine(DESK)
     with reading("use/schemas.md", machine) as page:

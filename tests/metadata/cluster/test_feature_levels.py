@@ -102,6 +102,14 @@ def test_a_cluster_of_a_later_level_is_refused_with_a_sentence() -> None:
     assert machine.image.feature_level == LEVEL_MAX
 
 
+def test_a_backoff_needs_level_8() -> None:
+    image = after(former_cluster(), [FeatureLevelSet(7)])
+    setting = ConfigResource(ResourceType.GROUP, "workers"), "share.redelivery.backoff.ms", "1000"
+    with pytest.raises(MetadataError, match="share groups need feature level 8"):
+        alter(image, *setting)
+    alter(after(image, [FeatureLevelSet(8)]), *setting)
+
+
 def test_checks_of_schemas_need_level_8() -> None:
     image = after(former_cluster(), [FeatureLevelSet(7)])
     with pytest.raises(MetadataError, match="schemas of records need feature level 8"):

@@ -451,7 +451,7 @@ class SharePartition:
 
     def adopt(self, limits: Limits, now_us: int) -> bool:
         """Go by these settings. If the backoff has changed, no record pauses longer than one that
-        fails now, and the result is True."""
+        fails now. Returns whether a pause may have become shorter."""
         before, self.limits = self.limits, limits
         if limits.backoff == before.backoff:
             return False
@@ -459,8 +459,9 @@ class SharePartition:
         def shortened(records: _Range) -> _Range:
             return min(records, self._pausing(now_us, records), key=attrgetter("until_us"))
 
-        self._change([(each.first, each.last, shortened) for each in self._ranges if _pauses(each)])
-        return True
+        pausing = [each for each in self._ranges if _pauses(each)]
+        self._change([(each.first, each.last, shortened) for each in pausing])
+        return bool(pausing)
 
     @property
     def deadline(self) -> int | None:
