@@ -9,6 +9,7 @@ import pytest
 
 from partitions import wire
 from partitions.coordinators.groups.share import traffic
+from partitions.coordinators.groups.share.backoff import Backoff
 from partitions.coordinators.groups.share.share_partition import AcknowledgeType, Limits
 from partitions.ops import groups, share_groups
 from raftlog.metrics.exposition import Row, Rows
@@ -40,6 +41,16 @@ def told(services: FakeServices) -> dict[str, list[Row]]:
     return {each.name: list(each.make()) for each in found} | {
         "left out": [((), shares.left_out)],
     }
+
+
+def test_records_in_backoff_are_counted_until_their_pause_ends() -> None:
+    services, _ = sharing(limits=Limits(backoff=Backoff(first_us=1_000_000)))
+    member = Member(services, "a", 1)
+    member.fetch()
+    assert member.fetch((3, 5, AcknowledgeType.RELEASE), wait=0) == []
+    assert told(services)["quorate_share_group_backoff_records"] == [(PLACE, 3)]
+    services.reactor.advance(1_200_000)
+    assert told(services)["quorate_share_group_backoff_records"] == [(PLACE, 0)]
 
 
 def test_lag_locks_and_deliveries() -> None:
