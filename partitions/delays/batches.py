@@ -20,6 +20,7 @@ from partitions.records.batch import encode_batch
 from partitions.records.header import MAGIC, BatchHeader
 from partitions.records.record import Record, decode_record, invalid, read_varint, write_varint
 from partitions.records.validation import set_append_time
+from raftlog.types import Buffer
 
 Entry = tuple[int, int, bytes]
 """A record's due time, offset and body."""
@@ -29,6 +30,8 @@ _TIME: Final = Struct(">q")
 _AT: Final = DELIVER_AT.encode()
 _AFTER: Final = DELIVER_AFTER.encode()
 _NO_TIME: Final = -1
+_NULL: Final = 1
+"""The length -1, as it is encoded."""
 
 
 def stamp_times(batch: bytearray | memoryview, now_ms: int, default_ms: int) -> None:
@@ -42,10 +45,9 @@ def check_times(data: bytes, count: int, now_ms: int, max_ms: int) -> None:
     KafkaError(INVALID_RECORD) for the first that is unreadable, or more than `max_ms` ahead."""
     end = 0
     for number in range(count):
-        size, at = _varint(data, end)
-        end = at + size
+        _, at, end = _frame(data, end)
         try:
-            due = _due_ms(data, _after_varint(data, _after_varint(data, at + 1)), now_ms)
+            due = _due_ms(data, at, now_ms)
         except ValueError as error:
             raise invalid(f"record {number} of the batch: {error}") from None
         if due > now_ms + max_ms:
@@ -70,12 +72,10 @@ class BatchEntries:
         data, header = self.data, self.header
         base, now_ms = header.base_offset, header.max_timestamp
         default_ms = max(now_ms, header.base_timestamp)
-        end, size = self.position, len(data)
+        end, size, last_delta = self.position, len(data), header.last_offset_delta
         while most and end < size:
-            length, at = _varint(data, end)
-            end = at + length
-            delta, at = _varint(data, _after_varint(data, at + 1))
-            if not at < end <= size or not 0 <= delta <= header.last_offset_delta:
+            delta, at, end = _frame(data, end)
+            if not at < end <= size or not 0 <= delta <= last_delta:
                 raise invalid("a record's length or offset is invalid")
             if base + delta >= low:
                 try:
@@ -94,7 +94,7 @@ def record_of(offset: int, timestamp_ms: int, body: bytes) -> Record:
     return decode_record(data, 0, offset, timestamp_ms, "replace")[0]
 
 
-def delivery_batch(bodies: Sequence[bytes], now_ms: int) -> bytearray:
+def delivery_batch(bodies: Sequence[Buffer], now_ms: int) -> bytearray:
     """An uncompressed batch of one or more records, without a producer."""
     data = bytearray()
     for number, body in enumerate(bodies):
@@ -104,7 +104,7 @@ def delivery_batch(bodies: Sequence[bytes], now_ms: int) -> bytearray:
     return encode_batch(header, data)
 
 
-def _write_record(data: bytearray, number: int, body: bytes) -> None:
+def _write_record(data: bytearray, number: int, body: Buffer) -> None:
     start = bytearray(2)  # The attributes and the timestamp's delta are zero.
     write_varint(start, number)
     write_varint(data, len(start) + len(body))
@@ -113,42 +113,66 @@ def _write_record(data: bytearray, number: int, body: bytes) -> None:
 
 
 def _due_ms(data: bytes, at: int, now_ms: int) -> int:
-    """`times.due_ms` of the body at `at`, which decodes no other header."""
-    for _ in range(2):
-        length, at = _varint(data, at)
-        at += max(length, 0)
-    count, at = _varint(data, at)
-    time_at = delay_at = 0
-    for _ in range(count):
-        length, at = _varint(data, at)
-        name = data[at : at + length]
-        at += max(length, 0)
-        if name == _AT:
-            time_at = at
-        elif name == _AFTER:
-            delay_at = at
-        length, at = _varint(data, at)
-        at += max(length, 0)
-    due = at_ms(_value(data, time_at)) if time_at else _NO_TIME
-    return max(due, now_ms + after_ms(_value(data, delay_at))) if delay_at else due
-
-
-def _value(data: bytes, at: int) -> bytes | None:
-    length, at = _varint(data, at)
-    return None if length < 0 else data[at : at + length]
-
-
-def _varint(data: bytes, at: int) -> tuple[int, int]:
-    """`read_varint`, which is faster for numbers of one or two bytes that are not negative."""
-    first = data[at]
-    if not first & 0x81:
-        return first >> 1, at + 1
-    if not first & 1 and data[at + 1] < 0x80:
-        return (first & 0x7F | data[at + 1] << 7) >> 1, at + 2
-    return read_varint(data, at)
-
-
-def _after_varint(data: bytes, at: int) -> int:
-    while data[at] > 0x7F:
+    """`times.due_ms` of the body at `at`, which decodes no other header. As in `records.scan`, the
+    usual lengths are read without a call; their lowest bit is the sign."""
+    length = data[at]
+    if length == _NULL:
         at += 1
-    return at + 1
+    else:
+        at = _after_bytes(data, at) if length & 0x81 else at + 1 + (length >> 1)
+    length = data[at]
+    at = _after_bytes(data, at) if length & 0x81 else at + 1 + (length >> 1)
+    count, at = read_varint(data, at) if data[at] & 0x81 else (data[at] >> 1, at + 1)
+    time: bytes | None = None
+    delay: bytes | None = None
+    has_time = has_delay = False
+    for _ in range(count):
+        length = data[at]
+        name, at = _bytes(data, at) if length & 0x81 else _short(data, at + 1, length)
+        length = data[at]
+        value, at = _bytes(data, at) if length & 0x81 else _short(data, at + 1, length)
+        if name == _AT:
+            has_time, time = True, value
+        elif name == _AFTER:
+            has_delay, delay = True, value
+    due = at_ms(time) if has_time else _NO_TIME
+    return max(due, now_ms + after_ms(delay)) if has_delay else due
+
+
+def _short(data: bytes, at: int, length: int) -> tuple[bytes | None, int]:
+    end = at + (length >> 1)
+    return data[at:end], end
+
+
+def _bytes(data: bytes, at: int) -> tuple[bytes | None, int]:
+    length, at = read_varint(data, at)
+    return (None, at) if length < 0 else (data[at : at + length], at + length)
+
+
+def _after_bytes(data: bytes, at: int) -> int:
+    first = data[at]
+    if first & 0x81 == 0x80 and data[at + 1] < 0x80:
+        return at + 2 + ((first & 0x7F | data[at + 1] << 7) >> 1)
+    length, at = read_varint(data, at)
+    return at + max(length, 0)
+
+
+def _frame(data: bytes, start: int) -> tuple[int, int, int]:
+    """Of the record at `start`: its offset delta, and the start and the end of its body."""
+    size, at = data[start], start + 1
+    if size > 0x7F:
+        size, at = size & 0x7F | data[at] << 7, at + 1
+        if size > 0x3FFF:
+            size, at = read_varint(data, start)
+            size <<= 1
+    end = at + (size >> 1)
+    at += 1
+    while data[at] > 0x7F:  # This is the timestamp's delta.
+        at += 1
+    delta, at = data[at + 1], at + 2
+    if delta > 0x7F:
+        delta, at = delta & 0x7F | data[at] << 7, at + 1
+        if delta > 0x3FFF:
+            delta, at = read_varint(data, at - 2)
+            delta <<= 1
+    return delta >> 1, at, end

@@ -11,13 +11,13 @@ _MIB = 1024 * _KIB
 class IndexLimits(NamedTuple):
     """Tests make them small."""
 
-    run_offsets: int = 16_384
+    run_offsets: int = 8192
     run_bytes: int = 2 * _MIB
     """The newest records become a run after so many offsets or bytes. A start reads them again."""
     page_records: int = 1024
     chunk_bytes: int = 16 * _KIB
     """Keys are read in pages, and bodies in chunks."""
-    merged_runs: int = 32
+    merged_runs: int = 48
     """So many neighbouring runs of one level become one of the next."""
     write_bytes: int = 2 * _MIB
     """A merge writes its file in pieces of this size."""

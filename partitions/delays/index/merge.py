@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 from partitions.delays.batches import Entry
 from partitions.delays.index.limits import IndexLimits
+from partitions.delays.index.recent import bodies_bytes, sort_by_due
 from partitions.delays.index.run import Run
 from partitions.delays.index.run_format import Extent, RunWriter
 from partitions.delays.progress import Progress
@@ -37,10 +38,12 @@ class _Source:
         self.number = 0
         """The run's next record to read."""
         self.entries: list[Entry] = []
+        self.half = 0
+        """With no more entries than this, the next chunk is read."""
 
 
 class Merge:
-    """A merge that has begun. It holds one chunk of each run."""
+    """A merge that has begun. It holds at most two chunks of each run."""
 
     def __init__(self, runs: Sequence[Run], path: str, limits: IndexLimits) -> None:
         self.runs = runs
@@ -49,6 +52,8 @@ class Merge:
         self.writer = RunWriter(limits)
         self._limits = limits
         self._sources = [_Source(run) for run in runs]
+        self._low = list(self._sources)
+        """Those that need their next chunk."""
 
     @property
     def is_complete(self) -> bool:
@@ -57,17 +62,22 @@ class Merge:
 
     def turn(self, progress: Progress) -> None:
         """Merge some records. After WouldBlock, the next turn goes on where this one was."""
-        records, size = self._limits.turn_records, self._limits.turn_bytes
+        records, size = 2 * self._limits.turn_records, 2 * self._limits.turn_bytes
         while self._sources and records > 0 and size > 0:
-            empty = next((source for source in self._sources if not source.entries), None)
-            if empty is None:
+            if not self._low:
                 self._write_first()
-            elif empty.number == empty.run.count:
-                self._sources.remove(empty)
-            else:
-                empty.entries, empty.number = empty.run.chunk_entries(empty.number, progress)
-                records -= max(len(empty.entries), 16)
-                size -= sum([len(entry[2]) for entry in empty.entries])
+                continue
+            source = self._low[-1]
+            if source.number < source.run.count:
+                more, source.number = source.run.chunk_entries(source.number, progress)
+                source.entries += more
+                source.half = len(more) // 2
+                records -= max(len(more), 16)
+                size -= bodies_bytes(more)
+            if source.entries:
+                self._low.pop()
+            elif source.number == source.run.count:
+                self._sources.remove(self._low.pop())
 
     def _write_first(self) -> None:
         """Write the entries before which no unread one can come."""
@@ -78,5 +88,7 @@ class Merge:
             if count:
                 merged += source.entries[:count]
                 del source.entries[:count]
-        merged.sort()
+                if len(source.entries) <= source.half:
+                    self._low.append(source)
+        sort_by_due(merged)
         self.writer.add(merged)

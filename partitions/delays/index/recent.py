@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, insort
 from collections.abc import Iterator
+from operator import itemgetter
 
 from partitions.delays.batches import Entry
 from partitions.delays.index.run import Found
@@ -13,6 +14,8 @@ _ENTRY_BYTES = 180
 """What Python needs for an entry, besides the body."""
 _INSERTED_MAX = 64
 """It is faster to sort the list than to insert more entries one by one."""
+_due_of = itemgetter(0)
+_body_of = itemgetter(2)
 
 
 class Recent:
@@ -27,13 +30,13 @@ class Recent:
 
     def add(self, entries: list[Entry], progress: Progress) -> None:
         """Take the next records of the log."""
-        self.added_bytes += _bodies_bytes(entries)
+        self.added_bytes += bodies_bytes(entries)
         if entries and entries[0][1] < progress.horizon:
             entries = _waiting(entries, progress)
         self.memory_bytes += _memory_bytes(entries)
         if len(entries) > _INSERTED_MAX:
             self.entries += entries
-            self.entries.sort()
+            sort_by_due(self.entries)
         else:
             for entry in entries:
                 insort(self.entries, entry)
@@ -62,13 +65,20 @@ class Recent:
         return self.entries[number][2]
 
 
+def sort_by_due(entries: list[Entry]) -> None:
+    """Sort by key, if entries of one due time are in the order of their offsets. To compare only
+    the times is several times faster."""
+    entries.sort(key=_due_of)
+
+
+def bodies_bytes(entries: list[Entry]) -> int:
+    """The size of the entries' bodies."""
+    return sum(map(len, map(_body_of, entries)))
+
+
 def _waiting(entries: list[Entry], progress: Progress) -> list[Entry]:
     return [entry for entry in entries if not progress.is_done(entry[0], entry[1])]
 
 
-def _bodies_bytes(entries: list[Entry]) -> int:
-    return sum([len(entry[2]) for entry in entries])
-
-
 def _memory_bytes(entries: list[Entry]) -> int:
-    return _bodies_bytes(entries) + _ENTRY_BYTES * len(entries)
+    return bodies_bytes(entries) + _ENTRY_BYTES * len(entries)

@@ -13,8 +13,10 @@ in the machine's byte order; elsewhere the version does not match, and the run i
 from __future__ import annotations
 
 from array import array
+from bisect import bisect_left
 from collections.abc import Sequence
-from itertools import accumulate
+from itertools import accumulate, pairwise
+from operator import itemgetter
 from struct import Struct
 from typing import Final, NamedTuple
 
@@ -104,8 +106,8 @@ class Chunk:
 
     def bodies(self) -> list[bytes]:
         """All bodies."""
-        data, ends = self._data, self._ends.tolist()
-        return [data[ends[at] : ends[at + 1]] for at in range(len(ends) - 1)]
+        data = self._data
+        return [data[start:end] for start, end in pairwise(self._ends)]
 
 
 def _ends_bytes(count: int) -> int:
@@ -148,24 +150,20 @@ class RunWriter:
         self._offsets: list[int] = []
         self._chunks: list[int] = []
         self._bodies: list[bytes] = []
-        self._bodies_bytes = 0
+        """Those of the page that are in no chunk yet."""
 
     def add(self, entries: Sequence[Entry]) -> None:
         """Append records."""
-        dues, offsets, bodies, size = self._dues, self._offsets, self._bodies, self._bodies_bytes
-        page_records, chunk_bytes = self._limits.page_records, self._limits.chunk_bytes
-        for due, offset, body in entries:
-            dues.append(due)
-            offsets.append(offset)
-            bodies.append(body)
-            size += len(body)
-            if len(dues) == page_records:
+        at, page_records = 0, self._limits.page_records
+        while at < len(entries):
+            some = entries[at : at + page_records - len(self._dues)]
+            at += len(some)
+            self._dues += map(itemgetter(0), some)
+            self._offsets += map(itemgetter(1), some)
+            self._bodies += map(itemgetter(2), some)
+            self._cut_chunks()
+            if len(self._dues) == page_records:
                 self._end_page()
-                size = 0
-            elif size >= chunk_bytes:
-                self._end_chunk()
-                size = 0
-        self._bodies_bytes = size
 
     def finish(self, extent: Extent) -> bytes:
         """End the file, and return its header."""
@@ -186,17 +184,23 @@ class RunWriter:
         self.size += len(data)
         return Place(self.size - len(data), len(data), crc32c(data))
 
-    def _end_chunk(self) -> None:
-        bodies = self._bodies
-        ends = array("I", accumulate(map(len, bodies), initial=_ends_bytes(len(bodies))))
+    def _cut_chunks(self) -> None:
+        ends, start = list(accumulate(map(len, self._bodies), initial=0)), 0
+        while (stop := bisect_left(ends, ends[start] + self._limits.chunk_bytes)) < len(ends):
+            self._end_chunk(stop - start)
+            start = stop
+
+    def _end_chunk(self, count: int) -> None:
+        bodies = self._bodies[:count]
+        del self._bodies[:count]
+        ends = array("I", accumulate(map(len, bodies), initial=_ends_bytes(count)))
         data = ends.tobytes() + b"".join(bodies)
         place = self._put(bytes(compress(Codec.LZ4, data)))
-        self._chunks += [self._count + len(self._dues), len(data), *place]
-        bodies.clear()
+        self._chunks += [self._count + len(self._dues) - len(self._bodies), len(data), *place]
 
     def _end_page(self) -> None:
         if self._bodies:
-            self._end_chunk()
+            self._end_chunk(len(self._bodies))
         dues, offsets, start = self._dues, self._offsets, self._count
         place = self._put(array("q", dues + offsets + self._chunks).tobytes())
         self._count += len(dues)

@@ -105,6 +105,10 @@ class Upkeep:
         self._reader = LogReader(log, 0)
         self._gap_end = UNBOUNDED
         """The offset of the run after the reader."""
+        self._whole_at = 0
+        """The stable offset when the reader began."""
+        self._told_end: int | None = None
+        """The end at the last `on_change`."""
         self._merge: Merge | None = None
         self._is_listed = self._is_loaded = self._is_closed = False
         self._is_blocked = self._has_job = False
@@ -115,7 +119,7 @@ class Upkeep:
         """The offset below which all waiting records are in the index. None while it is being
         loaded or repaired."""
         is_whole = self._is_loaded and self._gap_end == UNBOUNDED and not self._is_closed
-        return self._reader.offset if is_whole else None
+        return self._reader.offset if is_whole and self._reader.offset >= self._whole_at else None
 
     def wake(self) -> None:
         """Take a turn soon."""
@@ -164,7 +168,7 @@ class Upkeep:
     def _turn(self) -> None:
         if self._is_closed:
             return
-        files, before = self._shared.files, self.end
+        files = self._shared.files
         try:
             with files.nowait():
                 if self._work():
@@ -181,7 +185,8 @@ class Upkeep:
             self._on_corrupt(error)
         self._account()
         self._shared.make_room()
-        if self.end not in (before, None):
+        if self.end not in (self._told_end, None):
+            self._told_end = self.end
             self._on_change()
 
     def _resume(self, error: Exception | None) -> None:
@@ -275,6 +280,7 @@ class Upkeep:
                 break
             offset = max(offset, run.extent.high)
         self.recent, self._reader = Recent(offset), LogReader(self._log, offset)
+        self._whole_at, self._told_end = self._stable_offset(), None
         self.wake()
 
     def _read(self) -> bool:

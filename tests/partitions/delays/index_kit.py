@@ -32,23 +32,27 @@ CONFIG = LogConfig(segment_bytes=20_000, segment_ms=10**13, index_interval_bytes
 
 
 class Logs(Modelled):
+    """Each start is a new process with a small cache."""
+
+    def __init__(self, disk, reactor):
+        self.reactor = reactor
+        super().__init__(disk, CONFIG)
+
     def _files(self):
         self.process = self.reactor.process(f"broker at {self.reactor.now_us()}")
         pool = ReadPool(self.disk, self.process, ReadLimits(chunk_bytes=512))
         files = FileCache(self.disk, pool=pool)
-        files.tables.limit_bytes = self.cache_bytes
+        files.tables.limit_bytes = 20_000
         return files
 
 
 class Room:
-    def __init__(self, seed=0, limits=SMALL, cache_bytes=20_000):
+    def __init__(self, seed=0, limits=SMALL):
         self.random = Random(seed)
         self.reactor = VirtualReactor(seed)
         self.disk = VirtualDisk(Random(seed), 512)
         self.limits = limits
-        self.logs = Logs.__new__(Logs)
-        self.logs.reactor, self.logs.cache_bytes = self.reactor, cache_bytes
-        self.logs.__init__(self.disk, CONFIG)
+        self.logs = Logs(self.disk, self.reactor)
         self.logs.save()
         self.progress = NO_PROGRESS
         self.records = {}
@@ -56,6 +60,7 @@ class Room:
         self.transactions = {}
         self.start = 0
         self.corrupt = []
+        self.changes = []
         self.open()
 
     @property
@@ -72,7 +77,7 @@ class Room:
         self.index = self.indexes.open(
             log=self.log,
             stable_offset=self.stable,
-            on_change=lambda: None,
+            on_change=lambda: self.changes.append(self.reactor.now_us()),
             on_corrupt=self.corrupt.append,
         )
         self.index.advance(self.progress)
@@ -144,7 +149,8 @@ class Room:
                 continue
             if found is not None:
                 return found
-            assert self.reactor.step(), "the index has no answer, and does nothing"
+            self.changes.clear()
+            assert self.reactor.run_until(self.changes.__len__), "no answer, and no call later"
         raise AssertionError("the read gets no further")
 
     def deliver(self, now_ms, most=1000, share=1.0):
@@ -170,8 +176,6 @@ class Room:
         return [(each.due_ms, each.offset, each.record().value) for each in found]
 
     def check(self, now_ms=NOW):
-        self.settle()
-        self.listed()  # This finds all damage.
         self.settle()
         expected = self.expected()
         assert self.listed() == expected

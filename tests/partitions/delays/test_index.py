@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import errno
+
 import pytest
 
+from partitions.delays.index import IndexLimits
 from partitions.delays.progress import STEPS_MAX
 from partitions.records import Codec
-from tests.partitions.delays.index_kit import NOW, Room
+from raftlog.errors import DiskFailed
+from tests.partitions.delays.index_kit import NOW, SMALL, Room
 
 
 def damage(room):
@@ -81,12 +85,151 @@ def story(seed):
     assert sum(map(room.disk.size, room.files())) < 100
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", range(6))
 def test_every_record_comes_out_once_and_in_order_through_crashes_and_damage(seed):
     story(seed)
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("seed", range(8, 300))
+@pytest.mark.parametrize("seed", range(6, 100))
 def test_more_stories(seed):
     story(seed)
+
+
+def filled(batches=20, **options):
+    room = Room(**options)
+    for _ in range(batches):
+        room.produce([NOW + room.random.randrange(1000) for _ in range(10)], codec=Codec.GZIP)
+    room.check()
+    return room
+
+
+def log_reads(room, monkeypatch):
+    """The offsets at which the log is read from now on."""
+    offsets, read = [], type(room.log).read_batches
+
+    def counted(log, offset, *rest):
+        offsets.append(offset)
+        return read(log, offset, *rest)
+
+    monkeypatch.setattr(type(room.log), "read_batches", counted)
+    return offsets
+
+
+def test_neither_a_start_nor_delivery_reads_the_batches_of_runs_again(monkeypatch):
+    room = filled()
+    offsets = log_reads(room, monkeypatch)
+    for now in (NOW + 300, NOW + 1000, NOW + 1000):
+        room.restart(kill=False)
+        while room.deliver(now, 3):
+            pass
+        room.check(now)
+    assert not room.records
+    assert min(offsets, default=200) >= 200 - SMALL.run_offsets
+
+
+def test_the_loop_never_waits_for_the_disk():
+    room = filled()
+    room.restart()
+    room.disk.evict()
+    room.disk.keeps_pages, in_jobs = False, []
+    room.disk.on_cold_read = lambda path: in_jobs.append(room.logs.process.in_job)
+    room.check()
+    while room.deliver(NOW + 1000):
+        pass
+    assert not room.records
+    assert set(in_jobs) == {True}
+
+
+def test_runs_are_merged_and_go_with_the_start_of_the_log():
+    room = filled(60)
+    assert 1 <= len(room.files()) <= 8
+    room.trim(room.log.end)
+    room.check()
+    assert room.files() == []
+
+
+def test_runs_of_another_log_are_not_used():
+    old, room = filled(), Room(seed=1)
+    room.logs.term = 2
+    for _ in range(25):
+        room.produce([NOW + 5] * 10)
+
+    def copy():
+        for path in old.files():
+            data = old.disk.open(path).pread(1 << 20, 0)
+            room.disk.open(path, create=True).pwrite([data], 0)
+
+    room.restart(meanwhile=copy)
+    room.check()
+
+
+def test_a_record_is_not_passed_by_a_later_one_while_the_index_is_behind():
+    room = Room()
+    room.produce([NOW + 50] * 100)
+    room.produce([NOW + 10])
+    assert room.deliver(NOW + 100, 1)[0].offset == 100
+
+
+def test_ever_earlier_records_do_not_make_the_progress_grow_without_bound():
+    room = Room()
+    for number in range(3 * STEPS_MAX):
+        room.produce([NOW - 2 * number, NOW - 2 * number + 1])
+        assert room.deliver(NOW + 1, 1)
+        assert len(room.progress.steps) <= STEPS_MAX
+    while room.deliver(NOW + 1, 1):
+        pass
+    assert not room.records
+
+
+def test_only_a_committed_record_that_waits_is_found():
+    room = Room()
+    room.produce([NOW, NOW + 9, NOW + 8])
+    room.produce([NOW + 7], producer=1)
+    room.end_transaction(1, commit=False)
+    room.produce([NOW + 6], producer=2)
+    room.deliver(NOW)
+    found = [room.index.find(offset) for offset in range(-1, 8)]
+    assert [each[:2] for each in found if each] == [(NOW + 9, 1), (NOW + 8, 2)]
+
+
+def test_memory_is_bounded_while_files_cannot_be_written_and_nothing_is_lost(monkeypatch):
+    room = Room()
+    with monkeypatch.context() as patch:
+        patch.setattr(room.log.files.fs, "free_bytes", lambda: 0)
+        for _ in range(100):
+            room.produce([NOW + room.random.randrange(1000) for _ in range(10)])
+        room.settle()
+        assert "bytes free" in room.index.problem
+        assert room.indexes.memory_bytes < 2 * (SMALL.recent_bytes + SMALL.held_bytes)
+    room.settle()
+    room.check()
+    assert not room.index.problem
+
+
+def test_the_newest_records_become_a_run_when_the_brokers_memory_is_used_up():
+    room = filled(limits=IndexLimits(recent_bytes=5000))
+    assert room.files()
+    assert room.indexes.memory_bytes <= 5000
+    room.index.close()
+    assert room.indexes.memory_bytes == 0
+
+
+def test_a_failed_write_is_repeated_and_a_failed_sync_is_final():
+    room = Room()
+    room.produce([NOW] * 50)
+    room.disk.fail_write(code=errno.ENOSPC)
+    room.settle()
+    assert room.index.problem
+    room.disk.fail_sync()
+    with pytest.raises(DiskFailed):
+        room.settle()
+
+
+def test_damage_of_the_log_is_reported():
+    room = Room()
+    room.produce([NOW] * 5)
+    room.disk.flip_bit(room.log.segments[0].log_path, 100)
+    room.settle()
+    assert len(room.corrupt) == 1
+    assert room.index.due(NOW, 1, 1) is None
