@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import errno
+from functools import partial
 
 import pytest
 
 from partitions.delays.index import IndexLimits
 from partitions.delays.progress import STEPS_MAX
 from partitions.records import Codec
+from partitions.storage import PartitionLog
 from raftlog.errors import DiskFailed
-from tests.partitions.delays.index_kit import NOW, SMALL, Room
+from tests.partitions.delays.index_kit import CONFIG, NOW, SMALL, Room
+from tests.partitions.storage.kit import CREATION
 
 
 def damage(room):
@@ -233,3 +236,30 @@ def test_damage_of_the_log_is_reported():
     room.settle()
     assert len(room.corrupt) == 1
     assert room.index.due(NOW, 1, 1) is None
+
+
+def test_the_indexes_of_a_broker_share_its_memory_and_take_turns_to_merge():
+    room, others, most = filled(), {}, 0
+    for number in range(8):
+        path = f"groups/7/other-{number}"
+        log = PartitionLog.create(room.disk, path, CONFIG, CREATION, files=room.log.files)
+        log.append(room.logs.entries)
+        others[path] = room.indexes.open(
+            log=log, stable_offset=room.stable, on_change=lambda: None, on_corrupt=pytest.fail
+        )
+    while room.reactor.step():
+        most = max(most, room.indexes.memory_bytes)
+    assert most < 2 * (SMALL.recent_bytes + SMALL.held_bytes)
+    for path, index in others.items():
+        assert room.ask(partial(index.counts, NOW - 1)) == (200, 0, 0)
+        assert sum(name.endswith(".due") for name in room.disk.listdir(path)) <= 8
+
+
+def test_a_damaged_file_is_found_wherever_the_bit_is():
+    room = filled(3)
+    for position in range(0, room.disk.size(room.files()[0]), 23):
+        path = max(room.files(), key=room.disk.size)
+        room.restart(meanwhile=partial(room.disk.flip_bit, path, position % room.disk.size(path)))
+        room.check()
+        room.settle()
+        assert path not in room.files()
