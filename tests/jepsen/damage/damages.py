@@ -220,7 +220,8 @@ def _fitting(op: Op, shape: Shape) -> Iterator[tuple[str, str, tuple[Any, ...]]]
                 yield from (("drop", part, (*path, key)) for key in found)
             elif isinstance(found, list):
                 for place in range(len(found)):
-                    kinds = ("drop", "double", "reorder")[: 3 if place else 2]
+                    differs = place > 0 and found[place] != found[place - 1]
+                    kinds = ("drop", "double", "reorder")[: 3 if differs else 2]
                     yield from ((kind, part, (*path, place)) for kind in kinds)
             else:
                 yield from (
