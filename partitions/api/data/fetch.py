@@ -28,7 +28,7 @@ def handle(
     _check(services, request)
     session = services.fetch_sessions.of(context, request)
     plan = FetchPlan(services, context, request, session)
-    address = context.peer.rpartition(":")[0]
+    address = plan.address
     may_wait = (
         request.max_wait > 0
         and request.min_bytes > 0

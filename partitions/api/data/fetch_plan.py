@@ -89,6 +89,7 @@ class FetchPlan:
         "_services",
         "_session",
         "_shape",
+        "address",
         "isolation",
         "max_bytes",
         "targets",
@@ -103,6 +104,7 @@ class FetchPlan:
     ) -> None:
         self._services = services
         self._context = context
+        self.address = context.peer.rpartition(":")[0]
         self._rotates = request.session_epoch > 0
         self._rack = request.rack_id if len(request.rack_id) <= RACK_CHARACTERS_MAX else ""
         self.isolation = request.isolation_level
@@ -297,7 +299,7 @@ class FetchPlan:
 
     def _available(self, held: int) -> int:
         """The bytes that the budget and the quota allow in the response."""
-        available = self._services.response_budget.available + held
+        available = self._services.response_budget.available(self.address) + held
         allowed = self.quota_bytes()
         return available if allowed is None else min(available, allowed)
 

@@ -130,8 +130,8 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
         changed = self.check
         self._watches += self._plan.watch(changed)
         budget = self._services.response_budget
-        if budget.available <= 0:
-            self._watches.append(budget.watch(changed))
+        if budget.available(self._address) <= 0:
+            self._watches.append(budget.watch(changed, self._address))
 
     def _unwatch(self) -> None:
         for forget in self._watches:

@@ -31,10 +31,13 @@ class ByteBudget:
         """Addresses that have reached their part of the limit."""
         self._waiting: dict[int, tuple[str, Callable[[], None]]] = {}
 
-    @property
-    def available(self) -> int:
-        """Free bytes; negative if overdrawn."""
-        return self.limit - self.used
+    def available(self, address: str) -> int:
+        """The free bytes that `address` may take; negative if overdrawn."""
+        free = self.limit - self.used
+        if address not in self._crowding:
+            return free
+        share = self.limit // ADDRESS_PARTS
+        return min(free, share + share // OVERDRAFT_PARTS - self._held[address])
 
     @property
     def is_contended(self) -> bool:

@@ -244,6 +244,7 @@ class SharePlan:
     ) -> None:
         self._services = services
         self._context = context
+        self.address = context.peer.rpartition(":")[0]
         self._name = session.name
         self._group_id, self._member_id = session.name
         most = min(services.settings.fetch_max_bytes, RESPONSE_BYTES_MAX)
@@ -288,7 +289,7 @@ class SharePlan:
         """(partitions with records or an error, bytes of records, is there an error)."""
         answers: _Parts = []
         total, left, failed = 0, self._max_records, False
-        room = min(self._max_bytes, self._services.response_budget.available)
+        room = min(self._max_bytes, self._services.response_budget.available(self.address))
         for target in self.targets:
             part, count = self._read(target, room - total, left, first=not total and room > 0)
             if part is not None:
@@ -340,7 +341,7 @@ def _fetch(
     services: ShareServices, context: RequestContext, request: _Request, session: ShareSession
 ) -> _Fetched:
     plan = SharePlan(services, context, request, session)
-    address = context.peer.rpartition(":")[0]
+    address = plan.address
     is_short = services.poll_budget.is_short(address) or _acknowledged(request)
     wait_ms = 0 if is_short or not request.max_records else _wait_ms(request)
     until_us = context.received_us + 1000 * wait_ms

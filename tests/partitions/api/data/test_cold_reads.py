@@ -27,6 +27,7 @@ class Rig:
         self.replicas = self.services.add_topic("t", partitions)
         self.client = Client(self.services)
         self.cold, self.waits = set(cold), {}
+        self.others = 0
         for replica in self.replicas:
             replica.store(1)
             setattr(replica, method, self._from_disk(replica.partition, getattr(replica, method)))
@@ -53,7 +54,8 @@ class Rig:
         """The error or the bytes of each partition; None without a response."""
         self.services.reactor.advance(after_us)
         for _, body in self.client.receive():
-            assert self.services.response_budget.used == self.services.poll_budget.used == 0
+            assert self.services.response_budget.used == self.others
+            assert self.services.poll_budget.used == 0
             return [part.error_code or len(part.records) for part in body.responses[0].partitions]
         return None
 
@@ -127,9 +129,13 @@ def test_in_a_crowd_a_client_has_one_read_at_a_time():
     assert rig.response() == [rig.size, rig.size, 0]
 
 
-def test_the_limits_of_a_response_hold_over_all_its_reads():
+@pytest.mark.parametrize(("limit", "of_others"), [(4, 0), (100, 98)], ids=["its address", "all"])
+def test_the_limits_of_a_response_hold_over_all_its_reads(limit, of_others):
     rig = Rig(3, cold=[0, 1, 2])
-    rig.services.response_budget.limit = 2 * rig.size
+    budget = rig.services.response_budget
+    budget.limit = limit * rig.size
+    rig.others = of_others * rig.size
+    budget.take(rig.others)
     rig.fetch()
     for number in (2, 1, 0):
         rig.end(number)

@@ -7,7 +7,7 @@ def test_a_budget_wakes_who_waits_when_there_is_room() -> None:
     budget = ByteBudget(10)
     woken: list[str] = []
     budget.take(25)
-    assert budget.available == -15
+    assert budget.available("a") == -15
     budget.watch(lambda: woken.append("a"))
     forget = budget.watch(lambda: woken.append("b"))
     forget()
