@@ -24,6 +24,7 @@ from jepsen.systems.system import NODES
 from raftlog import free_ports
 
 READY_S: Final = 60.0
+STARTING_S: Final = 8.0
 STOP_S: Final = 15.0
 POLL_S: Final = 0.1
 LOG_LINE_MAX: Final = 300
@@ -216,8 +217,10 @@ class Processes:
 
     def replace(self, node: int) -> None:
         if node not in self._lost:
-            if self._lost or not self.is_complete():  # each change needs the others
-                raise Failed("another node does not have all data yet")
+            if len(self.running()) == len(self.nodes):  # one of them may still be starting
+                self.repeat(self._require_complete, STARTING_S)
+            else:
+                self._require_complete()
             self._lost.add(node)
             self.kill(node)
         self.change_members(node)
@@ -225,6 +228,11 @@ class Processes:
         self.host_of(node).erase(self.directory / str(node))
         self._lost.remove(node)
         self.start_empty(node)
+
+    def _require_complete(self) -> None:
+        """Each change of the members needs the other nodes. Raises Failed and Unknown."""
+        if self._lost or not self.is_complete():
+            raise Failed("another node does not have all data yet")
 
     def start_empty(self, node: int) -> None:
         """Start a new node, which has no files."""

@@ -31,14 +31,17 @@ redis = pytest.mark.skipif(
 def run(store: Path, *arguments: str, code: int = 0) -> Any:
     """Run the suite, and return its output. The exit code must match."""
     command = [sys.executable, "-m", "cli.main", "jepsen", "run", *arguments, f"--store={store}"]
-    done = subprocess.run(
-        [*command, "--output=json"],
-        capture_output=True,
-        cwd=ROOT,
-        timeout=RUN_S,
-        check=False,
-        text=True,
-    )
+    try:
+        done = subprocess.run(
+            [*command, "--output=json"],
+            capture_output=True,
+            cwd=ROOT,
+            timeout=RUN_S,
+            check=False,
+            text=True,
+        )
+    except subprocess.TimeoutExpired as late:
+        pytest.fail(f"not done after {RUN_S} s:\n{(late.stderr or b'').decode()}")
     assert done.returncode == code, done.stdout + done.stderr
     verdict = json.loads(done.stdout)
     assert verdict["verdict"] == ("INVALID" if code else "valid")
