@@ -21,6 +21,7 @@ from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.mistakes import kept_down, until
 from metadata.cluster.decisions.balance import Load, Member, Share, balance, evacuate
 from metadata.cluster.image import MetadataImage, Partition
+from metadata.settings.delays import DELAY_TARGET
 from partitions import wire
 from partitions.client import (
     CONTROLLER,
@@ -28,6 +29,7 @@ from partitions.client import (
     TopicPartition,
     compaction,
     configs,
+    delays,
     imports,
     results,
     topics,
@@ -100,6 +102,8 @@ OWN_CONFIGS: Final = (
 )
 IMPORTED: Final = "imported"
 """A topic that is filled at given offsets."""
+ROOM: Final = "room"
+"""A waiting room of one of the operators' own topics."""
 PARTITIONS_MAX: Final = 3
 GONE: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
 UNPLACED: Final = (ErrorCode.INVALID_REPLICA_ASSIGNMENT, ErrorCode.INVALID_REPLICATION_FACTOR)
@@ -173,6 +177,7 @@ class _Operators:
             "delete records": (1, self._trim, (ErrorCode.POLICY_VIOLATION,)),
             "compact": (1, self._compact, (ErrorCode.POLICY_VIOLATION,)),
             "import": (2, self._import, (*UNPLACED, *in_use, ErrorCode.OFFSET_OUT_OF_RANGE)),
+            "delay": (2, self._delay, (*UNPLACED, ErrorCode.INVALID_CONFIG)),
             "delete": (1, self._delete, ()),
         }
         """By name: its weight, the function, and the refusals that fit it."""
@@ -451,6 +456,26 @@ class _Operators:
         piece = imports.Piece(end, batch, base + 1, random.choice((0, end)))
         return bool(results(await imports.append(client, {place: piece})))
 
+    async def _delay(self, client: SimClient) -> bool:
+        """Send a record for later, and cancel one. Or give the room a target, or delete it."""
+        random, names = self._random, self._own()
+        if not names:
+            return False
+        target = {DELAY_TARGET: random.choice(names)}
+        if self._image.topic(ROOM) is None:
+            own = {**OWN_CONFIGS[1], **target, "delay.default.ms": "700"}
+            await client.create_topic(ROOM, 1, random.randint(self._least, 3), own)
+        elif random.random() < 0.1:
+            await client.delete_topic(ROOM)
+            return True
+        elif random.random() < 0.3:
+            await configs.alter(client, configs.ResourceType.TOPIC, {ROOM: target})
+        for _ in range(2):
+            await client.produce(ROOM, 0, self._batch(700))
+        listed = (await delays.describe(client, ROOM, 0, 1)).records
+        await delays.cancel(client, ROOM, 0, [each.offset for each in listed])
+        return True
+
     async def _delete(self, client: SimClient) -> bool:
         names = self._own()
         if names:
@@ -512,4 +537,13 @@ class _Operators:
         for place in _partitions(self._image):
             if place.topic in OWN_TOPICS:
                 await client.produce(place.topic, place.partition, self._batch(1))
+        if self._image.topic(ROOM) is not None and (names := self._own()):
+            await configs.alter(
+                client, configs.ResourceType.TOPIC, {ROOM: {DELAY_TARGET: names[0]}}
+            )
+            due_us = cluster.reactor.now_us() + TIDY_US
+            while (state := await delays.describe(client, ROOM, 0)).overdue:
+                if cluster.reactor.now_us() > due_us:
+                    raise Violation(f"{state.overdue} records stay overdue: {state.problem}")
+                await self._context.pause(0.2)
         self._check_processes()

@@ -7,12 +7,15 @@ from random import Random
 
 import pytest
 
+from metadata.settings.table import topic_definition
 from partitions.api.data.deliveries import Deliveries
 from partitions.client import NO_RETRY, ClientError, configs, delays
-from partitions.delays.delivery import Delivery
+from partitions.copy.cluster.settings import accepted
+from partitions.delays.delivery import STEP_RECORDS_MAX, Delivery
 from partitions.errors import ErrorCode
 from partitions.records import Codec, Record, build_batch
 from partitions.registry.records import SchemaValue, schema
+from partitions.security import AllowAll, Operation, topic_resource
 from partitions.storage.states import producers
 from partitions.storage.states.deliveries import room_producer_id
 from partitions.testing import SimCluster
@@ -272,3 +275,77 @@ def test_a_topic_that_is_no_room_says_so() -> None:
     with pytest.raises(ClientError) as caught:
         scene.run(delays.describe(scene.client, "t", 0))
     assert caught.value.code is ErrorCode.INVALID_TOPIC_EXCEPTION
+
+
+def test_a_burst_arrives_once_past_a_deposed_leader_and_a_wiped_one() -> None:
+    scene = Scene()
+    values = [b"%d" % number for number in range(2 * STEP_RECORDS_MAX + 1)]
+    scene.send(*[after("1s", each) for each in values], after("30s", b"last"))
+    scene.until(lambda: any(each.end_offset for each in scene.cluster.replicas("t", 0).values()))
+    deposed = scene.cluster.leader("r", 0)
+    scene.cluster.cut_off(deposed.node)
+    scene.wait(5)
+    scene.cluster.heal()
+    scene.wait(2)
+    deposed.crash()
+    deposed.wipe()
+    deposed.start()
+    scene.wait(8)
+    others = [node for node in scene.cluster.brokers if node != deposed.node]
+    for topic in "rt":
+        scene.run(scene.client.reassign(topic, 0, [deposed.node, *others]))
+    scene.wait(2)
+    for topic in "rt":
+        scene.run(scene.client.reassign(topic, 0, [deposed.node]))
+    scene.until(lambda: all(scene.cluster.leader(topic, 0) is deposed for topic in "rt"))
+    assert scene.state().waiting == 1
+    assert scene.leading("t").log.producers.delivered(room_producer_id(scene.leading("r").topic_id))
+    scene.wait(15)
+    assert scene.values() == [*values, b"last"]
+
+
+def test_health_says_why_a_target_takes_no_records() -> None:
+    scene = Scene(target={"min.insync.replicas": "3"})
+    scene.cluster.brokers[3].crash()
+    scene.wait(3)
+    scene.send(after("0s", b"a"))
+    scene.wait(12)
+    (warning,) = scene.cluster.leader("r", 0).broker.warnings()
+    assert warning.text.startswith("the records of r wait, because its target t takes no records")
+    assert (scene.state().overdue, scene.cancel(0)) == (1, [])
+    scene.cluster.start()
+    scene.wait(5)
+    assert (scene.values(), scene.state().problem) == ([b"a"], None)
+
+
+def test_a_topic_takes_no_records_between_the_check_and_the_change() -> None:
+    scene = Scene()
+    answers: list[object] = []
+    scene.cluster.leader("t", 0).broker.services.for_admin.new_rooms.check(
+        "t", True, answers.append
+    )
+    scene.client.retry, usual = NO_RETRY, scene.client.retry
+    with pytest.raises(ClientError, match="becoming a waiting room"):
+        scene.send(Record(), topic="t")
+    scene.client.retry = usual
+    assert (answers, scene.send(Record(), topic="t")) == ([None], 0)
+
+
+@pytest.mark.parametrize(("operation", "topic"), [(Operation.READ, "x"), (Operation.WRITE, "t")])
+def test_naming_a_target_needs_rights_on_both_topics(monkeypatch, operation, topic) -> None:
+    scene = Scene()
+    denied = (operation, topic_resource(topic))
+    monkeypatch.setattr(AllowAll, "authorize", lambda self, who, *asked: asked != denied)
+    with pytest.raises(ClientError) as creating:
+        scene.run(scene.client.create_topic("x", 1, 3, ROOM))
+    scene.run(scene.client.create_topic("x", 1, 3))
+    with pytest.raises(ClientError) as altering:
+        scene.alter("x", {"delay.target.topic": " t "})
+    assert {creating.value.code, altering.value.code} == {ErrorCode.TOPIC_AUTHORIZATION_FAILED}
+
+
+def test_a_copy_of_a_room_does_not_deliver_and_that_is_said() -> None:
+    said: list[str] = []
+    given = ROOM | {"delay.target.id": "0" * 32}
+    assert accepted(given, topic_definition, list(given), said.append) == {}
+    assert len(said) == 1 and "never arrive" in said[0]

@@ -1,0 +1,103 @@
+"""The controller's rules for waiting rooms."""
+
+from __future__ import annotations
+
+import pytest
+
+from metadata.cluster.decisions import (
+    ConfigChange,
+    ConfigOperation,
+    NewPartitions,
+    NewTopic,
+    TopicDefaults,
+    alter_configs,
+    create_partitions,
+    create_topic,
+    delete_topic,
+)
+from metadata.cluster.errors import MetadataError
+from metadata.cluster.image import EMPTY_IMAGE
+from metadata.cluster.records import BrokerUnfenced, ClusterCreated, ConfigResource, ResourceType
+from metadata.settings import BrokerLayers, topic_config
+from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
+from tests.metadata.cluster.samples import after, registered
+
+
+def created(image, name, configs=None, partitions=-1):
+    request = NewTopic(name, partitions, configs=configs or {})
+    topic_id = image.next_group_id.to_bytes(16)
+    return after(image, create_topic(image, request, topic_id, TopicDefaults(1, 1)).records)
+
+
+def altered(image, name, configs, **options):
+    changes = [
+        ConfigChange(ConfigOperation.DELETE if value is None else ConfigOperation.SET, key, value)
+        for key, value in configs.items()
+    ]
+    resource = ConfigResource(ResourceType.TOPIC, name)
+    return after(image, alter_configs(image, resource, changes, **options).records)
+
+
+def cluster(level=8):
+    image = after(EMPTY_IMAGE, [ClusterCreated("c", level), registered(1, 1), BrokerUnfenced(1, 1)])
+    return created(created(image, "t", partitions=2), "__consumer_offsets", partitions=2)
+
+
+def with_room():
+    return created(cluster(), "r", {DELAY_TARGET: "t"})
+
+
+def test_a_room_is_bound_to_an_id_until_its_target_is_named_again() -> None:
+    image = with_room()
+    first = image.topic("t").topic_id.hex()
+    assert len(image.topic("r").partitions) == 2
+    image = created(after(image, delete_topic(image, "t").records), "t", partitions=2)
+    second = image.topic("t").topic_id.hex()
+    image = altered(image, "r", {DELAY_TARGET_ID: second, "retention.ms": "1"}, replace=True)
+    assert image.topic_config("r")[DELAY_TARGET_ID] == first != second
+    assert altered(image, "r", {DELAY_TARGET: "t"}).topic_config("r")[DELAY_TARGET_ID] == second
+    assert not created(image, "x", {DELAY_TARGET_ID: second}).topic_config("x")
+
+
+@pytest.mark.parametrize(
+    ("topic", "configs", "words"),
+    [
+        ("r", {DELAY_TARGET: None}, "stays a waiting room"),
+        ("r", {DELAY_TARGET: " "}, "stays a waiting room"),
+        ("r", {DELAY_TARGET: "r"}, "circle: r -> r"),
+        ("t", {DELAY_TARGET: "r"}, "circle: t -> r -> t"),
+        ("r", {DELAY_TARGET: "missing"}, "there is no topic missing"),
+        ("r", {DELAY_TARGET: "__consumer_offsets"}, "store their state"),
+        ("__consumer_offsets", {DELAY_TARGET: "t"}, "store their state"),
+        ("r", {"cleanup.policy": "compact,delete"}, "cannot be compacted"),
+        ("r", {"remote.storage.enable": "true"}, "cannot be tiered"),
+        ("r", {"delay.default.ms": "2", "delay.max.ms": "1"}, "above delay.max.ms"),
+    ],
+)
+def test_a_change_is_refused(topic, configs, words) -> None:
+    with pytest.raises(MetadataError, match=words):
+        altered(with_room(), topic, configs)
+
+
+def test_a_new_room_is_refused() -> None:
+    with pytest.raises(MetadataError, match="need feature level 8"):
+        created(cluster(7), "r", {DELAY_TARGET: "t"})
+    with pytest.raises(MetadataError, match="cannot be filled"):
+        created(cluster(), "r", {DELAY_TARGET: "t", "import.source": "a backup"})
+
+
+def test_a_room_never_has_more_partitions_than_its_target() -> None:
+    image = created(with_room(), "narrow")
+    with pytest.raises(MetadataError, match="add partitions to t first"):
+        created(image, "wide", {DELAY_TARGET: "t"}, 3)
+    with pytest.raises(MetadataError, match="add partitions to t first"):
+        create_partitions(image, NewPartitions("r", 3))
+    with pytest.raises(MetadataError, match="add partitions to narrow first"):
+        altered(image, "r", {DELAY_TARGET: "narrow"})
+
+
+def test_the_brokers_default_does_not_compact_a_room() -> None:
+    layers = BrokerLayers(dynamic_default={"log.cleanup.policy": "compact"})
+    assert not topic_config(with_room().topic_config("r"), layers).compacts
+    with pytest.raises(MetadataError, match="cannot be compacted"):
+        altered(created(cluster(), "x"), "x", {DELAY_TARGET: "t"}, broker=layers)
