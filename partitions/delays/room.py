@@ -156,7 +156,7 @@ class Rooms:
         self._rooms: dict[PartitionReplica, Room] = {}
 
     def open(self, replica: PartitionReplica) -> None:
-        """This running replica belongs to a waiting room, whose settings may have changed."""
+        """This running replica belongs to a waiting room."""
         if replica not in self._rooms:
             replica.room = self._rooms[replica] = Room(
                 reactor=self._reactor,

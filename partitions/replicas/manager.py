@@ -150,7 +150,7 @@ class ReplicaManager:
         """Called when the assignment of a partition that is led here has changed, and for every
         partition after `on_leadership`."""
         self.on_room: Callable[[PartitionReplica], None] = lambda replica: None
-        """Called when a replica of a waiting room starts, or gets other settings."""
+        """Called for each running replica of a waiting room, maybe more than once."""
         self._is_current, self._was_current = is_current, False
         self._removing: Counter[int] = Counter()
         """Groups whose directories are not removed yet. They cannot be created again before."""
@@ -526,7 +526,11 @@ class ReplicaManager:
         )
         self.catch_up.limit(replica.group_handle, replica.partition, replica.config)
         self._register(group, replica)
-        if replica.config.delay_target_topic:
+        self._open_room(replica)
+
+    def _open_room(self, replica: PartitionReplica) -> None:
+        """An outdated image may have a former target, or a former room of the same name."""
+        if replica.config.delay_target_topic and self._was_current:
             self.on_room(replica)
 
     def _remove(self, group: int) -> None:
@@ -600,8 +604,8 @@ class ReplicaManager:
                 replica.config = config
                 if partition.group in self._engine.groups:
                     self.catch_up.limit(replica.group_handle, replica.partition, config)
-                    if config.delay_target_topic:
-                        self.on_room(replica)
+            if config.delay_target_topic and partition.group in self._engine.groups:
+                self._open_room(replica)
 
     # --- helpers
 
@@ -665,8 +669,8 @@ class ReplicaManager:
     def _retain(self, replica: PartitionReplica, now_ms: int) -> None:
         if replica.is_leader or self._guard.full:
             target = replica.log.retention_target(now_ms, replica.high_watermark)
-            if target is not None and replica.room is not None:
-                target = min(target, replica.room.kept_from())
+            if target is not None and replica.config.delay_target_topic:
+                target = min(target, 0 if replica.room is None else replica.room.kept_from())
             if target is not None and target > replica.log_start_offset:
                 replica.trim_to(target)
                 if self._guard.full:

@@ -350,3 +350,18 @@ def test_a_copy_of_a_room_does_not_deliver_and_that_is_said() -> None:
     given = ROOM | {"delay.target.id": "0" * 32}
     assert accepted(given, topic_definition, list(given), said.append) == {}
     assert len(said) == 1 and "never arrive" in said[0]
+
+
+def test_an_ordinary_topic_with_a_former_rooms_name_stays_one_at_a_start() -> None:
+    scene = Scene()
+    manager = scene.cluster.brokers[1].broker.manager
+    outdated = scene.leading("r").config
+    scene.run(scene.client.delete_topic("r"))
+    scene.run(scene.client.create_topic("r", 1, 3))
+    scene.wait(1)
+    scene.cluster.brokers[1].crash()
+    with pytest.MonkeyPatch.context() as patch:  # as if its snapshot still had the room
+        patch.setattr(type(manager), "_config", lambda *args: outdated)
+        scene.cluster.brokers[1].start()
+    scene.wait(5)
+    assert scene.cluster.replicas("r", 0)[1].room is None
