@@ -289,7 +289,7 @@ def test_a_burst_arrives_once_past_a_deposed_leader_and_a_wiped_one() -> None:
     scene.wait(2)
     deposed.crash()
     deposed.lose_disk()
-    deposed.format([each for each in scene.cluster.running()])
+    deposed.format(scene.cluster.running())
     deposed.start()
     scene.wait(8)
     others = [node for node in scene.cluster.brokers if node != deposed.node]
