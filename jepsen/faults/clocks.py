@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+from jepsen.checkers.wall_clocks import DRIFT_EVERY_S
 from jepsen.faults.evidence import on_nodes
 from jepsen.faults.schedule import Fault
 from jepsen.faults.targets import GROUPS, shuffled
@@ -18,7 +19,7 @@ class Clock(Fault):
     """Wall clocks of some nodes jump by up to five minutes, or drift away."""
 
     variants = ("jump", "drift")
-    changes_s = 0.25
+    changes_s = DRIFT_EVERY_S
 
     @classmethod
     def prepare(cls, system: System) -> str:

@@ -54,6 +54,12 @@ MEANINGS: Final = {
     "lost-deletion": "the deletion of a key or a subject is missing",
     "lost-value": "the latest value of a key is missing in a compacted topic",
     "lost-change": "a broker does not know an acknowledged change of a topic",
+    # delayed records
+    "cancelled-delivery": "a record arrived although its cancel was acknowledged",
+    "changed-record": "a record arrived with another key, value or headers",
+    "delivery-order": "records that waited together did not arrive in the order of their times",
+    "early-delivery": "a record arrived before its time",
+    "wrong-partition": "a record arrived in another partition than the one in which it waited",
     # groups
     "generation-order": "a group went back to an earlier generation",
     "lost-commit": "an acknowledged commit of an offset was lost or undone",

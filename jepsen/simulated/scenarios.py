@@ -8,7 +8,7 @@ from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from jepsen.faults.schedule import Span
-from jepsen.simulated import background_tasks, mistakes, operator, rejoining, store
+from jepsen.simulated import background_tasks, delays, mistakes, operator, rejoining, store
 from jepsen.simulated.background_tasks import BackgroundTask
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.schedule import CALM_S, Step, in_turn, overlapping
@@ -180,6 +180,14 @@ SCENARIOS: Final[dict[str, Scenario]] = {
         workloads=["share"],
         compacted=True,
         cold=True,
+    ),
+    "delays": Scenario(
+        delays.steps,
+        delays.reassign,
+        workloads=["delay"],
+        settings=delays.SETTINGS,
+        cold=True,
+        prepare=delays.prepare,
     ),
     "rejoin": Scenario(
         lambda random: in_turn(

@@ -8,6 +8,7 @@ from random import Random
 from typing import Any, Final
 
 from jepsen.clients.client import AsyncClient
+from jepsen.clients.delays import ROOM, TARGET, DelayClient
 from jepsen.clients.groups import GroupClient, static_name
 from jepsen.clients.members import Group
 from jepsen.clients.share_groups import LETTERS, ShareClient
@@ -18,6 +19,7 @@ from jepsen.links.links import CLIENT, SLOW_S, Effect, Link, Links
 from jepsen.simulated.client import PARTITIONS, PLACES, TOPIC, QueueClient
 from jepsen.simulated.member import MemberClient
 from jepsen.simulated.transactions import TransactionClient
+from jepsen.workloads import delay
 from partitions.internal_topics import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 from partitions.testing.broker import SETTINGS, SimBroker
 from partitions.testing.cluster import SimCluster
@@ -113,6 +115,8 @@ class SimSystem:
             return TopicsClient(network, brokers[0], len(nodes))
         if kind == "table":
             return TableClient(network, brokers[0], len(nodes))
+        if kind == "delay":
+            return DelayClient(network, brokers, len(nodes), f"delay-{number}")
         group = Group(f"jepsen-{kind}", network, brokers, PLACES)
         if kind == "share":
             return ShareClient(group, f"member-{network.address}", compacted=self.compacted)
@@ -215,6 +219,8 @@ def select_node(cluster: SimCluster, whom: str, random: Random) -> int | None:
         broker = cluster.controller()
     elif whom == "letters":
         broker = cluster.leader(LETTERS, 0)
+    elif whom in ("room", "target"):
+        broker = cluster.leader(ROOM if whom == "room" else TARGET, random.choice(delay.KEYS))
     elif whom in COORDINATED:
         topic, partitions = COORDINATED[whom]
         broker = cluster.leader(topic, random.randrange(partitions))

@@ -16,8 +16,10 @@ from random import Random
 from typing import Final
 
 from jepsen.clients import reassignments, tables
-from jepsen.clients.blocking import ask, ask_any
-from jepsen.clients.client import Failed, Unsuitable
+from jepsen.clients.blocking import Blocking, ask, ask_any, sockets
+from jepsen.clients.client import Client, Failed, Unsuitable
+from jepsen.clients.delays import DelayClient
+from jepsen.clients.kafka import REPLICAS_MAX
 from jepsen.links.links import Links
 from jepsen.options import Option
 from jepsen.systems.brokers import Brokers
@@ -36,9 +38,9 @@ READ_BYTES: Final = "kafka_server_brokertopicmetrics_remotefetchbytes_total"
 
 class Quorate(QuorateNodes, Brokers):
     """Default settings, except that groups start without the initial rebalance delay, that
-    compacted topics are checked every second, and that locks of share groups are short."""
+    compaction and retention are checked every second, and that locks of share groups are short."""
 
-    kinds = Brokers.kinds | {"table"}
+    kinds = Brokers.kinds | {"table", "delay"}
     no_transfers = no_replacements = ""
     tiered = Option(False, "topics keep 2 s on the disks, and the rest in a folder as object store")
 
@@ -122,6 +124,12 @@ class Quorate(QuorateNodes, Brokers):
     def kafka_clients(self) -> KafkaClients:
         return replace(super().kafka_clients(), table_settings=tables.BY_SIZE)
 
+    def client(self, kind: str, node: int) -> Client:
+        if kind != "delay":
+            return super().client(kind, node)
+        replicas, name = min(len(self.nodes), REPLICAS_MAX), f"delay-{secrets.token_hex(8)}"
+        return Blocking(DelayClient(sockets(), self.addresses(node), replicas, name))
+
     def hand_over(self, node: int | None) -> None:
         ask_any(
             self.addresses(self.nodes[0]),
@@ -183,6 +191,7 @@ class Quorate(QuorateNodes, Brokers):
             "log.dirs": str(self.directory / str(node)),
             "group.initial.rebalance.delay.ms": 0,
             "log.cleaner.backoff.ms": 1000,
+            "log.retention.check.interval.ms": 1000,
             **share.SETTINGS,
             **(self._of_tiering(node) if self.tiered else {}),
         }

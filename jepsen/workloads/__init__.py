@@ -2,9 +2,9 @@
 
 `workload` has the interface, `bases` what several share, `results` what clients have to return, and
 `judging` the checks of all. `queue`, `copy`, `offsets`, `share`, `table` and `admin` are for logs
-like Kafka's, `total_queue` is for queues without offsets, `schemas` is for a schema registry, the
-others are for databases. Workloads are pure: the operations depend on the seed, and `jepsen.live`
-or a simulation executes them.
+like Kafka's, `delay` is for waiting rooms, `total_queue` is for queues without offsets, `schemas`
+is for a schema registry, the others are for databases. Workloads are pure: the operations depend on
+the seed, and `jepsen.live` or a simulation executes them.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from jepsen.workloads.append import Append
 from jepsen.workloads.bank import Bank
 from jepsen.workloads.copy import Copy, CopyOnce
 from jepsen.workloads.counters import Counter, UniqueIds
+from jepsen.workloads.delay import Delay
 from jepsen.workloads.lock import Lock
 from jepsen.workloads.offsets import Offsets
 from jepsen.workloads.queue import Queue, Subscribe, Transactions
@@ -42,6 +43,7 @@ WORKLOADS: Final[dict[str, Callable[[], Workload]]] = Registry(
         "txn": Transactions,
         "table": Table,
         "share": Share,
+        "delay": Delay,
         "register": Register,
         "append": Append,
         "bank": Bank,

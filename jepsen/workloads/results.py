@@ -86,6 +86,10 @@ def _same_write(request: Any, result: Any) -> bool:
     return _equal(request, [result[0], result[1][1]])
 
 
+def _begins_with(request: Any, result: Any) -> bool:
+    return _equal(request, result[: len(request)])
+
+
 def _same_keys(request: Any, result: Any) -> bool:
     return set(map(str, request)) == set(map(str, result))
 
@@ -265,6 +269,31 @@ RESULTS: Final[Mapping[str, Mapping[str, Result]]] = {
             "offsets, with Kafka's types of acknowledgement",
         )._replace(answers=_same_poll),
         "letters": Result(None, [[0, 41]], _DONE, remark="keys and offsets of new dead letters"),
+    },
+    "delay": {
+        "write": Result(
+            [0, "plain", [[7, "after", 900]]],
+            [0, "plain", [[7, "after", 900]], 41, 5000, 5002],
+            row(whole, text, many(row(whole, text, whole)), whole, whole, whole),
+            _begins_with,
+            "adds the first offset, the client's time in ms before the write, and the leader's",
+        ),
+        "cancel": Result(
+            [0, [41, 42]],
+            [0, [41, 42], [42]],
+            row(whole, many(whole), many(whole)),
+            lambda request, result: _begins_with(request, result) and {*result[2]} <= {*request[1]},
+            "adds the offsets that were cancelled; for the others it was too late",
+        ),
+        "read": Result(
+            [0, 12],
+            [0, 12, 5910, [[12, 7, 5903, True]]],
+            row(whole, whole, whole, many(row(whole, whole, whole, anything))),
+            _begins_with,
+            "adds the client's time after it, and the target's records from this offset on: "
+            "offset, value, timestamp, and whether it is unchanged",
+        ),
+        "trim": _ignored([0, 12]),
     },
     "schemas": {
         "register": Result(

@@ -85,6 +85,19 @@ SHAPES = {
             "letter's offset": "letters * 1",
         },
     ),
+    "delay": Shape(
+        "write",
+        "read",
+        {
+            "record": "read 3",
+            "offset": "read 3 * 0",
+            "value": "read 3 * 1",
+            "key": "read|write|cancel 0",
+            "acknowledged value": "write 2 * 0",
+            "acknowledged delay": "write 2 * 2",
+            "cancelled offset": "cancel 2",
+        },
+    ),
     "schemas": Shape(
         "register delete",
         "read look",
@@ -264,6 +277,8 @@ def silenced(history: list[Op]) -> list[Op]:
 
 
 def _stale(op: Op, request: Any, known: dict[Any, Any]) -> Any:
+    if op.f == "read" and isinstance(request, list) and len(op.value) == len(request) + 2:
+        return [*op.value[:3], []]  # of the workload `delay`
     if op.f in ("read", "look", "fetch"):
         is_subject = isinstance(request, list) and isinstance(request[0], str)
         empty = type(op.value)() if request is None else request

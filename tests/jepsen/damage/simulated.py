@@ -21,6 +21,7 @@ SCENARIOS = {
     "admin": "topics",
     "table": "compaction",
     "share": "share",
+    "delay": "delays",
     **dict.fromkeys(("subscribe", "offsets", "copy"), "groups"),
     **dict.fromkeys(("txn", "copy-once"), "transactions"),
 }

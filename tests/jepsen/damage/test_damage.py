@@ -19,7 +19,7 @@ from tests.jepsen.damage.simulated import SEED, history_of
 from tests.jepsen.reports.links import assert_linked
 from tests.soak import first
 
-QUICK = ("txn", "table", "share", "lock")
+QUICK = ("txn", "table", "share", "delay", "lock")
 NAMES = first(len(QUICK), dict.fromkeys([*QUICK, *SHAPES]))
 DELIVERING = [name for name in SHAPES if name not in ("bank", "lock", "unique-ids", "long-fork")]
 """The others do not promise that a read has what was written."""

@@ -15,8 +15,8 @@ SEED = 3
 """A seed with which every fault happens."""
 UNAVAILABLE_S_MAX = 8
 """Maximum time without writes while a majority is up: an election, and the clients' reaction."""
-MAJORITY_LOST = ("power", "storm", "behind", "disks-full", "blackout", "rot")
-WITH_FAULTS = ("queue", "txn", "table", "share")
+MAJORITY_LOST = ("power", "storm", "behind", "disks-full", "blackout", "rot", "delays")
+WITH_FAULTS = ("queue", "txn", "table", "share", "delay")
 """Workloads that `make test` runs with faults, here or in `tests/jepsen/damage`."""
 
 

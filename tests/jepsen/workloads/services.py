@@ -222,6 +222,47 @@ class Hasty(Table):
             del self.records[key]
 
 
+class Room:
+    """A waiting room and its target. Each operation takes 20 ms of its clock."""
+
+    line_ns = 10_000_000
+    """So the history's time passes as fast."""
+
+    def __init__(self) -> None:
+        self._now = self._end = 0
+        self._waiting: dict[int, tuple[int, int, int, int]] = {}
+        """Time, offset, key and value, by offset."""
+        self._target: dict[int, list[Any]] = {}
+
+    def client(self) -> Client:
+        return self
+
+    def invoke(self, f: str, value: Any) -> Any:
+        self._now += 20
+        for due, offset, key, number in sorted(self._waiting.values()):
+            if due <= self._now:
+                log = self._target.setdefault(key, [])
+                log.append([len(log), number, self._now, True])
+                del self._waiting[offset]
+        key, argument, *_ = value
+        if f == "write":
+            return [*value, self._write(*value), self._now, self._now]
+        if f == "cancel":
+            return [*value, [offset for offset in argument if self._waiting.pop(offset, None)]]
+        return [*value, self._now, self._target.get(key, [])[argument:]] if f == "read" else value
+
+    def _write(self, key: int, producer: str, records: list[Any]) -> int:
+        if producer == "abort":
+            raise Failed("on purpose")
+        for offset, (number, _, ms) in enumerate(records, self._end):
+            self._waiting[offset] = self._now + ms, offset, key, number
+        self._end += len(records)
+        return self._end - len(records)
+
+    def close(self) -> None:
+        """Nothing to close."""
+
+
 class Job:
     """A record of a share group."""
 

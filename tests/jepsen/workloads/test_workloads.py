@@ -45,6 +45,7 @@ from tests.jepsen.workloads.services import (
     Partial,
     Repeating,
     Reusing,
+    Room,
     Subjects,
     Table,
     Topics,
@@ -52,7 +53,7 @@ from tests.jepsen.workloads.services import (
     Unlocked,
 )
 
-State = Memory | Logs | Group | Changes | Topics | Table | Jobs | Subjects | Messages
+State = Memory | Logs | Group | Changes | Topics | Table | Jobs | Room | Subjects | Messages
 
 STATES: dict[str, Callable[[], State]] = {
     "queue": Logs,
@@ -63,6 +64,7 @@ STATES: dict[str, Callable[[], State]] = {
     "admin": Topics,
     "table": Table,
     "share": Jobs,
+    "delay": Room,
     "schemas": Subjects,
     "total-queue": Messages,
 }
@@ -77,6 +79,7 @@ class Loop:
     def __init__(self, workload: Workload, state: State) -> None:
         self.history: list[Op] = []
         self._workload = workload
+        self._line_ns = getattr(state, "line_ns", 1000)
         self._open = (
             opener(state) if isinstance(state, Memory | Logs) else lambda kind: state.client()
         )
@@ -113,7 +116,7 @@ class Loop:
             self._workload.ended(self._note(OK, process, (f, value)))
 
     def _note(self, kind: str, process: int, wanted: Invocation) -> Op:
-        op = Op(kind, process, *wanted, 1000 * len(self.history))
+        op = Op(kind, process, *wanted, self._line_ns * len(self.history))
         self.history.append(op)
         return op
 

@@ -1,0 +1,291 @@
+"""Checks that the records of a waiting room arrive in its target: once, in order, and not early.
+
+    write   [key, producer, [[value, timing, ms], ...]], and then offset, now, stamp
+    cancel  [key, offsets], and then the offsets that were cancelled
+    read    [key, offset], and then now, [[offset, value, timestamp, is intact], ...]
+
+A key is a partition of both topics. `now` is the client's wall clock, which is right, and `stamp`
+the time at which the room's leader has appended the batch. A record is due `ms` after `now` if its
+timing is AT, and otherwise after `stamp`. A write or a cancel with an unknown outcome may have
+happened or not.
+
+Leaders' clocks may be wrong, so two things count as early. One is a timestamp of delivery before
+the record's time, by a single millisecond. The other relies on nothing that brokers say: a record
+was read before any node's clock can have shown its time.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from itertools import chain
+from math import inf
+from typing import Any, Final, NamedTuple
+
+from jepsen.checkers.verdict import Found, Verdict, collected
+from jepsen.checkers.wall_clocks import MS, WallClocks
+from jepsen.histories.operation import FAIL, INFO, NEMESIS, OK, Op, named, spans
+
+AT, AFTER, DEFAULT = "at", "after", "default"
+"""Timings: the header `deliver-at`, the header `deliver-after`, or none."""
+PLAIN, IDEMPOTENT, COMMIT, ABORT = "plain", "idempotent", "commit", "abort"
+"""Producers. The last two write in a transaction, and end it in this way."""
+PATIENCE_MS: Final = 20_000
+"""A record is lost if it is overdue for this long while there is no fault."""
+SLACK_MS: Final = 50
+"""By how much the clocks of the clients and of nodes without a fault may differ."""
+
+
+def due_ms(timing: str, ms: int, now: int, stamp: int) -> int:
+    """The time of a record whose write was acknowledged."""
+    return ms + (now if timing == AT else stamp)
+
+
+@dataclass(slots=True)
+class _Written:
+    """A record that a client has tried to write. Only an acknowledged one has offset and time."""
+
+    key: int
+    value: int
+    timing: str
+    ms: int
+    invoke: Op
+    end: Op | None
+    offset: int = -1
+    due: int = -1
+
+    @property
+    def outcome(self) -> str:
+        return FAIL if self.invoke.value[1] == ABORT else self.end.type if self.end else INFO
+
+    def __str__(self) -> str:
+        return f"{self.value}, from {named(self.invoke)},"
+
+
+class _Arrival(NamedTuple):
+    """A record in the target, with the first read that had it."""
+
+    key: int
+    offset: int
+    value: int
+    timestamp: int
+    is_intact: bool
+    begun: int
+    read: Op
+
+    @property
+    def place(self) -> str:
+        return f"offset {self.offset} of the target's partition {self.key}"
+
+
+def judge(history: Iterable[Op]) -> Verdict:
+    """Check a history of the workload `delay`."""
+    seen = _Seen(history)
+    missing = [each for each in seen.written.values() if seen.is_missing(each)]
+    lost = [each for each in missing if seen.is_lost(each)]
+    said = "was acknowledged and not cancelled, but has not arrived"
+    anomalies, counts = collected(
+        chain(
+            seen.found,
+            *(_arrivals(seen, key) for key in sorted(seen.target)),
+            *(_order(seen, key) for key in sorted(seen.target)),
+            (("lost-write", f"{each} {said}") for each in lost),
+        )
+    )
+    arrived = [seen.written[value] for value in seen.arrived if value in seen.written]
+    figures = {
+        "delivered": len(arrived),
+        "cancelled": len(seen.cancelled),
+        "aborted": sum(each.invoke.value[1] == ABORT for each in seen.written.values()),
+        "anomalies": counts,
+    }
+    verdict = Verdict(not anomalies, anomalies, figures)
+    if len(missing) > len(lost):
+        verdict.doubt(f"the reads end while {len(missing) - len(lost)} records may still arrive")
+    if not any(each.ms > 0 for each in arrived):
+        verdict.doubt("no record has waited and then arrived")
+    return verdict
+
+
+class _Seen:
+    """The history, by record."""
+
+    def __init__(self, history: Iterable[Op]) -> None:
+        self.clocks = WallClocks()
+        self.written: dict[int, _Written] = {}
+        """By value."""
+        self.target = defaultdict[int, dict[int, _Arrival]](dict)
+        """By key and offset."""
+        self.cancelled: dict[tuple[int, int], Op] = {}
+        """The acknowledged cancel of each key and offset of the room."""
+        self.first_transaction: dict[int, int] = {}
+        """When the first one of each key began."""
+        self.found: list[Found] = []
+        """The anomalies of single operations."""
+        self._maybe_cancelled: set[tuple[int, int]] = set()
+        self._too_late: dict[tuple[int, int], int] = {}
+        """When a cancel was told that the record does not wait any more."""
+        self._taken: dict[tuple[int, int], _Written] = {}
+        self._idle: dict[int, tuple[int, int, int]] = {}
+        """The beginning, `now` and the offset of each key's last read that found nothing."""
+        for _, _, _, invoke, end in spans(self._noting_faults(history)):
+            if invoke.f == "write":
+                self._write(invoke, end)
+            elif invoke.f == "cancel":
+                self._cancel(invoke, end)
+            elif invoke.f == "read" and end is not None and end.type == OK:
+                self._read(invoke, end)
+        self.arrived = {each.value for log in self.target.values() for each in log.values()}
+
+    def _noting_faults(self, history: Iterable[Op]) -> Iterator[Op]:
+        for op in history:
+            if op.process == NEMESIS:
+                self.clocks.note(op)
+            yield op
+
+    def _write(self, invoke: Op, end: Op | None) -> None:
+        key, producer, records = invoke.value
+        if producer in (COMMIT, ABORT):
+            self.first_transaction[key] = min(
+                invoke.time, self.first_transaction.get(key, invoke.time)
+            )
+        for number, (value, timing, ms) in enumerate(records):
+            if value in self.written:
+                raise ValueError(f"{value!r} was written twice")
+            record = self.written[value] = _Written(key, value, timing, ms, invoke, end)
+            if end is not None and record.outcome == OK:
+                offset, now, stamp = end.value[3:]
+                record.offset, record.due = offset + number, due_ms(timing, ms, now, stamp)
+                other = self._taken.setdefault((key, record.offset), record)
+                if other is not record:
+                    said = f"got offset {record.offset} of the room, like {other.value}"
+                    self.found.append(("inconsistent-offsets", f"{record} {said}"))
+
+    def _cancel(self, invoke: Op, end: Op | None) -> None:
+        key, offsets = invoke.value
+        for offset in offsets:
+            if end is None or end.type == INFO:
+                self._maybe_cancelled.add((key, offset))
+            elif end.type == OK and offset in end.value[2]:
+                self.cancelled[key, offset] = end
+            elif end.type == OK:
+                self._too_late[key, offset] = end.time
+
+    def _read(self, invoke: Op, end: Op) -> None:
+        key, first, now, records = end.value
+        if not records and invoke.time >= self._idle.get(key, (-inf,))[0]:
+            self._idle[key] = invoke.time, now, first
+        for expected, record in enumerate(records, first):
+            offset, value, timestamp, is_intact = record
+            arrival = _Arrival(key, offset, value, timestamp, is_intact, invoke.time, end)
+            known = self.target[key].setdefault(offset, arrival)
+            if offset != expected:
+                name = "poll-skip" if offset > expected else "nonmonotonic-poll"
+                self.found.append((name, f"{named(end)} has {arrival.place}, not {expected}"))
+            if (known.value, known.timestamp, known.is_intact) != (value, timestamp, is_intact):
+                said = f"has {record} at {arrival.place}, unlike {named(known.read)}"
+                self.found.append(("inconsistent-offsets", f"{named(end)} {said}"))
+
+    def is_missing(self, record: _Written) -> bool:
+        """The record has to arrive, and no read has it."""
+        place = record.key, record.offset
+        is_excused = place in self.cancelled or place in self._maybe_cancelled
+        return record.outcome == OK and record.value not in self.arrived and not is_excused
+
+    def is_lost(self, record: _Written) -> bool:
+        """All of the target was read long after the record should have been there."""
+        assert record.end is not None
+        if record.key not in self._idle:
+            return False
+        begun, now, end = self._idle[record.key]
+        refused = self._too_late.get((record.key, record.offset))
+        since = max(self.clocks.healed, record.end.time, refused or 0)
+        is_overdue = refused is not None or now >= record.due + PATIENCE_MS
+        is_all = len(self.target[record.key]) == end
+        return is_overdue and is_all and begun >= since + PATIENCE_MS * MS
+
+
+def _arrivals(seen: _Seen, key: int) -> Iterator[Found]:
+    first: dict[int, _Arrival] = {}
+    for _, arrival in sorted(seen.target[key].items()):
+        record, place = seen.written.get(arrival.value), arrival.place
+        if record is None:
+            said = f"has {arrival.value} at {place}, which nobody wrote"
+            yield "unexpected", f"{named(arrival.read)} {said}"
+            continue
+        if (before := first.setdefault(record.value, arrival)) is not arrival:
+            yield "duplicate", f"{record} is at {place}, and also at offset {before.offset}"
+        if record.key != key:
+            yield "wrong-partition", f"{record} waited in partition {record.key}, and is at {place}"
+        if not arrival.is_intact:
+            yield "changed-record", f"{record} has another key, value or headers at {place}"
+        if record.outcome == FAIL:
+            yield "G1a", f"{record} was aborted or refused, but is at {place}"
+        if cancel := seen.cancelled.get((record.key, record.offset)):
+            yield "cancelled-delivery", f"{record} is at {place}, despite {named(cancel)}"
+        if arrival.read.time < record.invoke.time:
+            yield "future-read", f"{record} was in {named(arrival.read)} before it was written"
+        elif how := _how_early(seen.clocks, record, arrival):
+            yield "early-delivery", f"{record} {how}"
+
+
+def _how_early(clocks: WallClocks, record: _Written, arrival: _Arrival) -> str:
+    read, begun = arrival.read, record.invoke.time
+    now: int = read.value[2]
+    earliest = now - (read.time - begun) / MS + record.ms - SLACK_MS
+    if record.timing != AT:
+        is_known = record.end is not None and record.outcome == OK
+        earliest -= clocks.behind_ms(
+            begun, record.end.time if record.end and is_known else read.time
+        )
+    earliest = max(earliest, record.due)
+    if arrival.timestamp < earliest:
+        early_ms = earliest - arrival.timestamp
+        return f"was delivered {early_ms:.0f} ms before its time, by the leader's own clock"
+    early_ms = earliest - now - clocks.ahead_ms(arrival.begun, read.time)
+    if early_ms > SLACK_MS:
+        return f"was in {named(read)}, {early_ms:.0f} ms before any clock can have shown its time"
+    return ""
+
+
+def _order(seen: _Seen, key: int) -> Iterator[Found]:
+    """A record must not arrive after one with a later time, if it waited when that was delivered.
+
+    That is certain once a record with a higher offset has been delivered. It is also certain if it
+    was acknowledged before any clock showed the other's time, unless it may have been behind an
+    open transaction.
+    """
+    values = dict.fromkeys(each.value for _, each in sorted(seen.target[key].items()))
+    known = (seen.written.get(value) for value in values)
+    ahead: list[tuple[_Written, int]] = []
+    """Arrived records that no later arrival exceeds in time, each with the highest offset so far.
+    The last one that is later than a record is among them."""
+    highest, latest = -1, None
+    for record in (each for each in known if each and each.outcome == OK and each.key == key):
+        while ahead and _rank(ahead[-1][0]) < _rank(record):
+            ahead.pop()
+        other = None
+        if ahead and ahead[-1][1] > record.offset:
+            other = ahead[-1][0]
+        elif latest and _rank(latest) > _rank(record) and _waits_by(seen, record) < latest.due:
+            other = latest
+        if other is not None:
+            said = f"arrived after {other.value}, which was due {other.due - record.due} ms later"
+            yield "delivery-order", f"{record} {said}, although they waited together"
+        highest, latest = max(highest, record.offset), max(latest or record, record, key=_rank)
+        ahead.append((record, highest))
+
+
+def _rank(record: _Written) -> tuple[int, int]:
+    return record.due, record.offset
+
+
+def _waits_by(seen: _Seen, record: _Written) -> float:
+    """The most that any clock has shown before the record certainly waited."""
+    begun, end = record.invoke.time, record.end
+    assert end is not None
+    if seen.first_transaction.get(record.key, inf) <= end.time:
+        return inf
+    now: Any = end.value[4]
+    return float(now + (end.time - begun) / MS + seen.clocks.ahead_ms(begun, end.time) + SLACK_MS)

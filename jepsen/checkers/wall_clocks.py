@@ -1,0 +1,73 @@
+"""How wrong the nodes' wall clocks can have been, by the lines of the nemesis.
+
+The bounds hold for all nodes together: a history does not say which one was a leader.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from math import inf
+from typing import Final
+
+from jepsen.histories.operation import HEAL, RUN, Op
+
+CLOCK: Final = "clock"
+DRIFT_EVERY_S: Final = 0.25
+"""A drifting clock takes another step after this time."""
+ROUNDED_S: Final = 0.05
+"""The history has the steps in tenths of seconds."""
+MS: Final = 1_000_000
+
+
+@dataclass(slots=True)
+class _Fault:
+    begun: int
+    ended: float = inf
+    drifts: bool = False
+    steps_s: tuple[float, ...] = (-inf, inf)
+    """Any error is possible until the second line of the fault tells."""
+
+    def errors_ms(self, time: float) -> Iterator[float]:
+        """The least and the greatest error of each clock up to this time."""
+        steps = 1 + (time - self.begun) / 1e9 / DRIFT_EVERY_S if self.drifts else 1
+        for step_s in self.steps_s:
+            yield from (1000 * steps * (step_s + each) for each in (-ROUNDED_S, ROUNDED_S))
+
+
+class WallClocks:
+    """Times are those of the history, in nanoseconds."""
+
+    def __init__(self) -> None:
+        self.healed: float = 0
+        """The time since which there has been no fault of any kind."""
+        self._faults: list[_Fault] = []
+
+    def note(self, op: Op) -> None:
+        """Read the next line of the nemesis."""
+        if op.f == HEAL and op.value is not None:
+            self.healed = op.time
+            for fault in self._faults:
+                fault.ended = min(fault.ended, op.time)
+        elif op.f not in (HEAL, RUN):
+            self.healed = inf
+        if op.f == CLOCK and op.value is None:
+            self._faults.append(_Fault(op.time))
+        elif op.f == CLOCK and self._faults:
+            how, steps = op.value
+            self._faults[-1].drifts, self._faults[-1].steps_s = how == "drift", (*steps.values(),)
+
+    def ahead_ms(self, begun: int, ended: int) -> float:
+        """A true clock was read between these times. No node's clock has ever shown more than
+        that reading and the result."""
+        found = [0.0]
+        for fault in self._faults:
+            if fault.begun <= ended:
+                since_ms = max(0, begun - fault.ended) / MS
+                found.append(max(fault.errors_ms(min(ended, fault.ended))) - since_ms)
+        return max(found)
+
+    def behind_ms(self, begun: int, ended: int) -> float:
+        """How far a node's clock can have been behind between these times."""
+        met = (each for each in self._faults if each.begun <= ended and each.ended >= begun)
+        return -min([0.0, *(min(each.errors_ms(min(ended, each.ended))) for each in met)])

@@ -1,0 +1,218 @@
+"""Clients of a waiting room and its target. `jepsen.checkers.delays` describes the operations."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from datetime import UTC, datetime, timedelta
+from typing import Any, Final
+
+from jepsen.checkers.delays import ABORT, AFTER, AT, COMMIT, IDEMPOTENT, PLAIN
+from jepsen.clients.client import Failed
+from jepsen.clients.protocol import VERSIONS, name_of, outcome
+from jepsen.workloads.delay import DEFAULT_MS, KEYS
+from partitions import wire
+from partitions.client import (
+    ANY,
+    Address,
+    Client,
+    ClientError,
+    Coordinator,
+    KeyType,
+    Leader,
+    Network,
+    Retry,
+    TopicPartition,
+    delays,
+    records,
+    results,
+    topics,
+)
+from partitions.errors import ErrorCode
+from partitions.records import Record, build_batch, iter_records, split_batches
+from partitions.wire import ApiKey
+
+ROOM, TARGET = "delay-room", "delay-target"
+_SMALL: Final = {"segment.bytes": "2000"}
+CONFIGS: Final = {
+    TARGET: _SMALL,
+    ROOM: _SMALL
+    | {"delay.target.topic": TARGET, "delay.default.ms": str(DEFAULT_MS), "retention.ms": "200"},
+}
+"""In the order of their creation. The room's retention is shorter than most delays."""
+TIMEOUT_S: Final = 1.0
+WAIT_MS: Final = 20
+OPEN_S: Final = 0.03
+"""How long a transaction stays open after its write: records may become due meanwhile."""
+TRANSACTION_MS: Final = 2000
+_VERSIONS: Final = VERSIONS | {ApiKey.PRODUCE: 12, ApiKey.INIT_PRODUCER_ID: 4, ApiKey.END_TXN: 5}
+"""With these, partitions need not be added to a transaction, and each has an epoch of its own."""
+_RETRY: Final = Retry(TIMEOUT_S, 0.02, frozenset([ErrorCode.CONCURRENT_TRANSACTIONS]))
+"""No batch is repeated that may have been written. Once its producer has expired, it would be in
+the room twice, and rightly arrive twice."""
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_NO_PRODUCER: Final = (-1, -1)
+
+
+async def create_topics(client: Client, replicas: int) -> None:
+    """Create the target and the room, unless they exist."""
+    for name, configs in CONFIGS.items():
+        await topics.create(client, name, len(KEYS), replicas, configs, exist_ok=True)
+
+
+class DelayClient:
+    """See `AsyncClient`. It reads with `read_uncommitted`."""
+
+    def __init__(
+        self, network: Network, brokers: Sequence[Address], replicas: int, transactional_id: str
+    ) -> None:
+        self._client = Client(
+            network, brokers, timeout_s=TIMEOUT_S, retry=_RETRY, versions=_VERSIONS
+        )
+        self._replicas, self._transactional_id = replicas, transactional_id
+        self._coordinator = Coordinator(transactional_id, KeyType.TRANSACTION)
+        self._idempotent = self._transactional = _NO_PRODUCER
+        """The ids and epochs of the two producers."""
+        self._sequences = Counter[int]()
+        """Of the idempotent one, by key."""
+
+    async def invoke(self, f: str, value: Any) -> Any:
+        key = value[0]
+        try:
+            await self._connect(Leader(TARGET if f in ("read", "trim") else ROOM, key))
+            if f == "read":
+                return [*value, *await self._read(*value)]
+            if f == "write":
+                await self._init_producer(value[1])
+        except ClientError as error:
+            raise Failed(name_of(error)) from error
+        try:
+            if f == "write":
+                return [*value, *await self._write(*value)]
+            if f == "cancel":
+                return [*value, await delays.cancel(self._client, ROOM, *value)]
+            results(await topics.trim(self._client, {TopicPartition(TARGET, key): value[1]}))
+        except ClientError as error:
+            raise outcome(error) from error
+        return value
+
+    async def _connect(self, leader: Leader) -> None:
+        """If there is no topic, create it for the next operation."""
+        try:
+            await self._client.connect(leader)
+        except ClientError as error:
+            if error.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+                await create_topics(self._client, self._replicas)
+            raise
+
+    # --- the room
+
+    async def _init_producer(self, producer: str) -> None:
+        request = wire.init_producer_id.InitProducerIdRequest(
+            transactional_id=None, transaction_timeout=TRANSACTION_MS
+        )
+        if producer == IDEMPOTENT and self._idempotent == _NO_PRODUCER:
+            got = await self._client.request(ANY, request)
+            self._idempotent = got.producer_id, got.producer_epoch
+        elif producer in (COMMIT, ABORT) and self._transactional == _NO_PRODUCER:
+            request.transactional_id = self._transactional_id
+            got = await self._client.request(self._coordinator, request)
+            self._transactional = got.producer_id, got.producer_epoch
+
+    async def _write(self, key: int, producer: str, wanted: list[Any]) -> list[int]:
+        """Returns the first offset, the client's time and the leader's."""
+        if producer == PLAIN:
+            return await self._produce(key, wanted, _NO_PRODUCER, -1)
+        if producer == IDEMPOTENT:
+            done = await self._produce(key, wanted, self._idempotent, self._sequences[key])
+            self._sequences[key] += len(wanted)
+            return done
+        # After an error, the next transaction begins with a new epoch, which aborts this one.
+        identity, self._transactional = self._transactional, _NO_PRODUCER
+        try:
+            done = await self._produce(key, wanted, identity, 0, self._transactional_id)
+            await self._client.network.sleep(OPEN_S)
+            if producer == ABORT:
+                await self._end(identity, commits=False)
+                raise Failed("on purpose")
+        except ClientError as error:
+            raise Failed(name_of(error)) from error
+        await self._end(identity, commits=True)
+        return done
+
+    async def _produce(
+        self,
+        key: int,
+        wanted: list[Any],
+        identity: tuple[int, int],
+        sequence: int,
+        transactional_id: str | None = None,
+    ) -> list[int]:
+        now, place = self._client.network.wall_ms(), TopicPartition(ROOM, key)
+        batch = build_batch(
+            [_record(value, timing, ms, now) for value, timing, ms in wanted],
+            base_timestamp=now,
+            producer_id=identity[0],
+            producer_epoch=identity[1],
+            base_sequence=sequence,
+            transactional=transactional_id is not None,
+        )
+        request = records.produce_request(self._client, place, bytes(batch), transactional_id)
+        response = await self._client.request(Leader(*place), request)
+        part = response.responses[0].partition_responses[0]
+        return [part.base_offset, now, part.log_append_time]
+
+    async def _end(self, identity: tuple[int, int], *, commits: bool) -> None:
+        request = wire.end_txn.EndTxnRequest(
+            transactional_id=self._transactional_id,
+            producer_id=identity[0],
+            producer_epoch=identity[1],
+            committed=commits,
+        )
+        got = await self._client.request(self._coordinator, request)
+        self._transactional = got.producer_id, got.producer_epoch
+
+    # --- the target
+
+    async def _read(self, key: int, offset: int) -> list[Any]:
+        place = TopicPartition(TARGET, key)
+        part = await records.fetch(self._client, place, offset, wait_ms=WAIT_MS)
+        found = [
+            [record.offset, _number(record), record.timestamp, _is_intact(record)]
+            for _, batch in split_batches(bytes(part.records or b""))
+            for record in iter_records(batch)
+            if record.offset >= offset
+        ]
+        if not found and offset < part.high_watermark:
+            raise Failed(f"no records at offset {offset}")
+        return [self._client.network.wall_ms(), found]
+
+    async def close(self) -> None:
+        """Close the connections."""
+        self._client.close()
+
+
+def _record(number: int, timing: str, ms: int, now: int) -> Record:
+    """Keys and headers vary with the number, and the value repeats them."""
+    headers: list[tuple[str, bytes | None]] = [("other", b"%d" % number), ("other", None)]
+    if timing == AT:
+        iso = (_EPOCH + timedelta(milliseconds=now + ms)).isoformat(timespec="milliseconds")
+        headers.insert(1, ("deliver-at", iso.encode() if number % 2 else b"%d" % (now + ms)))
+    elif timing == AFTER:
+        headers.insert(1, ("deliver-after", b"%dms" % ms))
+    record = Record(key=b"key %d" % number if number % 5 else None, headers=tuple(headers))
+    return record._replace(value=_value(number, record))
+
+
+def _value(number: int, record: Record) -> bytes:
+    return f"{number} {record.key!r} {list(record.headers)!r}".encode()
+
+
+def _number(record: Record) -> int:
+    """-1 if the value has none."""
+    word = (record.value or b"").partition(b" ")[0]
+    return int(word) if word.isdigit() else -1
+
+
+def _is_intact(record: Record) -> bool:
+    return record.value == _value(_number(record), record)

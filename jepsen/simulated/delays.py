@@ -1,0 +1,60 @@
+"""The scenario for waiting rooms: its faults, its settings, and moves of both topics."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from random import Random
+from typing import Final
+
+from jepsen.clients.delays import ROOM, TARGET, create_topics
+from jepsen.simulated.client import raise_refusal
+from jepsen.simulated.context import SimulatedContext
+from jepsen.simulated.schedule import Step
+from jepsen.workloads.delay import KEYS
+from partitions.client import ClientError
+
+SETTINGS: Final = {
+    "log.retention.check.interval.ms": "200",
+    "producer.id.expiration.ms": "300",
+    "auto.replica.refill.enable": "true",
+}
+FAULTS: Final = (
+    *("power:one", "kill:one", "pause:one", "restart", "power:all"),
+    *("partition:one", "partition:unheard", "partition:link"),
+)
+LOST_DISK: Final = "lost-disk"
+REPLICAS: Final = 3
+
+
+def steps(random: Random) -> Iterator[Step]:
+    """Leaders are deposed while clocks are wrong. A clock that drifts jumps back at the heal.
+
+    Long jumps are rarer: after one, few records of a room wait for their usual time.
+    """
+    for at_s in (0.3, 1.3, 2.3, 3.3):
+        whom = random.choice(("room", "room", "target", "target", "transactions"))
+        fault = f"{random.choice(FAULTS)} {whom}"
+        yield Step(at_s + random.uniform(0, 0.7), fault, random.uniform(0.2, 1.5))
+    for at_s, how in (0.5, "drift"), (2.5, random.choice(("drift", "jump"))):
+        yield Step(at_s + random.uniform(0, 1.5), f"clock:{how} room", random.uniform(0.3, 1))
+    if random.random() < 0.25:
+        yield Step(random.uniform(1, 3), f"{LOST_DISK} target", 1)
+
+
+async def prepare(context: SimulatedContext) -> None:
+    """Create the topics before the first fault looks for their leaders."""
+    await context.cluster.all_alive()
+    await create_topics(context.cluster.client(), REPLICAS)
+
+
+async def reassign(context: SimulatedContext, random: Random) -> None:
+    """Take replicas away and bring them back, so that they begin with a snapshot. Not in a run that
+    loses a disk: it needs all replicas, and the controller refills them."""
+    client = context.cluster.client()
+    while not context.healed and LOST_DISK not in context.planned:
+        await context.pause(random.uniform(0, 0.4))
+        nodes = random.sample(sorted(context.cluster.brokers), random.randint(1, REPLICAS))
+        try:
+            await client.reassign(random.choice((ROOM, TARGET)), random.choice(KEYS), nodes)
+        except ClientError as error:
+            raise_refusal(error)

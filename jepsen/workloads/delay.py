@@ -1,0 +1,129 @@
+"""Records are written to a waiting room, some are cancelled, and its target is read."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from math import inf
+from random import Random
+from typing import Any, ClassVar, Final
+
+from jepsen.checkers import delays
+from jepsen.checkers.delays import ABORT, AFTER, AT, COMMIT, DEFAULT, IDEMPOTENT, PLAIN
+from jepsen.checkers.verdict import Verdict
+from jepsen.histories.operation import FAIL, INFO, OK, Op
+from jepsen.workloads.workload import Invocation
+
+KEYS: Final = (0, 1, 2)
+"""The first has no transactions, so that more is known of its order. Only the last has records for
+the next hour, which hold up its retention."""
+DEFAULT_MS: Final = 300
+DELAY_MS_MAX: Final = 1500
+HOUR_MS: Final = 3_600_000
+BURST_MAX: Final = 4
+"""Records that are written as one batch, at most."""
+WRITE, CANCEL, TRIM = 0.45, 0.53, 0.58
+"""The probabilities of these operations, cumulated. The others are reads."""
+NEAR_MS: Final = 2 * DELAY_MS_MAX
+"""In the end, records that are due later are cancelled, which shows that they still wait."""
+CANCELS_MAX: Final = 100
+
+
+class Delay:
+    """See `Workload`, and `jepsen.checkers.delays` for the operations. Values are 1, 2, 3...
+
+    `trim` deletes what has been read of the target. Retention would do the same to the brokers, but
+    might delete a duplicate that nobody has seen.
+    """
+
+    client: ClassVar[str] = "delay"
+    checks: ClassVar[str] = "delayed records arrive once, in order and not early, unless cancelled"
+
+    def __init__(self) -> None:
+        self._written = 0
+        self._awaited: dict[int, dict[int, tuple[int, int]]] = {key: {} for key in KEYS}
+        """The offset and the time of each record that has to arrive, by key and value."""
+        self._arrived: set[int] = set()
+        self._asked: set[tuple[int, int]] = set()
+        """The keys and offsets of the cancels that have not failed."""
+        self._positions = dict.fromkeys(KEYS, 0)
+        self._idle_ms = dict.fromkeys(KEYS, 0)
+        """When a read of each key last found nothing."""
+        self._ending_ms = inf
+        """When the first of the last reads was answered."""
+        self._is_ending = False
+
+    def next(self, process: int, random: Random) -> Invocation:
+        key, draw = random.choice(KEYS), random.random()
+        if draw < WRITE:
+            producers = (PLAIN, IDEMPOTENT, COMMIT, ABORT)[: 4 if key else 2]
+            records = [self._record(key, random) for _ in range(random.randint(1, BURST_MAX))]
+            return "write", [key, random.choice(producers), records]
+        if draw < CANCEL and (offsets := self._uncancelled(key, -inf)):
+            return self._cancel(key, random.sample(offsets, min(2, len(offsets))))
+        return "trim" if CANCEL <= draw < TRIM else "read", [key, self._positions[key]]
+
+    def _record(self, key: int, random: Random) -> list[Any]:
+        self._written += 1
+        timing = random.choice((AT, AT, AFTER, AFTER, DEFAULT))
+        if timing == DEFAULT:
+            return [self._written, timing, DEFAULT_MS]
+        if key == KEYS[-1] and random.random() < 0.02:
+            return [self._written, timing, HOUR_MS]
+        least_ms = -DELAY_MS_MAX // 2 if timing == AT else 0
+        return [self._written, timing, random.randint(least_ms, DELAY_MS_MAX)]
+
+    def _uncancelled(self, key: int, after_ms: float) -> list[int]:
+        later = (offset for offset, due in self._awaited[key].values() if due > after_ms)
+        return [offset for offset in later if (key, offset) not in self._asked]
+
+    def _cancel(self, key: int, offsets: list[int]) -> Invocation:
+        self._asked.update((key, offset) for offset in offsets)
+        return "cancel", [key, sorted(offsets)]
+
+    def last(self, process: int) -> Invocation | None:
+        """Read until all has arrived, and until that which must not arrive has had its time."""
+        self._is_ending = True
+        for key in KEYS:
+            if offsets := self._uncancelled(key, self._ending_ms + NEAR_MS):
+                return self._cancel(key, offsets[:CANCELS_MAX])
+        left = [key for key in KEYS if self._idle_ms[key] <= self._ending_ms + self._wait_ms(key)]
+        if not left:
+            return None
+        key = min(left, key=self._idle_ms.__getitem__)
+        return "read", [key, self._positions[key]]
+
+    def _wait_ms(self, key: int) -> int:
+        return 2 * NEAR_MS + delays.PATIENCE_MS if self._awaited[key] else DELAY_MS_MAX
+
+    def ended(self, op: Op) -> None:
+        if op.f == "cancel":
+            self._cancelled(op)
+        elif op.f == "write" and op.type == OK:
+            key, _, records, first, now, stamp = op.value
+            for offset, (value, timing, ms) in enumerate(records, first):
+                if value not in self._arrived:
+                    self._awaited[key][value] = offset, delays.due_ms(timing, ms, now, stamp)
+        elif op.f == "read" and op.type == OK:
+            self._read(*op.value)
+
+    def _cancelled(self, op: Op) -> None:
+        key, offsets = op.value[:2]
+        if op.type == FAIL:
+            self._asked -= {(key, offset) for offset in offsets}
+            return
+        gone = set(offsets if op.type == INFO else op.value[2])
+        awaited = self._awaited[key].items()
+        self._awaited[key] = {value: each for value, each in awaited if each[0] not in gone}
+
+    def _read(self, key: int, first: int, now: int, records: list[Any]) -> None:
+        if self._is_ending:
+            self._ending_ms = min(self._ending_ms, now)
+        if not records:
+            self._idle_ms[key] = now
+        for offset, value, _, _ in records:
+            self._positions[key] = max(self._positions[key], offset + 1)
+            self._arrived.add(value)
+            self._awaited[key].pop(value, None)
+
+    def judge(self, history: Iterable[Op]) -> Verdict:
+        return delays.judge(history)
