@@ -41,7 +41,7 @@ CONFIGS: Final = {
 }
 """In the order of their creation. The room's retention is shorter than most delays."""
 TIMEOUT_S: Final = 1.0
-WAIT_MS: Final = 20
+WAIT_MS: Final = 50
 OPEN_S: Final = 0.03
 """How long a transaction stays open after its write: records may become due meanwhile."""
 TRANSACTION_MS: Final = 2000

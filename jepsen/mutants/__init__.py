@@ -16,6 +16,7 @@ from __future__ import annotations
 
 from jepsen.mutants import (
     compaction,
+    delays,
     disks,
     groups,
     partitions,
@@ -34,6 +35,7 @@ __all__ = [
     "Mutant",
     "Patch",
     "compaction",
+    "delays",
     "disks",
     "groups",
     "partitions",

@@ -34,7 +34,7 @@ CLIENT_POOLS: Final = {
     "offsets": ClientPool(5, calm_s=3),
     "admin": ClientPool(5, 40.0),
     "share": ClientPool(9, calm_s=2, settings=share.SETTINGS),
-    "delay": ClientPool(5, 100.0, calm_s=1),
+    "delay": ClientPool(9, 150.0, calm_s=1),
     "table": ClientPool(5, calm_s=1, settings={"log.cleaner.backoff.ms": "300"}),
 }
 """By kind of client."""

@@ -274,6 +274,15 @@ def _is_no_revision(damage: Damage) -> bool:
     return all(op.value["revision"] != damage.at() + 1 for op in _ops(damage.history, "change"))
 
 
+def _is_last_record(damage: Damage) -> bool:
+    return damage.path[-1] == len(damage.at(-1)) - 1
+
+
+def _never_arrives(damage: Damage) -> bool:
+    arrived = {record[1] for op in _ops(damage.history, "read") for record in op.value[3]}
+    return arrived.isdisjoint(record[0] for record in damage.op.value[2])
+
+
 def _has_unknown(f: str) -> Callable[[Damage], object]:
     return lambda damage: _ops(damage.history, f, INFO)
 
@@ -354,6 +363,10 @@ HARMLESS = (
     Harmless("share", f"{WHOLE} acknowledge", "a lock ends anyway, and an answer may be repeated"),
     Harmless("share", "(double|reorder) letter of letters", "they are written at least once"),
     Harmless("share", "(drop|change) letter.* of letters", "it is not needed", _is_spare),
+    Harmless("delay", "drop record of read", "the next read has it", _is_last_record),
+    Harmless("delay", "advance write", "the clients' clocks say when it was due"),
+    Harmless("delay", "delay read", "consumers may be behind"),
+    Harmless("delay", "(drop|fail|delay) write", "all of it was cancelled", _never_arrives),
     Harmless("set|append", "drop element of .*", "it was not there yet", _is_concurrent),
     Harmless("set", "reorder element of read|double add", "a set has no order and no repetitions"),
     Harmless("bank", f"{WHOLE} (transfer|read)", "only the total is promised"),

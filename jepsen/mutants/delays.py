@@ -1,0 +1,92 @@
+"""Mutants: waiting rooms, and the marks of their targets."""
+
+from __future__ import annotations
+
+from operator import attrgetter
+from typing import Any
+
+from jepsen.mutants.table import Patch, mutant
+from partitions.api.data.deliveries import Deliveries
+from partitions.delays import notes
+from partitions.delays.delivery import Delivery
+from partitions.delays.index import Due, DueIndex, log_reader
+from partitions.delays.room import Room
+from partitions.storage.states import producers
+from partitions.storage.states.producers import ProducerTable
+
+
+@mutant()
+def deliver_what_is_almost_due(patch: Patch) -> None:
+    """A batch also gets the records of the next 10 ms."""
+    due = DueIndex.due
+
+    def early(self: DueIndex, now_ms: int, max_records: int, max_bytes: int) -> Due | None:
+        return due(self, now_ms + 10, max_records, max_bytes)
+
+    patch.setattr(DueIndex, "due", early)
+
+
+@mutant()
+def let_retention_pass_waiting_records(patch: Patch) -> None:
+    """A room's retention is that of any other topic."""
+    patch.setattr(Room, "kept_from", lambda self: self.replica.high_watermark)
+
+
+@mutant()
+def go_on_before_the_target_commits(patch: Patch) -> None:
+    """A step is done as soon as its batch is sent."""
+    send = Deliveries.send
+
+    def hasty(self: Deliveries, group: int, room_id: bytes, number: int, *rest: Any) -> None:
+        bodies, time_ms, done = rest
+        send(self, group, room_id, number, bodies, time_ms, lambda mark: None)
+        done(number)
+
+    patch.setattr(Deliveries, "send", hasty)
+
+
+@mutant()
+def ignore_the_mark_of_a_room(patch: Patch) -> None:
+    """The target appends a step again when it is repeated."""
+    patch.setattr(ProducerTable, "delivered", lambda self, producer_id: 0)
+
+
+@mutant()
+def let_the_mark_of_a_room_expire(patch: Patch) -> None:
+    """The target forgets a room like an idempotent producer."""
+    expire = ProducerTable.expire
+
+    def also_rooms(self: ProducerTable, offset: int) -> None:
+        expire(self, offset)
+        for producer, state in list(self._states.items()):
+            if producers._is_room(producer) and state.offset < offset:
+                del self._states[producer]
+
+    patch.setattr(ProducerTable, "expire", also_rooms)
+    patch.setattr(ProducerTable, "may_expire", lambda self: bool(self._states))
+
+
+@mutant()
+def deliver_aborted_records(patch: Patch) -> None:
+    """The index of a room knows no aborted transactions."""
+    with_visibility = vars(log_reader)["with_visibility"]
+    patch.setattr(log_reader, "with_visibility", lambda data, aborted: with_visibility(data, []))
+
+
+@mutant()
+def forget_cancellations_on_failover(patch: Patch) -> None:
+    """A new leader of a room delivers what was cancelled."""
+    patch.setattr(notes, "decode_cancelled", lambda data: {})
+
+
+@mutant()
+def deliver_in_the_order_of_offsets(patch: Patch) -> None:
+    """The records of a step are not in the order of their times."""
+    plan = Delivery._plan
+
+    def unsorted(self: Delivery, group: int, due: Due, *rest: Any) -> None:
+        plan(self, group, due, *rest)
+        records = sorted(due.records, key=attrgetter("offset"))
+        self._bodies = [each.body for each in records if each.body in (self._bodies or ())]
+
+    patch.setattr(Delivery, "_plan", unsorted)
