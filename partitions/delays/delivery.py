@@ -335,7 +335,8 @@ class Delivery:
 
     def still_cancelled(self) -> list[int]:
         """The due times of the cancelled records that the index still has."""
-        return [due for _, due in self._not_in(self._index.progress)]
+        stable = self._replica.last_stable_offset
+        return [due for offset, due in self._not_in(self._index.progress) if offset < stable]
 
     def _not_in(self, done: Progress) -> list[tuple[int, int]]:
         start = self._replica.log_start_offset

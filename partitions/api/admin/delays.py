@@ -158,7 +158,7 @@ def _shown(waiting: Waiting) -> describe_delays.WaitingRecord:
 def cancel(
     services: AdminServices, context: RequestContext, request: cancel_delayed.CancelDelayedRequest
 ) -> Answer[_Cancelled]:
-    """Answer when the cancellation is committed."""
+    """Answer when the cancellation is committed. Records behind an open transaction wait too."""
     services.access.require(context, Operation.DELETE, topic_resource(request.topic))
     if len(request.offsets) > RECORDS_MAX:
         text = f"offsets: {len(request.offsets)} are given, at most {RECORDS_MAX} are allowed"
@@ -170,7 +170,7 @@ def cancel(
 
     def turn() -> None:
         for _ in range(min(FINDS_PER_TURN, len(unread))):
-            if (record := room.index.find(unread[-1])) is not None:
+            if (record := room.index.find(unread[-1], room.replica.high_watermark)) is not None:
                 found[record.offset] = record.due_ms
             unread.pop()
         if unread:

@@ -169,15 +169,16 @@ class DueIndex:
         """All records below this offset are done, so retention may remove them."""
         return self._read(self._first_waiting_offset)
 
-    def find(self, offset: int) -> Waiting | None:
-        """The record at this offset, if it is stable and waits. This reads its batch from the log,
-        so it also works while the index is loaded. Raises CorruptLog if the log is damaged."""
-        stable = self._stable_offset()
-        if not self._log.log_start_offset <= offset < stable:
+    def find(self, offset: int, end: int | None = None) -> Waiting | None:
+        """The record at this offset, if it waits and is below `end`, by default the stable offset.
+        This reads its batch from the log, so it also works while the index is loaded. Raises
+        CorruptLog if the log is damaged."""
+        end = self._stable_offset() if end is None else end
+        if not self._log.log_start_offset <= offset < end:
             return None
         reader = LogReader(self._log, offset)
         with self._log.nowait():
-            reader.fetch(stable, 1)
+            reader.fetch(end, 1)
         found = [Waiting(*entry) for entry in reader.take(1, 1) if entry[1] == offset]
         return found[0] if found and not self.progress.is_done(*found[0][:2]) else None
 

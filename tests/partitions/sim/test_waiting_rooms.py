@@ -141,6 +141,21 @@ def test_only_committed_transactions_arrive() -> None:
     assert scene.values() == [b"committed"]
 
 
+def test_a_record_behind_an_open_transaction_can_be_cancelled() -> None:
+    scene = Scene()
+    producer = scene.cluster.transactional_producer("p")
+    scene.run(producer.start())
+    scene.run(producer.add([("r", 0)]))
+    fields = {"producer_id": producer.identity[0], "producer_epoch": producer.identity[1]}
+    batch = scene.batch(Record(value=b"a"), transactional=True, base_sequence=0, **fields)
+    scene.run(producer.produce("r", 0, batch))
+    scene.send(after("0s", b"gone"), after("1s", b"b"))
+    assert scene.cancel(1) == [1]
+    scene.run(producer.end(commits=True))
+    scene.wait(2)
+    assert (scene.values(), scene.state().waiting) == ([b"a", b"b"], 0)
+
+
 def test_refused_records_are_named_and_hold_up_no_other() -> None:
     rules = {"cleanup.policy": "compact", "confluent.value.schema.validation": "true"}
     scene = Scene(target=rules | {"max.message.bytes": "1000"})
