@@ -365,6 +365,8 @@ HARMLESS = (
     Harmless("share", "(drop|change) letter.* of letters", "it is not needed", _is_spare),
     Harmless("delay", "drop record of read", "the next read has it", _is_last_record),
     Harmless("delay", "advance write", "the clients' clocks say when it was due"),
+    Harmless("delay", "advance read", "it was empty", lambda damage: not damage.op.value[3]),
+    Harmless("delay", "(double|reorder) cancelled offset of cancel", "they are a set"),
     Harmless("delay", "delay read", "consumers may be behind"),
     Harmless("delay", "(drop|fail|delay) write", "all of it was cancelled", _never_arrives),
     Harmless("set|append", "drop element of .*", "it was not there yet", _is_concurrent),
