@@ -31,6 +31,9 @@ AT, AFTER, DEFAULT = "at", "after", "default"
 """Timings: the header `deliver-at`, the header `deliver-after`, or none."""
 PLAIN, IDEMPOTENT, COMMIT, ABORT = "plain", "idempotent", "commit", "abort"
 """Producers. The last two write in a transaction, and end it in this way."""
+PARTITIONS: Final = 3
+DEFAULT_MS: Final = 300
+"""The room's `delay.default.ms`."""
 PATIENCE_MS: Final = 20_000
 """A record is lost if it is overdue for this long while there is no fault."""
 SLACK_MS: Final = 50

@@ -7,10 +7,18 @@ from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
-from jepsen.checkers.delays import ABORT, AFTER, AT, COMMIT, IDEMPOTENT, PLAIN
+from jepsen.checkers.delays import (
+    ABORT,
+    AFTER,
+    AT,
+    COMMIT,
+    DEFAULT_MS,
+    IDEMPOTENT,
+    PARTITIONS,
+    PLAIN,
+)
 from jepsen.clients.client import Failed
 from jepsen.clients.protocol import VERSIONS, name_of, outcome
-from jepsen.workloads.delay import DEFAULT_MS, KEYS
 from partitions import wire
 from partitions.client import (
     ANY,
@@ -57,7 +65,7 @@ _NO_PRODUCER: Final = (-1, -1)
 async def create_topics(client: Client, replicas: int) -> None:
     """Create the target and the room, unless they exist."""
     for name, configs in CONFIGS.items():
-        await topics.create(client, name, len(KEYS), replicas, configs, exist_ok=True)
+        await topics.create(client, name, PARTITIONS, replicas, configs, exist_ok=True)
 
 
 class DelayClient:

@@ -13,10 +13,9 @@ from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import FAIL, INFO, OK, Op
 from jepsen.workloads.workload import Invocation
 
-KEYS: Final = (0, 1, 2)
+KEYS: Final = tuple(range(delays.PARTITIONS))
 """The first has no transactions, so that more is known of its order. Only the last has records for
 the next hour, which hold up its retention."""
-DEFAULT_MS: Final = 300
 DELAY_MS_MAX: Final = 1500
 HOUR_MS: Final = 3_600_000
 BURST_MAX: Final = 4
@@ -66,7 +65,7 @@ class Delay:
         self._written += 1
         timing = random.choice((AT, AT, AFTER, AFTER, DEFAULT))
         if timing == DEFAULT:
-            return [self._written, timing, DEFAULT_MS]
+            return [self._written, timing, delays.DEFAULT_MS]
         if key == KEYS[-1] and random.random() < 0.02:
             return [self._written, timing, HOUR_MS]
         least_ms = -DELAY_MS_MAX // 2 if timing == AT else 0
