@@ -183,7 +183,7 @@ def test_the_brokers_store_is_found_and_asks_for_its_secret(browser, tmp_path):
             store.put(MARKUP.encode() + b"/\xff", MARKUP)
         browser.open(f"{console}/store")
         browser.type("[name=secret]", f"sesame{ENTER}")
-        browser.click("#list th a")
+        browser.click("#list tbody th a")
         browser.wait_for(MARKUP, "#list pre")
         assert browser.text("h1") == MARKUP + r"/\xff"
 
