@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import re
 from contextlib import closing
 from typing import TYPE_CHECKING
@@ -88,7 +89,12 @@ def console(
             site = Site(logins, nursery, plotted, read_only, dev, base_path=base)
             nursery.start_soon(keep_running, port.boundary, "metrics", site.keep)
             _announce(port.url + base, logins, read_only, output)
-            await server.serve(app.Console(site), port, body_bytes_max=guards.BODY_BYTES_MAX)
+            console = app.Console(site)
+            # A page about thousands of partitions makes many objects that are soon freed. With
+            # Python's defaults, the garbage collector scans them, and all modules, several times.
+            gc.freeze()
+            gc.set_threshold(20_000, 20, 50)
+            await server.serve(console, port, body_bytes_max=guards.BODY_BYTES_MAX)
 
     with running.listening(listener, has_login=logins.required) as port:
         running.run(serve)
