@@ -70,5 +70,9 @@ def _below(group: click.Group, words: tuple[str, ...]) -> Iterator[Command]:
 
 
 ALL = list(_below(cli, ()))
-OF_CLUSTERS = [each for each in ALL if each.has("--profile") and each.has("--bootstrap")]
+OF_REGISTRIES = [x for x in ALL if x.name.startswith("schema ") and x.has("--schema-registry")]
+"""They take a cluster's address, but only ask its registry."""
+OF_CLUSTERS = [
+    x for x in ALL if x.has("--profile") and x.has("--bootstrap") and x not in OF_REGISTRIES
+]
 OF_STORES = [each for each in ALL if each.has("--profile") and each.has("--address")]

@@ -13,7 +13,7 @@ from cli.input.destination import DESTRUCTIVE
 from cli.input.encoding import takes_bytes
 from cli.input.former_spellings import Spelling
 from cli.kafka import clients
-from tests.cli.commands import ALL, OF_CLUSTERS, OF_STORES, Command
+from tests.cli.commands import ALL, OF_CLUSTERS, OF_REGISTRIES, OF_STORES, Command
 
 TLS_HANDSHAKE = b"\x16"
 NEED_MORE = ("backup restore", "mirror run")
@@ -42,7 +42,7 @@ def run(quorate, monkeypatch):
 
 def test_no_command_has_an_address_option_of_its_own():
     others = {each.name for each in ALL if each.has("--bootstrap") or each.has("--address")}
-    others -= {each.name for each in (*OF_CLUSTERS, *OF_STORES)}
+    others -= {each.name for each in (*OF_CLUSTERS, *OF_REGISTRIES, *OF_STORES)}
     assert others == {"meta serve", "meta snapshot restore", "profile create", "profile alter"}
     assert {each.definition.name for each in ALL} >= DESTRUCTIVE
 
