@@ -53,6 +53,7 @@ SIMULATED: Final = (
     Trial("let-retention-pass-waiting-records", "simulated", "delays", 2, "delay"),
     Trial("go-on-before-the-target-commits", "simulated", "delays", 2, "delay"),
     Trial("ignore-the-mark-of-a-room", "simulated", "delays", 2, "delay"),
+    Trial("let-the-mark-of-a-room-expire", "simulated", "delays", 4, "delay"),
     Trial("deliver-aborted-records", "simulated", "delays", 2, "delay"),
     Trial("forget-cancellations-on-failover", "simulated", "delays", 2, "delay"),
     Trial("deliver-in-the-order-of-offsets", "simulated", "delays", 2, "delay"),
