@@ -164,7 +164,7 @@ def list_delays(
     columns = {"offset": "OFFSET", "due": "DUE", "key": "KEY", "value": "VALUE"}
     emit_rows(output, rows, _PLACE | columns)
     if len(found) > limit:
-        note(f"quorate: more than {counted(limit, 'record')} wait; --max-messages lists more")
+        note(f"quorate: the list ends after {counted(limit, 'record')}; --max-messages lists more")
 
 
 def _list_rooms(output: str, target: Target) -> None:
@@ -262,7 +262,10 @@ def cancel(
         if rows:  # a cancellation stands, also if a later one has failed
             emit_rows(output, rows, _PLACE | {"offset": "OFFSET", "outcome": "OUTCOME"})
     if not rows:
-        raise Failed("no waiting record has this key")
+        raise Failed(
+            "no waiting record has this key; those behind an open transaction are only found when "
+            "it has ended"
+        )
     if late := sum(row["outcome"] == TOO_LATE for row in rows):
         raise Failed(
             f"{late} of {counted(len(rows), 'record')} did not wait: delivered, refused or "
