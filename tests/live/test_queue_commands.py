@@ -187,3 +187,26 @@ def test_a_command_that_cannot_start_uses_no_delivery(
     for _ in range(2):
         assert "#!/bin/sh" in shared_quorate(*work, str(script)).err
     assert shared_quorate.succeeds(*work, "sh", str(script)) == "1 fc\n"
+
+
+def test_a_message_in_backoff_is_counted_and_holds_up_no_other(
+    shared_quorate: Command, shared_cluster: Cluster, tmp_path: Path
+) -> None:
+    def counts() -> tuple[int, int | None, int]:
+        (row,) = json.loads(shared_quorate.succeeds("queue", "list", "patient", "-o", "json"))
+        return row["done"], row["backoff"], row["delayed"]
+
+    shared_quorate.succeeds("queue", "create", "patient", "--backoff", "10m")
+    shared_quorate.succeeds("queue", "send", "patient", "bad", "good")
+    shared_quorate.succeeds("queue", "send", "patient", "later", "--delay", "1s")
+    log = tmp_path / "log"
+    script = NOTE + '[ "$x $MESSAGE_DELIVERY" != "bad 1" ]'
+    with worker(shared_cluster, "patient", script, log, "--until-end") as running:
+        try:
+            wait_for(lambda: counts() == (2, 1, 0), PATIENCE_S, "one message in backoff")
+            assert lines(log) == {"bad": 1, "good": 1, "later": 1}
+            shared_quorate.succeeds("queue", "alter", "patient", "--backoff", "0")
+            assert running.wait(PATIENCE_S) == 0
+        finally:
+            running.kill()
+    assert (lines(log)["bad"], counts()) == (2, (3, 0, 0))
