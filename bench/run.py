@@ -15,7 +15,8 @@ are judged; workers: one machine with several brokers; scale: thousands of parti
 rights: what they cost; commands: `quorate produce` and `consume` with 1 GB and 10 GB; large:
 terabytes and slow disks (`python -m bench.large --help`); tiered: object storage (`python -m
 bench.tiered --help`); console: its pages and a search; copy: backup, restore and mirror with 1 GB
-and 10 GB (`python -m bench.copying --help`).
+and 10 GB (`python -m bench.copying --help`); delays: a waiting room with ten million records
+(RECORDS; `python -m bench.delays --help`).
 """
 
 from __future__ import annotations
@@ -41,6 +42,7 @@ from bench.commands import bench_commands
 from bench.compaction import bench_compaction, bench_compaction_load
 from bench.copying import bench_copy
 from bench.counts.run import bench_counts
+from bench.delays import bench_delays
 from bench.fetches import bench_sessions
 from bench.frames import frame
 from bench.goals.run import bench_goals
@@ -190,6 +192,7 @@ WITHOUT_CLUSTER: dict[str, Callable[[], None]] = {
     "commands": bench_commands,
     "copy": bench_copy,
     "console": bench_console,
+    "delays": bench_delays,
     "meta": bench_meta,
     "store-memory": bench_store_memory,
     "syncobj": bench_syncobj,
