@@ -245,6 +245,8 @@ class Clone(Mistake):
             self._format(clone)
         elif await until(cluster, self._votes_nowhere, CHANCE_US):
             clone.find_disk(broker.disk.copy(self.random), is_copy=True)
+            # A peer that restarts may meet the clone first, and then the original is the one to go.
+            broker.is_copy = True
         else:
             return
         clone.start()

@@ -110,7 +110,7 @@ class SimBroker:
         self.waits_for_disk: list[str] = []
         """The places at which the event loop has read a cold page or freed committed batches,
         after a start had ended."""
-        self._slows_loop = self._is_copy = False
+        self._slows_loop = self.is_copy = False
         self._truncated: set[str] = set()
         self.process: VirtualProcess | None = None
         self.process_kind: type[VirtualProcess] = VirtualProcess
@@ -140,7 +140,7 @@ class SimBroker:
     @property
     def has_given_up(self) -> bool:
         """Does the broker run on a copy, and has it found that out? Then it is right to end."""
-        return self._is_copy and self.disk.exists(old_copy.FILE_NAME)
+        return self.is_copy and self.disk.exists(old_copy.FILE_NAME)
 
     def format(self, voters: list[SimBroker], recovery: str = "") -> None:
         """Write `meta.properties`."""
@@ -165,7 +165,7 @@ class SimBroker:
         assert not self.running, f"broker {self.node} runs"
         former = self.disk
         self._disks += 1
-        self._is_copy = False
+        self.is_copy = False
         name = f"{self._world.seed}/{self.node}/{self._disks}"
         self.disk = VirtualDisk(Random(f"disk/{name}"))
         self.replica = ReplicaId(self.node, Random(f"directory/{name}").randbytes(16))
@@ -174,7 +174,7 @@ class SimBroker:
     def find_disk(self, disk: VirtualDisk, *, is_copy: bool = False) -> None:
         """Run on `disk`, formatted before, from the next start on."""
         assert not self.running, f"broker {self.node} runs"
-        self.disk, self._is_copy = disk, is_copy
+        self.disk, self.is_copy = disk, is_copy
         self.replica = read_properties(disk).replica
 
     def clone(self, address: int) -> SimBroker:
