@@ -116,7 +116,7 @@ def describe(
         delivery = room.leading()
         body.waiting, body.overdue = _loaded(room.count())
         body.leader_time = services.reactor.wall_ms()
-        body.problem = delivery.problem or None
+        body.problem = delivery.problem or _open_transaction(room)
         body.refused_count = delivery.refusals.total
         body.refused = [
             describe_delays.RefusedRecord(offset=offset, due_time=due_ms, reason=reason)
@@ -132,6 +132,17 @@ def describe(
         work.end()
 
     return work.run(find_next)
+
+
+def _open_transaction(room: Room) -> str | None:
+    """It is no fault, so health does not report it."""
+    stable, end = room.replica.last_stable_offset, room.replica.high_watermark
+    if stable >= end:
+        return None
+    return (
+        f"a transaction is open: until it ends, offsets {stable} to {end - 1} are not counted, "
+        "listed or delivered"
+    )
 
 
 def _loaded(result: T | None) -> T:

@@ -150,6 +150,7 @@ def test_a_record_behind_an_open_transaction_can_be_cancelled() -> None:
     batch = scene.batch(Record(value=b"a"), transactional=True, base_sequence=0, **fields)
     scene.run(producer.produce("r", 0, batch))
     scene.send(after("0s", b"gone"), after("1s", b"b"))
+    assert "offsets 0 to 2 are not counted" in scene.state().problem
     assert scene.cancel(1) == [1]
     scene.run(producer.end(commits=True))
     scene.wait(2)
