@@ -31,6 +31,8 @@ AT, AFTER, DEFAULT = "at", "after", "default"
 """Timings: the header `deliver-at`, the header `deliver-after`, or none."""
 PLAIN, IDEMPOTENT, COMMIT, ABORT = "plain", "idempotent", "commit", "abort"
 """Producers. The last two write in a transaction, and end it in this way."""
+ON_PURPOSE: Final = "on purpose"
+"""The error of a write that is in the room, and was aborted."""
 PARTITIONS: Final = 3
 DEFAULT_MS: Final = 300
 """The room's `delay.default.ms`."""
@@ -100,7 +102,7 @@ def judge(history: Iterable[Op]) -> Verdict:
     figures = {
         "delivered": len(arrived),
         "cancelled": len(seen.cancelled),
-        "aborted": sum(each.invoke.value[1] == ABORT for each in seen.written.values()),
+        "aborted": sum(each.end.error == ON_PURPOSE for each in seen.written.values() if each.end),
         "anomalies": counts,
     }
     verdict = Verdict(not anomalies, anomalies, figures)

@@ -14,6 +14,7 @@ from jepsen.checkers.delays import (
     COMMIT,
     DEFAULT_MS,
     IDEMPOTENT,
+    ON_PURPOSE,
     PARTITIONS,
     PLAIN,
 )
@@ -142,7 +143,7 @@ class DelayClient:
             await self._client.network.sleep(OPEN_S)
             if producer == ABORT:
                 await self._end(identity, commits=False)
-                raise Failed("on purpose")
+                raise Failed(ON_PURPOSE)
         except ClientError as error:
             raise Failed(name_of(error)) from error
         await self._end(identity, commits=True)
