@@ -188,6 +188,8 @@ class PartitionReplica:
         self._check_leader()
         if self.config.import_source:
             raise self._being_filled()
+        if self.config.delay_target_topic and self.room is None:
+            raise self._room_not_open()
         # With only one replica, clients may read a record as soon as it is acknowledged.
         waits = acks == -1 or (acks == 1 and has_one_voter(self.group_handle))
         wanted = self.config.min_insync_replicas if acks == -1 else 1
@@ -213,6 +215,11 @@ class PartitionReplica:
             "producers until the restore ends or `quorate mirror promote` opens it",
         )
 
+    def _room_not_open(self) -> KafkaError:
+        """A batch without the leader's stamp would be due at the wrong time."""
+        text = f"this node takes no records for {self.topic} until its metadata is up to date"
+        return KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, text)
+
     def _set_time(self, batch: memoryview) -> int:
         if self.room is not None:
             return self.room.stamp(batch)
@@ -224,6 +231,8 @@ class PartitionReplica:
         self._check_leader()
         if self.config.import_source:
             raise self._being_filled()
+        if self.config.delay_target_topic and self.room is None:
+            raise self._room_not_open()
         wanted = self.config.min_insync_replicas
         if wanted > 1:
             self._insync.check(self.group_handle, wanted)

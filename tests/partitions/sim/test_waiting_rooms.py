@@ -12,6 +12,7 @@ from partitions.api.data.deliveries import Deliveries
 from partitions.client import NO_RETRY, ClientError, configs, delays
 from partitions.copy.cluster.settings import accepted
 from partitions.delays.delivery import STEP_RECORDS_MAX, Delivery
+from partitions.delays.room import Rooms
 from partitions.errors import ErrorCode
 from partitions.records import Codec, Record, build_batch
 from partitions.registry.records import SchemaValue, schema
@@ -155,6 +156,16 @@ def test_a_record_behind_an_open_transaction_can_be_cancelled() -> None:
     scene.run(producer.end(commits=True))
     scene.wait(2)
     assert (scene.values(), scene.state().waiting) == ([b"a", b"b"], 0)
+
+
+def test_a_leader_takes_no_records_before_it_has_opened_the_room(monkeypatch) -> None:
+    """After a restart it may lead before its metadata is up to date, and could not stamp them."""
+    monkeypatch.setattr(Rooms, "open", lambda self, replica: None)
+    scene = Scene()
+    replica = scene.leading("r")
+    with pytest.raises(ClientError):
+        scene.send(after("1s", b"a"))
+    assert replica.log.last().offset == 0
 
 
 def test_refused_records_are_named_and_hold_up_no_other() -> None:
