@@ -234,7 +234,8 @@ class TransactionCoordinator(PartitionCoordinator):
             known = self.get(name)
             if known is None or known.status is not Status.ONGOING:
                 return
-            if self._reactor.wall_ms() - known.started_ms < known.timeout_ms:
+            # A start in the future is that of a wrong clock. Then the timer alone decides.
+            if 0 <= self._reactor.wall_ms() - known.started_ms < known.timeout_ms:
                 self._watch(name, known)
                 return
             log.info("aborting a transaction that timed out", transactional_id=name)

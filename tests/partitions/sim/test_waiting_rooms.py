@@ -142,6 +142,24 @@ def test_only_committed_transactions_arrive() -> None:
     assert scene.values() == [b"committed"]
 
 
+def test_a_transaction_times_out_though_a_clock_that_was_ahead_has_begun_it() -> None:
+    scene = Scene()
+    producer = scene.cluster.transactional_producer("p", timeout_ms=2000)
+    scene.run(producer.start())
+    processes = [broker.process for broker in scene.cluster.brokers.values()]
+    for process in processes:
+        process.wall_skew_ms = 3_600_000
+    scene.run(producer.add([("r", 0)]))
+    fields = {"producer_id": producer.identity[0], "producer_epoch": producer.identity[1]}
+    batch = scene.batch(Record(value=b"a"), transactional=True, base_sequence=0, **fields)
+    scene.run(producer.produce("r", 0, batch))
+    for process in processes:
+        process.wall_skew_ms = 0
+    scene.send(after("0s", b"b"))
+    scene.wait(4)
+    assert scene.values() == [b"b"]
+
+
 def test_a_record_behind_an_open_transaction_can_be_cancelled() -> None:
     scene = Scene()
     producer = scene.cluster.transactional_producer("p")
