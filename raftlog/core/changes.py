@@ -93,10 +93,16 @@ def _check_caught_up(
 
 def caught_up(replica: Replica, progress: Progress) -> bool:
     """True if the follower is heard from and lacks at most one window of flow control: few entries,
-    and all of them are on their way, so that they are few bytes too."""
-    lag = replica.log.commit - progress.match
+    and all of them are on their way, so that they are few bytes too.
+
+    It must also have an entry of this term. A snapshot may be older than that, and a replica that
+    has no more refuses every vote (`Replica.is_joining`).
+    """
+    leader, lag = replica.state, replica.log.commit - progress.match
     return (
-        progress.state is ProgressState.REPLICATE
+        type(leader) is Leader
+        and progress.match >= leader.first_index
+        and progress.state is ProgressState.REPLICATE
         and lag <= replica.timing.max_inflight_messages
         and progress.next > replica.log.commit
         and not heartbeats.silent(replica, progress)
