@@ -17,8 +17,8 @@ WITH_UNIT = re.compile(
 COUNTS = re.compile(
     "descriptor|dev_fd|max_transaction_keys|max_watches|num_records|number|rounds|throughput|"
     "warmup_records|(console|registry|store)_port|"
-    "after|batch|before|broker|clients|count|deliveries|history|iterations|keep|last|lease|limit|"
-    "node_id|nodes|pace|parallel|partitions?|port|processes|rate|replication_factor|revision|"
+    "after|backoff_factor|batch|before|broker|clients|count|deliveries|history|iterations|keep|last|lease|"
+    "limit|node_id|nodes|offsets|pace|parallel|partitions?|port|processes|rate|replication_factor|revision|"
     "seeds?|shift_by|start_offset|successor|times|to_offset|total|workers"
 )
 """Numbers without a unit. A new numeric option gets a type of `cli.input.values`, or is listed."""

@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 from cli.input.values import Seconds
-from cli.shared_options import Command, passed_as
+from cli.shared_options import Command, Number, passed_as
 
 DEFAULTS = {"share.delivery.count.limit": "5", "share.record.lock.duration.ms": "30000"}
 """Those of a new queue, whatever the brokers' are."""
@@ -55,7 +55,7 @@ def settings_options(command: Command) -> Command:
         ),
         click.option(
             "--backoff-factor",
-            type=click.FloatRange(1, 100),
+            type=Number(1, 100),
             help="How many times longer each further pause is. [a new queue: 2]",
         ),
         click.option(
