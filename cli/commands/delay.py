@@ -302,9 +302,15 @@ async def _cancel(
 async def _matching(
     client: Client, room: str, partition: int, offsets: set[int], key: bytes | None
 ) -> list[int]:
-    return [
-        each.offset
-        async for page in delays.waiting(client, room, partition)
-        for each in page
-        if (each.offset in offsets if key is None else each.key == key)
-    ]
+    found: list[int] = []
+
+    def take(page: list[delays.Waiting]) -> bool:
+        found.extend(
+            each.offset
+            for each in page
+            if (each.offset in offsets if key is None else each.key == key)
+        )
+        return True
+
+    await delays.scan(client, room, partition, take)
+    return found

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final, NamedTuple
 
 from cli.errors import AlreadyExists, Failed, NotFound
@@ -193,21 +193,26 @@ def totals(rows: Sequence[dict[str, Any]]) -> dict[str, Any]:
     }
 
 
-async def waiting(
-    client: Client, room: str, partition: int, page_records: int = delays.PAGE_RECORDS
-) -> AsyncGenerator[list[Waiting], None]:
-    """The records of a partition in pages, in the order of their delivery."""
+async def scan(
+    client: Client,
+    room: str,
+    partition: int,
+    take: Callable[[list[Waiting]], bool],
+    page_records: int = delays.PAGE_RECORDS,
+) -> None:
+    """Give `take` the records of a partition in pages, in the order of their delivery, for as long
+    as it returns True."""
     after = (-1, -1)
     while True:
         page = await delays.describe(client, room, partition, page_records, after)
-        yield [
+        records = [
             Waiting(
                 *(each.due_time, room, partition, each.offset, each.key, each.value),
                 [(header.key, header.value) for header in each.headers],
             )
             for each in page.records
         ]
-        if page.after_offset < 0:
+        if not take(records) or page.after_offset < 0:
             return
         after = (page.after_due_time, page.after_offset)
 
@@ -217,15 +222,15 @@ async def next_due(
 ) -> list[Waiting]:
     """The first `limit` records of these partitions of rooms; with `key`, of those that have it."""
     found: list[Waiting] = []
+
+    def take(page: list[Waiting]) -> bool:
+        found.extend(each for each in page if key is None or each.key == key)
+        found[:] = sorted(found, key=lambda each: each[:4])[:limit]
+        return not (page and len(found) == limit and page[-1][:4] >= found[-1][:4])
+
     size = min(limit, delays.PAGE_RECORDS) if key is None else delays.PAGE_RECORDS
     for room, partition in places:
-        pages = waiting(client, room, partition, size)
-        async for page in pages:
-            found += [each for each in page if key is None or each.key == key]
-            found = sorted(found, key=lambda each: each[:4])[:limit]
-            if page and len(found) == limit and page[-1][:4] >= found[-1][:4]:
-                break
-        await pages.aclose()
+        await scan(client, room, partition, take, size)
     return found
 
 

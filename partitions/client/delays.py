@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 from partitions import wire
@@ -30,20 +30,6 @@ async def describe(
         after_offset=after[1],
     )
     return await client.request(Leader(topic, partition), request)
-
-
-async def waiting(
-    client: Client, topic: str, partition: int
-) -> AsyncIterator[wire.describe_delays.WaitingRecord]:
-    """All records that wait in a partition, in the order of their delivery."""
-    after = (-1, -1)
-    while True:
-        page = await describe(client, topic, partition, PAGE_RECORDS, after)
-        for record in page.records:
-            yield record
-        if page.after_offset < 0:
-            return
-        after = (page.after_due_time, page.after_offset)
 
 
 async def cancel(client: Client, topic: str, partition: int, offsets: Sequence[int]) -> list[int]:
