@@ -84,7 +84,7 @@ async def idle(cluster, client):
 @pytest.mark.parametrize(
     ("where", "duty"),
     [
-        ("partitions.replicas.preferred_leaders:PreferredLeaders._transfer", "preferred leaders"),
+        ("partitions.replicas.preferred_leaders._transfer", "preferred leaders"),
         ("partitions.storage.retention.retention_target", "retention"),
         ("partitions.replicas.manager:ReplicaManager.enforce_retention", "retention"),
         ("partitions.replicas.compaction:CompactedPartition.look", "compaction"),

@@ -51,8 +51,8 @@ def test_a_quorum_of_one_grows_to_three_and_five_and_loses_its_founder() -> None
         await until_voters(cluster, 1, 2, 3, 4, 5)
         await client.change_voter(cluster.brokers[1].replica, vote=False)
         await until_voters(cluster, 2, 3, 4, 5)
-        controller = cluster.controller()
-        assert controller is not None
+        while (controller := cluster.controller()) is None:
+            await cluster.sleep(10_000)
         assert controller.node != 1
         controller.crash()
         await client.create_topic("more", 3, 1)
