@@ -123,6 +123,7 @@ def test_every_documented_metric_is_there_while_clients_work(
 ) -> None:
     quorate, cluster = shared_quorate, shared_cluster
     quorate.succeeds("topic", "create", "t", "-p", "6", "-r", "3")
+    quorate.succeeds("delay", "create", "t")
     lines = "\n".join(f"value {n}" for n in range(RECORDS)).encode()
     with scraping(cluster) as sizes:
         quorate.succeeds("produce", "t", stdin=lines)
