@@ -87,6 +87,14 @@ class File(Protocol):
         """Close the file without a sync."""
 
 
+class DirectFile(File, Protocol):
+    """A file that can also be written past the page cache. A FileSystem need not have such."""
+
+    def pwrite_direct(self, buffers: Sequence[Buffer], offset: int) -> None:
+        """Like `pwrite`, but it waits for the disk, and the whole blocks among the bytes do not
+        enter the page cache. They are not durable before a `sync`."""
+
+
 class FileSystem(Protocol):
     """A directory tree. Paths are relative to its root, '/' separated; '..' is refused."""
 

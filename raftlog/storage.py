@@ -120,3 +120,12 @@ class ReferableLog(GroupLog, Protocol):
 
     def pin_end(self) -> FileEnd | None:
         """The file with the newest payloads; None if there is none, or it cannot stay open."""
+
+
+@runtime_checkable
+class DirectLog(ReferableLog, Protocol):
+    """A ReferableLog that may leave the writing of payloads to the sync of their file."""
+
+    def append_direct(self, entries: Sequence[Entry]) -> None:
+        """Like `append`. The caller then syncs the file of `pin_end` soon, and does not expect to
+        read the entries."""

@@ -22,7 +22,7 @@ EVENTS: Final = {
     "Engine.flush": "passes",
     "Links.send_message": "messages",
     **dict.fromkeys(("Mesh.send", "SimMesh.send"), "sends"),
-    **dict.fromkeys(("OsFile.pwrite", "VirtualFile.pwrite"), "writes"),
+    **dict.fromkeys(("OsFile.pwrite", "write_direct", "VirtualFile.pwrite"), "writes"),
     **dict.fromkeys(("OsFile.sync", "VirtualFile.sync"), "syncs"),
 }
 """The functions whose calls are figures of their own. Several messages may share a send."""

@@ -33,12 +33,19 @@ class FaultyFile(OsFile):
         self._notes = UndoLog(notes, self.fileno(), fresh=fresh)
 
     def pwrite(self, buffers: Sequence[Buffer], offset: int) -> None:
+        self._before_write(buffers, offset)
+        super().pwrite(buffers, offset)
+
+    def pwrite_direct(self, buffers: Sequence[Buffer], offset: int) -> None:
+        self._before_write(buffers, offset)
+        super().pwrite_direct(buffers, offset)
+
+    def _before_write(self, buffers: Sequence[Buffer], offset: int) -> None:
         end = offset + sum(map(len, buffers))
         if self._flags[FULL] and end > self.size():
             self._flags[MET + FULL] = 1
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         self._notes.change(offset, end)
-        super().pwrite(buffers, offset)
 
     def truncate(self, size: int) -> None:
         self._notes.change(*sorted((size, self.size())))

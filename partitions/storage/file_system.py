@@ -9,14 +9,21 @@ they affect more than one partition, and after them it is unknown what is durabl
 from __future__ import annotations
 
 import errno
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from threading import Lock
+from typing import Final, cast
 
 from partitions.storage.late_truncation import LateFile, LateTruncations
+from partitions.storage.write_queue import WriteQueue
 from raftlog.disk.access import DENIED, cure
 from raftlog.errors import CorruptLog, Inaccessible
-from raftlog.seams import File, FileSystem
+from raftlog.seams import DirectFile, File, FileSystem
+from raftlog.types import Buffer
+
+CACHED_AFTER_READ: Final = 64
+"""After a read of a file, so many of its large appends go to the page cache: a follower may have
+consumers too."""
 
 _NOT_AS_LEFT = frozenset(
     {
@@ -55,7 +62,16 @@ class PartitionFile:
     and end the process.
     """
 
-    __slots__ = ("_failure", "_file", "_path", "_syncing", "on_truncate", "pwrite")
+    __slots__ = (
+        "_cached_appends",
+        "_failure",
+        "_file",
+        "_path",
+        "_queue",
+        "_syncing",
+        "on_truncate",
+        "pwrite",
+    )
 
     def __init__(self, file: File, path: str) -> None:
         self._file = file
@@ -64,11 +80,31 @@ class PartitionFile:
         self._failure: OSError | None = None
         self.pwrite = file.pwrite
         self.on_truncate: Callable[[str], None] | None = None
+        self._queue: WriteQueue | None = None
+        self._cached_appends = 0
+
+    def queue(self, buffers: Sequence[Buffer], offset: int) -> WriteQueue | None:
+        """Leave an append to the next sync, unless the file is being read or has no direct writes.
+        Returns the queue that has it; None if it was written as usual."""
+        if self._cached_appends or not hasattr(self._file, "pwrite_direct"):
+            self._cached_appends = max(0, self._cached_appends - 1)
+            self.pwrite(buffers, offset)
+            return None
+        if self._queue is None:
+            self._queue = WriteQueue(cast("DirectFile", self._file))
+            self.pwrite = self._queue.pwrite
+        self._queue.add(buffers, offset)
+        return self._queue
 
     def size(self) -> int:
+        queue = self._queue
+        if queue is not None and queue.start < queue.end:
+            return queue.end
         return self._file.size()
 
     def truncate(self, size: int) -> None:
+        if self._queue is not None:
+            self._queue.finish()
         if self.on_truncate is not None:
             self.on_truncate(self._path)
         self._file.truncate(size)
@@ -79,6 +115,8 @@ class PartitionFile:
             if self._failure is not None:
                 raise self._failure
             try:
+                if self._queue is not None:
+                    self._queue.finish()
                 self._file.sync()
             except OSError as error:
                 self._failure = error
@@ -89,6 +127,8 @@ class PartitionFile:
 
     def pread(self, length: int, offset: int) -> bytes:
         """Read bytes; raises CorruptLog instead of OSError."""
+        if self._queue is not None and self._queue.holds(offset + length):
+            self._queue.finish()
         try:
             return self._file.pread(length, offset)
         except OSError as error:
@@ -96,12 +136,17 @@ class PartitionFile:
 
     def pread_nowait(self, length: int, offset: int) -> bytes | None:
         """After an error, a read that waits decides."""
+        self._cached_appends = CACHED_AFTER_READ
+        if self._queue is not None and self._queue.holds(offset + length):
+            return None
         try:
             return self._file.pread_nowait(length, offset)
         except OSError:
             return None
 
     def pread_once(self, length: int, offset: int) -> bytes:
+        if self._queue is not None and self._queue.holds(offset + length):
+            self._queue.finish()
         try:
             return self._file.pread_once(length, offset)
         except OSError as error:
@@ -123,6 +168,14 @@ class PartitionFileSystem:
         self.free_bytes = fs.free_bytes
         self.total_bytes = fs.total_bytes
         self._late: LateTruncations | None = None
+        self.queues: dict[str, WriteQueue] = {}
+        """By path, for the active segments that have had direct writes."""
+
+    def finish_writes(self, path: str) -> None:
+        """Block until another descriptor would see all writes to a file; on any thread."""
+        queue = self.queues.get(path)
+        if queue is not None:
+            queue.finish()
 
     @contextmanager
     def truncating_late(self) -> Iterator[None]:
@@ -139,6 +192,7 @@ class PartitionFileSystem:
             self._late.finish(self._fs.open, under)
 
     def open(self, path: str, *, create: bool = False) -> PartitionFile:
+        self.finish_writes(path)
         try:
             file = self._fs.open(path, create=create)
         except OSError as error:
@@ -149,6 +203,7 @@ class PartitionFileSystem:
         return PartitionFile(file, path)
 
     def try_open(self, path: str) -> PartitionFile:
+        self.finish_writes(path)
         try:
             return PartitionFile(self._fs.try_open(path), path)
         except OSError as error:

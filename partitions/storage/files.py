@@ -111,6 +111,7 @@ class FileCache:
         self._known: OrderedDict[str, None] = OrderedDict()
         if pool is not None:
             pool.on_opened = self._know
+            pool.before_read = self.fs.finish_writes
         self._limits = limits or FileLimits()
         self._open: dict[str, File] = {}
         self._idle: OrderedDict[int, str] = OrderedDict()

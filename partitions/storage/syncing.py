@@ -16,6 +16,7 @@ from struct import error as StructError
 from typing import NamedTuple
 
 from partitions.storage.closed_writes import ClosedWrites
+from partitions.storage.file_system import PartitionFile
 from partitions.storage.files import FileCache
 from partitions.storage.removal import Garbage
 from partitions.storage.segment import Segment
@@ -143,6 +144,21 @@ class SyncState:
             self._referenced = None
         file.pwrite(buffers, position)
 
+    def write_direct(self, path: str, buffers: Sequence[Buffer], position: int) -> None:
+        """Like `write`, for an append whose `pin` is synced next; see `write_queue`."""
+        file = self._dirty.get(path) or self.touch(path, 0)
+        if not position or not isinstance(file, PartitionFile):
+            self.write(path, buffers, position)
+        elif (queue := file.queue(buffers, position)) is not None:
+            self.files.fs.queues[path] = queue
+
+    def finish_writes(self, path: str) -> None:
+        """Block until a file has all that was written, also for other processes."""
+        queue = self.files.fs.queues.get(path)
+        if queue is not None:
+            queue.finish()
+            del self.files.fs.queues[path]
+
     def touch(self, path: str, recent_bytes: int = RECENT_BYTES) -> File:
         """The file at `path`, which the next job will sync; see `FileCache.pin`."""
         file = self._dirty.get(path)
@@ -193,6 +209,7 @@ class SyncState:
 
     def _forget(self, paths: Sequence[str]) -> None:
         for path in paths:
+            self.files.fs.queues.pop(path, None)
             file = self._dirty.pop(path, None)
             if file is not None:
                 self.files.release(file)

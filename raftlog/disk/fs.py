@@ -18,6 +18,7 @@ from raftlog.disk.access import explain
 from raftlog.errors import DiskFailed
 from raftlog.seams import FileSystem
 from raftlog.system import VECTORS_MAX, write_at
+from raftlog.system.direct_writes import write_direct
 from raftlog.system.page_cache import CachedReader, uncached
 from raftlog.types import Buffer
 
@@ -71,6 +72,16 @@ class OsFile:
         except OSError as error:
             explain(error, self.path)
             raise
+
+    def pwrite_direct(self, buffers: Sequence[Buffer], offset: int) -> None:
+        """Like `pwrite`, past the page cache where that is possible; `raftlog.seams.DirectFile`."""
+        try:
+            if self._syncs and write_direct(self._fd, self.path, buffers, offset):
+                return
+        except OSError as error:
+            explain(error, self.path)
+            raise
+        self.pwrite(buffers, offset)
 
     def _write_slice(self, buffers: Sequence[Buffer], offset: int) -> int:
         rest = [memoryview(buffer) for buffer in buffers if len(buffer)]

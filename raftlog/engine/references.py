@@ -16,8 +16,8 @@ from typing import TypeGuard
 
 from raftlog.engine.group import Group
 from raftlog.ready import Ready
-from raftlog.storage import FileEnd, GroupLog, ReferableLog
-from raftlog.types import Entry, EntryKind
+from raftlog.storage import DirectLog, FileEnd, GroupLog, ReferableLog
+from raftlog.types import Entry, EntryKind, Role
 from raftlog.wal.wal import PART_BYTES, Wal
 
 PARALLEL_SYNCS = 8
@@ -37,6 +37,7 @@ class References:
         self._wal = wal
         self._checkpoint = checkpoint
         self._referable: dict[type, bool] = {}
+        self._direct: dict[type, bool] = {}
 
     def stage(self, group: Group, ready: Ready) -> None:
         """Stage the entries. For references they are first appended to the group's log, and
@@ -45,7 +46,11 @@ class References:
         if self.min_bytes and self._pays(group, ready):
             log = group.log
             if self._is_referable(log) and self._has_checkpoint(group):
-                log.append(entries)
+                # A leader's consumers and lagging followers read what it has just written.
+                if group.node.role is Role.FOLLOWER and self._is_direct(log):
+                    log.append_direct(entries)
+                else:
+                    log.append(entries)
                 group.appended = ready.number
                 end = log.pin_end()
         if end is None:
@@ -58,6 +63,11 @@ class References:
         if type(log) not in self._referable:
             self._referable[type(log)] = isinstance(log, ReferableLog)
         return self._referable[type(log)]
+
+    def _is_direct(self, log: ReferableLog) -> TypeGuard[DirectLog]:
+        if type(log) not in self._direct:
+            self._direct[type(log)] = isinstance(log, DirectLog)
+        return self._direct[type(log)]
 
     def _pays(self, group: Group, ready: Ready) -> bool:
         size = 0

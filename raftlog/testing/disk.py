@@ -16,7 +16,8 @@ seed and calls give the same disk:
 `kill()` ends the process only: everything stays as the page cache shows it, still at risk.
 Files opened before a crash or kill refuse every use.
 
-All pages are in the page cache, until `evict()` makes them cold. Writes and reads warm them.
+All pages are in the page cache, until `evict()` makes them cold. Reads warm them, and so do
+all but direct writes.
 """
 
 from __future__ import annotations
@@ -102,6 +103,14 @@ class VirtualFile:
         disk.calls += 1
         if disk.calls == disk.cut_at_call:
             disk.cut("write")
+
+    def pwrite_direct(self, buffers: Sequence[Buffer], offset: int) -> None:
+        """Write, and make the whole pages cold. They are at risk like others: a disk has a cache
+        too, and the file's size is not durable."""
+        self.pwrite(buffers, offset)
+        page_bytes, end = self._disk.page_bytes, offset + sum(map(len, buffers))
+        self._inode.cold.update(range(-(-offset // page_bytes), end // page_bytes))
+        self._disk.direct_bytes += end - offset
 
     def _write_within_capacity(self, data: Buffer, offset: int) -> None:
         grown = max(0, offset + len(data) - len(self._inode.content))
@@ -202,6 +211,8 @@ class VirtualDisk:
         self.calls = 0
         self.syncs = 0
         self.written_bytes = 0
+        self.direct_bytes = 0
+        """The part of them that was given to `pwrite_direct`."""
         self.wall_ms: Callable[[], int] = int
         """The clock for `modified_ms`; always 0 unless it is set."""
         self.capacity_bytes: int | None = None

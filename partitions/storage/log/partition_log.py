@@ -62,6 +62,10 @@ POINTS_PER_RECORD = 64
 ABORTED_PER_TURN = 2000
 UNSAVED_TIERING_MAX = 64
 """Entries about the remote tier after which a manifest is due, so that they leave memory."""
+DIRECT_BYTES_MIN = 256 * 1024
+"""A smaller append is no cheaper without the page cache."""
+DIRECT_ROOM_BYTES = 64 * 1024 * 1024
+"""Near the end of a segment nothing is queued, so that its seal finds no write to wait for."""
 _DATA = EntryKind.DATA
 
 
@@ -426,7 +430,7 @@ class PartitionLog:
 
     # --- appends
 
-    def append(self, entries: Sequence[Entry]) -> None:
+    def append(self, entries: Sequence[Entry], *, may_queue: bool = False) -> None:
         """Append entries, with one write to the segment and at most one to the sidecar.
 
         Raises CorruptLog if an entry does not continue the log or does not match its batch: this
@@ -449,7 +453,7 @@ class PartitionLog:
                 if (latest < header.base_timestamp or latest < 0) and hides_time(header):
                     latest = latest_timestamp(entry.payload, header)
                 if self._must_roll(active, entry, latest):
-                    self._write(active, written, data, side)
+                    self._write(active, written, data, side, False)
                     active, data, side, written = self._roll(), [], [], 0
                 if entry.term != self._runs.last_term:
                     side.append(self._new_term(entry))
@@ -461,7 +465,16 @@ class PartitionLog:
                     active.tables.add(record)
             else:
                 side.append(self._zero(active, entry))
-        self._write(active, written, data, side)
+        is_direct = (
+            may_queue
+            and written + DIRECT_BYTES_MIN <= active.size
+            and active.size + DIRECT_ROOM_BYTES <= self.config.segment_bytes
+        )
+        self._write(active, written, data, side, is_direct)
+
+    def append_direct(self, entries: Sequence[Entry]) -> None:
+        """See `raftlog.storage.DirectLog`."""
+        self.append(entries, may_queue=True)
 
     def _checked_header(self, entry: Entry) -> BatchHeader:
         if len(entry.payload) < 61:
@@ -513,11 +526,19 @@ class PartitionLog:
         return zero
 
     def _write(
-        self, active: Segment, position: int, data: list[Buffer], side: list[Record]
+        self,
+        active: Segment,
+        position: int,
+        data: list[Buffer],
+        side: list[Record],
+        is_direct: bool,
     ) -> None:
         if data:
             self._unsaved_bytes += active.size - position
-            self.sync.write(active.log_path, data, position)
+            if is_direct:
+                self.sync.write_direct(active.log_path, data, position)
+            else:
+                self.sync.write(active.log_path, data, position)
             if not position and self._may_save_times(active):
                 side.append(Times(active.max_timestamp, b""))
                 active.times_saved = True
@@ -543,6 +564,7 @@ class PartitionLog:
     def _roll(self) -> Segment:
         """Seal the active segment and open the next; both are synced by the next sync job."""
         old = self._segments[-1]
+        self.sync.finish_writes(old.log_path)  # other processes read sealed segments
         points = [old.tables.take_points()] if old.tables.unsaved_points else []
         self._write_sidecar(old, [*points, old.seal()])
         old.tables.close_page(old.side_size)

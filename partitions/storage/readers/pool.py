@@ -60,9 +60,12 @@ class ReadCounters:
 class _Job:
     """Reads a block on a thread."""
 
-    __slots__ = ("_fs", "_once", "_place", "data", "was_cold")
+    __slots__ = ("_before", "_fs", "_once", "_place", "data", "was_cold")
 
-    def __init__(self, fs: FileSystem, block: Block, *, once: bool) -> None:
+    def __init__(
+        self, fs: FileSystem, block: Block, before: Callable[[str], None], *, once: bool
+    ) -> None:
+        self._before = before
         self._fs = fs
         self._place = block.path, block.size, block.position
         self._once = once
@@ -71,6 +74,7 @@ class _Job:
 
     def __call__(self) -> None:
         path, length, position = self._place
+        self._before(path)
         with closing(self._fs.try_open(path)) as file:
             data = file.pread_nowait(length, position)  # the newest data stays in the page cache
             if data is None:
@@ -92,6 +96,8 @@ class ReadPool:
         """The blocks that the current operation has read from; `FileCache.nowait` clears it."""
         self.on_opened: Callable[[str], None] = lambda path: None
         """Called with the path of a file that a thread has read."""
+        self.before_read: Callable[[str], None] = lambda path: None
+        """Called on the thread, with the path of the file that it is about to read."""
         self._fs = fs
         self._reactor = reactor
         self._chunk_bytes = self.limits.chunk_bytes
@@ -280,7 +286,12 @@ class ReadPool:
         self.running += 1
         self.buffer.size += block.size
         is_much = block.run + block.stop - block.first >= RUN_CHUNKS
-        job = _Job(self._fs, block, once=is_much and not self.buffer.was_read_before(block))
+        job = _Job(
+            self._fs,
+            block,
+            self.before_read,
+            once=is_much and not self.buffer.was_read_before(block),
+        )
         self._reactor.offload_read(job, partial(self._finished, block, job))
 
     def _finished(self, block: Block, job: _Job, error: BaseException | None) -> None:

@@ -44,7 +44,8 @@ def change(file: OsFile, random: Random) -> None:
         file.truncate(random.randrange(SIZE))
         return
     data = random.randbytes(random.choice((10, PAGE_BYTES, SIZE)))
-    file.pwrite([data[:5], data[5:]], random.randrange(SIZE))
+    write = file.pwrite_direct if data[0] % 2 else file.pwrite
+    write([data[:5], data[5:]], random.randrange(SIZE))
 
 
 @pytest.mark.parametrize("seed", range(20))

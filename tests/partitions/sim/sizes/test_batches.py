@@ -21,6 +21,7 @@ from partitions.storage import closed_writes, reading, segment, syncing, time_ch
 from partitions.storage.compaction import index as compacted_index
 from partitions.storage.compaction import reading as compaction_reading
 from partitions.storage.compaction import writing as compaction_writing
+from partitions.storage.log import partition_log
 from partitions.storage.readers import budget
 from partitions.storage.readers.pool import ReadLimits
 from partitions.storage.remote import index as remote_index
@@ -64,6 +65,7 @@ THRESHOLDS = sorted(
         recompression.EXPANDED_BYTES_MAX,
         SCANNED_BYTES_MAX,
         segment.CHUNK_BYTES,
+        partition_log.DIRECT_BYTES_MIN,
         syncing.RECENT_BYTES,
         closed_writes.READ_BYTES,
         time_check.STEP_BYTES,

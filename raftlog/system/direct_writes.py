@@ -1,0 +1,83 @@
+"""Writes that bypass the page cache, where the system and the file system have O_DIRECT.
+
+Only whole blocks go that way. The bytes before the first and after the last of them go through the
+page cache, so nothing is padded and no page is written both ways.
+"""
+
+from __future__ import annotations
+
+import errno
+import mmap
+import os
+from collections import deque
+from collections.abc import Sequence
+from typing import Final
+
+from raftlog.types import Buffer
+
+BLOCK_BYTES: Final = max(4096, mmap.PAGESIZE)
+BUFFER_BYTES: Final = 1024 * 1024
+"""The kernel wants aligned memory, so the bytes are copied to a buffer of this size."""
+BUFFERS_KEPT: Final = 4
+_buffers: Final[deque[memoryview]] = deque(maxlen=BUFFERS_KEPT)
+
+
+def write_direct(descriptor: int, path: str, buffers: Sequence[Buffer], offset: int) -> bool:
+    """Write at `offset` of the open file, and wait for the device. It still needs a sync.
+
+    Returns False if that is not possible now: the caller then writes all of it as usual. The mode
+    belongs to a descriptor, which other threads may be using, so `path` is opened again.
+    """
+    try:
+        direct = os.open(path, os.O_WRONLY | os.O_CLOEXEC | os.O_NONBLOCK | getattr(os, "O_DIRECT"))  # noqa: B009
+    except (AttributeError, OSError):
+        return False
+    try:
+        if not os.path.sameopenfile(descriptor, direct):
+            return False
+        try:
+            aligned = _buffers.pop()
+        except IndexError:
+            aligned = memoryview(mmap.mmap(-1, BUFFER_BYTES, mmap.MAP_PRIVATE))
+        is_written = _copy_and_write(descriptor, direct, aligned, buffers, offset)
+        _buffers.append(aligned)
+        return is_written
+    except OSError as error:
+        if error.errno not in (errno.EINVAL, errno.ENOMEM):
+            raise
+        return False
+    finally:
+        os.close(direct)
+
+
+def _copy_and_write(
+    cached: int, direct: int, aligned: memoryview, buffers: Sequence[Buffer], offset: int
+) -> bool:
+    start = end = offset % BLOCK_BYTES
+    position = offset - start
+    for buffer in buffers:
+        rest = memoryview(buffer)
+        while rest:
+            count = min(len(rest), len(aligned) - end)
+            aligned[end : end + count] = rest[:count]
+            rest, end = rest[count:], end + count
+            if end == len(aligned):
+                if not _write(cached, direct, aligned[start:], position + start):
+                    return False
+                position, start, end = position + end, 0, 0
+    return _write(cached, direct, aligned[start:end], position + start)
+
+
+def _write(cached: int, direct: int, data: memoryview, offset: int) -> bool:
+    """Returns False if the kernel has taken only a part."""
+    first = min(-offset % BLOCK_BYTES, len(data))
+    last = len(data) - (len(data) - first) % BLOCK_BYTES
+    return all(
+        os.pwrite(descriptor, data[low:high], offset + low) == high - low
+        for descriptor, low, high in (
+            (cached, 0, first),
+            (direct, first, last),
+            (cached, last, len(data)),
+        )
+        if low < high
+    )
