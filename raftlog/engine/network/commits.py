@@ -45,6 +45,8 @@ class CommitNotices:
         if self._sent:
             return []
         self._sequence = sequence
+        if not self._due:
+            self._due.clear()  # iterating takes time for each key that a dict has had
         for group_id in list(islice(self._due, COMMITS_MAX)):
             del self._due[group_id]
             group = groups.get(group_id)

@@ -29,6 +29,9 @@ ADDITIONS_MAX = 2_000
 """Groups added by one heartbeat; the others are added by the next ones."""
 COMMITS_MAX = 1_000
 """The same for commit indexes."""
+REMOVALS_MAX = 65_535
+"""Groups that one heartbeat removes, or one answer refuses: as many as the frames can count. With
+more, the list starts over, and all its groups have to wake."""
 
 _FRESH, _HAS_COMMITS = 1, 2
 _HEAD = struct.Struct("<QBIQHH")

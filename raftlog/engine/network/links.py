@@ -31,7 +31,8 @@ STOPPED_FACTOR = 10
 connection would only add work for a process that is late."""
 MANY_GROUPS = 256
 """With so many groups, leaders are told which followers have no connection, and hibernate without
-them. Otherwise each would keep a timer for heartbeats that are dropped."""
+them. Otherwise each would keep a timer for heartbeats that are dropped. And the lists of covered
+groups do not start over for a difference that a refusal settles: that would wake all of them."""
 
 
 class Traffic:
@@ -278,7 +279,10 @@ class Links:
             self.send_frame(replica.node, frames.HEARTBEAT_REPLY, [reply])
         else:
             before = peer.answered_last
-            woken = peer.answered(*decode_reply(body), self._groups, now)
+            sequence, agrees, refused = decode_reply(body)
+            if refused and len(self._groups) >= MANY_GROUPS:
+                peer.outdated_until = peer.sequence
+            woken = peer.answered(sequence, agrees, refused, self._groups, now)
             if peer.answered_last != before:
                 self.traffic[replica.node].round_trip_us.add(now - peer.answered_us)
         for group in woken:
@@ -352,7 +356,8 @@ class Links:
         self._reach.called.discard(group.id)
         for peer in self._peers.values():
             peer.stopped_leading(group)
-            peer.follows.discard(group.id)
+            if peer.follows.discard(group.id) and len(self._groups) >= MANY_GROUPS:
+                peer.refused.append(group.id)  # its leader may remove it later
 
     def retire(self, group: Group) -> None:
         """The group is offline here: end its covering in both directions.

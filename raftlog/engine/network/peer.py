@@ -8,7 +8,7 @@ from itertools import islice
 
 from raftlog.engine.group import Group
 from raftlog.engine.network.commits import CommitNotices
-from raftlog.engine.network.heartbeats import ADDITIONS_MAX, CoveredSet, PeerHeartbeat
+from raftlog.engine.network.heartbeats import ADDITIONS_MAX, REMOVALS_MAX, CoveredSet, PeerHeartbeat
 from raftlog.errors import CorruptLog
 from raftlog.types import ReplicaId, Role
 
@@ -34,6 +34,7 @@ class Peer:
         "heard_us",
         "leads",
         "offline",
+        "outdated_until",
         "refused",
         "removed",
         "replica",
@@ -53,6 +54,8 @@ class Peer:
         self.sequence = 0
         self.fresh_from = 1
         """First heartbeat since the lists were last reset; answers to older ones are ignored."""
+        self.outdated_until = 0
+        """The last heartbeat whose digest may include groups that the peer had refused already."""
         self.acked_us = 0
         self.heard_us = 0
         self.unheard = 0
@@ -107,10 +110,13 @@ class Peer:
 
     def next_heartbeat(self, groups: dict[int, Group], now_us: int) -> PeerHeartbeat:
         """The next heartbeat, which covers all groups that can be covered."""
-        if len(self.removed) > ADDITIONS_MAX:
-            self.uncover_led(groups)
+        if len(self.removed) > REMOVALS_MAX:
+            for woken in self.uncover_led(groups):
+                woken.mark_dirty()
         added: list[tuple[int, int]] = []
         has_more = len(self.candidates) > ADDITIONS_MAX
+        if not self.candidates:
+            self.candidates.clear()  # iterating takes time for each key that a dict has had
         for group in list(islice(self.candidates.values(), ADDITIONS_MAX)):
             node = group.node
             if node.is_known_to(self.replica) or node.coverable(self.replica):
@@ -139,7 +145,7 @@ class Peer:
             self.answered_last, self.answered_us = self.sent.popleft()
         if sequence < self.fresh_from:
             return []
-        if not agrees:
+        if not agrees and sequence > self.outdated_until:
             return self.uncover_led(groups)
         woken = []
         for group_id in refused:
@@ -204,7 +210,7 @@ class Peer:
         agrees = bool(refused) or (
             beat.count == len(self.follows.terms) and beat.digest == self.follows.digest
         )
-        return agrees, refused[:ADDITIONS_MAX], woken
+        return agrees, refused[:REMOVALS_MAX], woken
 
     def _learn(self, group: Group, term: int, commit: int, now: int) -> bool:
         """Take a commit index; False if it is no news. If that fails, the group is uncovered, so

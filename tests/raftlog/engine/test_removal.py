@@ -7,6 +7,7 @@ from functools import partial
 import pytest
 
 from raftlog.engine import Outcome
+from raftlog.engine.network import links, peer
 from raftlog.ready import Ready, SoftState
 from raftlog.types import EntryKind, Role
 from tests.raftlog.engine.rig import TIMING, Node, Rig
@@ -187,3 +188,36 @@ def test_done_means_in_the_log_whatever_crashes_and_cuts_happen(seed: int) -> No
     writer.wait()
     everywhere(rig, writer)
     assert len(writer.unknown) >= 20
+
+
+def woken_by_removals(monkeypatch, first_leads: bool, pause_us: int = 0) -> bool:
+    """One node removes most groups before the others. Does one of the remaining groups wake?"""
+    monkeypatch.setattr(links, "MANY_GROUPS", 1)
+    monkeypatch.setattr(peer, "ADDITIONS_MAX", 2)
+    rig = Rig(1, groups=24)
+    rig.run(5.0)
+    first, woken = rig.nodes[0], False
+    removed = [each for each in rig.group_ids[6:] if (rig.leader(each) is first) == first_leads]
+    kept = {each: rig.leader(each) for each in rig.group_ids[:6]}
+    first.process.pause(rig.reactor.now_us() + pause_us)
+    for node in rig.nodes:
+        for group in removed:
+            node.engine.remove_group(group)
+        for _ in range(20 if node is first else 50):
+            rig.run(0.01)
+            due = [group for each in rig.nodes for group in each.engine._schedule._deadlines.due]
+            woken |= any(group.id in kept for group in due)
+    assert {each: rig.leader(each) for each in kept} == kept
+    assert [node.engine.statistics().scheduled for node in rig.nodes] == [0, 0, 0]
+    return woken
+
+
+@pytest.mark.parametrize(("first_leads", "pause_us"), [(True, 0), (False, 0), (False, 150_000)])
+def test_the_removal_of_groups_wakes_no_others(monkeypatch, first_leads, pause_us) -> None:
+    """After a pause, several heartbeats are answered before the leader reads the first answer."""
+    assert not woken_by_removals(monkeypatch, first_leads, pause_us)
+
+
+def test_more_removals_than_a_heartbeat_can_name_cost_no_leadership(monkeypatch) -> None:
+    monkeypatch.setattr(peer, "REMOVALS_MAX", 2)
+    assert woken_by_removals(monkeypatch, True)
