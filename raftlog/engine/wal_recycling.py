@@ -26,6 +26,9 @@ START_US_EACH = 3_000
 """It puts them off by this time for each, or until the write-ahead log moves to another part."""
 START_PARTS_MAX = 2
 """Nor does it wait with more old parts: a process that always ends early would pile them up."""
+GROUPS_PER_STEP = 256
+"""The groups of a part are synced and carried forward so many at a time. Tens of thousands at once
+would block the event loop for longer than an election time-out."""
 
 
 class _Capture(NamedTuple):
@@ -72,12 +75,14 @@ class WalRecycler:
         """Retire the oldest part that is complete; if there is none, allocate missing spares."""
         if self._busy:
             return
+        stay = self._wal.parts_for_groups
         parts = self._wal.retirable()
-        part = next(parts, None)
+        part = None if stay and self._wal.statistics().parts <= 1 + stay else next(parts, None)
         is_starting, self._is_starting = self._is_starting, False
         if part is not None:
             logs = len(part.dirty)
-            if is_starting and logs >= START_LOGS_MIN and 1 + len(list(parts)) <= START_PARTS_MAX:
+            may_wait = is_starting and logs >= START_LOGS_MIN
+            if may_wait and 1 + len(list(parts)) <= START_PARTS_MAX + stay:
                 due_us = self._reactor.now_us() + START_US_EACH * logs
                 self._reactor.call_at(due_us, partial(self._after_durable, self._work))
             else:
@@ -125,9 +130,11 @@ class WalRecycler:
         group.syncs_running += 1
         return _Capture(group, checkpoint, group.truncations), self._counted(group, job)
 
-    def _retire(self, part: RetirablePart) -> None:
+    def _retire(self, part: RetirablePart, start: int = 0) -> None:
+        """Sync and carry forward the part's groups from `start` on, and then recycle it."""
         self._busy = True
-        found = [self._capture(self._groups[g]) for g in part.dirty if g in self._groups]
+        end = start + GROUPS_PER_STEP
+        found = [self._capture(self._groups[g]) for g in part.dirty[start:end] if g in self._groups]
         pairs = [pair for pair in found if pair is not None]
 
         damaged: list[tuple[Group, CorruptLog]] = []
@@ -147,6 +154,10 @@ class WalRecycler:
                 self._take_offline(group, str(corrupt))
             for capture, _ in pairs:
                 self._stage(capture)
+            if end < max(len(part.dirty), len(part.held)):
+                self._wal.carry_forward(part.sequence, part.held[start:end])
+                self._after_durable(partial(self._retire, part, end))
+                return
             self._wal.carry_forward(part.sequence)
             self._after_durable(lambda: self._recycle(part))
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Sequence
 
 from raftlog.wal.state import DROPPED, NOT_RECORDED, Fact, GroupState, Part, PendingChange
 
@@ -56,9 +57,10 @@ class PartContents:
             and groups[group].held[Fact.OFFLINE] == NOT_RECORDED
         )
 
-    def held(self, part: Part) -> list[GroupState]:
+    def held(self, part: Part, among: Sequence[int] | None = None) -> list[GroupState]:
         """Groups for which `part`, or an older one, holds the only durable record of a fact."""
-        return [state for _, state in sorted(self.groups.items()) if state.held_in(part)]
+        states = map(self.groups.get, sorted(self.groups) if among is None else among)
+        return [state for state in states if state is not None and state.held_in(part)]
 
     def part(self, sequence: int) -> Part:
         """The live part `sequence`; KeyError when there is none."""

@@ -79,6 +79,10 @@ OFFLINE_REASON_MAX: Final = 1000
 """Length limit, in characters, of the recorded reason for going offline."""
 _ENTRY: Final = int(RecordKind.ENTRY)
 _pack_row: Final = ROW.pack
+GROUP_BYTES: Final = 1024
+"""About twice the most that `carry_forward` writes for a partition."""
+FEW_GROUPS: Final = 256
+"""The records of fewer groups fit easily into the smallest part that a broker allows."""
 
 
 class Wal:
@@ -436,9 +440,10 @@ class Wal:
         )
         self._changes.append(PendingChange(state, Fact.CHECKPOINT, state.trusted))
 
-    def carry_forward(self, sequence: int) -> None:
-        """Stage again all records except entries that only part `sequence` or older parts hold."""
-        for state in self._contents.held(self._contents.part(sequence)):
+    def carry_forward(self, sequence: int, groups: Sequence[int] | None = None) -> None:
+        """Stage again all records except entries that only part `sequence` or older parts hold:
+        those of `groups`, or of all."""
+        for state in self._contents.held(self._contents.part(sequence), groups):
             if state.group in self._open:
                 self._stage_creation(state)
                 self._stage_hard_state(state)
@@ -636,6 +641,13 @@ class Wal:
             raise ValueError(f"round {round_number} is not durable, {self._durable} is the last")
 
     # Recycling ------------------------------------------------------------------------
+
+    @property
+    def parts_for_groups(self) -> int:
+        """The complete parts that should stay. With fewer, the records that are carried forward
+        could fill each new part, and the recycling would never end."""
+        groups = len(self._open)
+        return 0 if groups < FEW_GROUPS else groups * GROUP_BYTES // self._part_bytes
 
     def retirable(self) -> Iterator[RetirablePart]:
         """Parts that are complete and durable, oldest first. Each costs time per group."""

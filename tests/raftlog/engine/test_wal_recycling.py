@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+from collections import Counter
 from collections.abc import Sequence
 
 import pytest
@@ -10,6 +11,7 @@ import pytest
 from raftlog.engine import wal_recycling
 from raftlog.testing.disk import VirtualFile
 from raftlog.types import Buffer, EntryKind
+from raftlog.wal.wal import Wal
 from tests.raftlog.engine.rig import Rig
 from tests.raftlog.engine.test_engine import Writer
 from tests.raftlog.engine.test_offline import roll
@@ -79,3 +81,44 @@ def test_a_full_part_ends_the_wait(monkeypatch: pytest.MonkeyPatch) -> None:
     rig.run(0.5)
     assert node.engine.wal.statistics().parts == 1
     assert rig.reactor.now_us() < began_us + 2_000_000
+
+
+def test_groups_whose_records_fill_several_parts_are_not_carried_forward_for_ever() -> None:
+    rig = Rig(1, nodes=1, groups=300, part_bytes=1 << 14)
+    node = rig.wait_leader()
+    wal = node.engine.wal
+    for _ in range(50):
+        before = wal.statistics().rolls
+        node.group(1).propose(EntryKind.DATA, 1, bytes(1 << 12))
+        for _ in range(10):
+            rig.run(0.02)
+            assert wal.statistics().rolls < before + 20
+    assert wal.statistics().parts <= wal.parts_for_groups + 1 < wal.statistics().rolls
+
+
+def test_a_part_is_retired_a_few_groups_at_a_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(wal_recycling, "GROUPS_PER_STEP", 3)
+    rig = Rig(1, nodes=1, groups=10)
+    rig.run(1.0)
+    writers = [Writer(rig, group) for group in rig.group_ids]
+    for writer in writers:
+        writer.write(2)
+        writer.wait()
+    synced, carried = Counter(), Counter()
+    count_by_round(monkeypatch, "stage_checkpoint", synced)
+    count_by_round(monkeypatch, "_stage_creation", carried)
+    restart(rig)
+    assert rig.nodes[0].engine.wal.statistics().parts == 1
+    assert list(synced.values()) == list(carried.values()) == [3, 3, 3, 1]
+    restart(rig)
+    assert [len(app.payloads) for app in rig.nodes[0].apps.values()] == [2] * 10
+
+
+def count_by_round(monkeypatch: pytest.MonkeyPatch, name: str, counts: Counter) -> None:
+    really = getattr(Wal, name)
+
+    def counting(wal, *args):
+        counts[wal.last_round] += 1
+        really(wal, *args)
+
+    monkeypatch.setattr(Wal, name, counting)
