@@ -16,26 +16,31 @@ send the same requests.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
-from typing import NamedTuple
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from typing import NamedTuple, TypeAlias
 
 from metadata.cluster.decisions.topics import name_fault
 from metadata.cluster.image import Broker, MetadataImage, Partition, Topic
 from metadata.cluster.leaders import Leader
 from partitions.api.discovery.leader_guesses import LeaderGuesses
+from partitions.api.discovery.metadata_cache import encode
+from partitions.api.discovery.metadata_queue import Steps
 from partitions.api.discovery.services import DiscoveryServices
 from partitions.api.framework.authorization import NOT_ASKED
-from partitions.api.framework.context import EncodedBody, RequestContext
+from partitions.api.framework.context import CancellablePending, EncodedBody, RequestContext
 from partitions.api.framework.leadership import endpoint
 from partitions.api.framework.topic_creation import new_topic
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import INTERNAL_TOPICS
 from partitions.security import CLUSTER, Operation, topic_resource
 from partitions.wire import metadata as schema
+from raftlog.time_slices import slices
 
 NO_NODE = -1
 CACHED_NAMES_MAX = 100
 """Requests that name more topics are not cached (requests for all topics are)."""
+PARTITIONS_PER_PASS = 2_000
+"""A response with more is made over several passes of the event loop."""
 NO_ID = bytes(16)
 LISTENER_NOT_FOUND_VERSION = 6
 TOPIC_ID_VERSION = 12
@@ -44,6 +49,7 @@ TOPIC_ID_VERSION = 12
 _Broker = schema.MetadataResponseBroker
 _Topic = schema.MetadataResponseTopic
 _Wanted = schema.MetadataRequestTopic
+_Answer: TypeAlias = EncodedBody | CancellablePending[EncodedBody]
 AUTO_CREATE_MAX = 100
 """Topics that one Metadata request may create."""
 
@@ -90,6 +96,7 @@ class _View:
     __slots__ = (
         "_context",
         "_controller",
+        "_empty",
         "_guesses",
         "_image",
         "_live",
@@ -117,6 +124,8 @@ class _View:
         self._live = services.leadership.live_replicas()
         self.brokers = broker_list(self._image, context.listener)
         self._controller = controller_node(services, self.brokers)
+        self._empty: list[tuple[Topic, list[schema.MetadataResponsePartition]]] = []
+        """The topics whose partitions are not added yet."""
 
     def allowed(self, name: str) -> bool:
         """May the client describe the topic?"""
@@ -124,10 +133,10 @@ class _View:
             self._context, Operation.DESCRIBE, topic_resource(name)
         )
 
-    def all_topics(self) -> list[_Topic]:
+    def all_topics(self) -> Iterable[_Topic]:
         """Every topic that the client may describe, sorted by name."""
         topics = [topic for name, topic in sorted(self._named()) if name not in self._unfinished]
-        return [self.topic(topic) for topic in topics if self.allowed(topic.name)]
+        return (self.topic(topic) for topic in topics if self.allowed(topic.name))
 
     def _named(self) -> list[tuple[str, Topic]]:
         return [(topic.name, topic) for topic in self._image.topics.values()]
@@ -166,8 +175,9 @@ class _View:
         return self.topic(topic)
 
     def topic(self, topic: Topic) -> _Topic:
-        """A topic that exists."""
-        partitions = [self._partition(n, p) for n, p in enumerate(topic.partitions)]
+        """A topic that exists. It has no partitions before `add_partitions`."""
+        partitions: list[schema.MetadataResponsePartition] = []
+        self._empty.append((topic, partitions))
         return _Topic(
             error_code=0,
             name=topic.name,
@@ -176,6 +186,13 @@ class _View:
             partitions=partitions,
             topic_authorized_operations=self._operations_on(topic.name),
         )
+
+    def add_partitions(self) -> Iterator[None]:
+        """Complete the topics. Yields after each partition."""
+        for topic, partitions in self._empty:
+            for number, partition in enumerate(topic.partitions):
+                partitions.append(self._partition(number, partition))
+                yield
 
     def _partition(self, number: int, partition: Partition) -> schema.MetadataResponsePartition:
         state = self._services.leadership.partition_state(self._live, partition)
@@ -245,7 +262,7 @@ class Operations(NamedTuple):
 
 def handle(
     services: DiscoveryServices, context: RequestContext, request: schema.MetadataRequest
-) -> schema.MetadataResponse | EncodedBody:
+) -> _Answer:
     """Answer from the image, and create missing topics if the client may."""
     wanted = _asked_topics(context, request)
     operations = Operations(
@@ -258,7 +275,7 @@ def handle(
     if creatable:
         topics = [new_topic(name) for name in creatable]
         services.auto_creation.begin(topics, context)
-    return _answer(services, context, wanted, operations, refused)
+    return _Question(services, context, wanted, operations, refused).answer()
 
 
 class Missing(NamedTuple):
@@ -306,36 +323,83 @@ def _asked_topics(context: RequestContext, request: schema.MetadataRequest) -> l
     return list({(item.name, item.topic_id): item for item in topics}.values())
 
 
-def _answer(
-    services: DiscoveryServices,
-    context: RequestContext,
-    wanted: list[_Wanted] | None,
-    operations: Operations,
-    refused: frozenset[str],
-) -> schema.MetadataResponse | EncodedBody:
-    """`refused`: topics that do not exist, and that the client may not create."""
-    guesses, unfinished = LeaderGuesses(services), services.unfinished_topics()
+class _Question(NamedTuple):
+    """What a request asks for."""
 
-    def make() -> schema.MetadataResponse:
-        view = _View(services, context, guesses, unfinished, operations.topics)
-        if wanted is None:
-            return view.response(view.all_topics(), operations.cluster)
-        topics = [
+    services: DiscoveryServices
+    context: RequestContext
+    wanted: list[_Wanted] | None
+    operations: Operations
+    refused: frozenset[str]
+    """Topics that do not exist, and that the client may not create."""
+
+    def answer(self) -> _Answer:
+        """At once, unless the response is large and has to be made."""
+        services, key = self.services, self._key()
+        guesses, unfinished = LeaderGuesses(services), services.unfinished_topics()
+        generation = self._generation(guesses, unfinished)
+        if (kept := services.metadata_cache.find(generation, key)) is not None:
+            return kept
+        if self._is_large():
+            return services.metadata_queue.add(services.reactor, key, self._steps())
+        view = _View(services, self.context, guesses, unfinished, self.operations.topics)
+        topics = list(self._topics(view))
+        for _ in view.add_partitions():
+            pass
+        return self._encoded(generation, view.response(topics, self.operations.cluster))
+
+    def _steps(self) -> Steps:
+        """The response has the image of the first step, and each partition's latest leader."""
+        services = self.services
+        guesses, unfinished = LeaderGuesses(services), services.unfinished_topics()
+        generation = self._generation(guesses, unfinished)
+        if (kept := services.metadata_cache.find(generation, self._key())) is not None:
+            return kept
+        view = _View(services, self.context, guesses, unfinished, self.operations.topics)
+        topics: list[_Topic] = []
+        for some in slices(self._topics(view), PARTITIONS_PER_PASS):
+            topics += some
+            yield
+        for _ in slices(view.add_partitions(), PARTITIONS_PER_PASS):
+            yield
+        return self._encoded(generation, view.response(topics, self.operations.cluster))
+
+    def _key(self) -> Hashable:
+        context, wanted = self.context, self.wanted
+        asked = None if wanted is None else tuple([(w.name, w.topic_id) for w in wanted])
+        scope = self.services.access.authorizer.scope(context)
+        return context.api_version, context.listener, scope, self.operations, asked, self.refused
+
+    def _generation(self, guesses: LeaderGuesses, unfinished: frozenset[str]) -> Hashable:
+        leaders = self.services.partitions.leaders_version, guesses.beyond, guesses.turn
+        return self.services.image().position, leaders, unfinished
+
+    def _is_large(self) -> bool:
+        image = self.services.image()
+        size = len(image.groups)
+        if size > PARTITIONS_PER_PASS and self.wanted is not None:
+            topics = [
+                image.topics.get(w.topic_id) or image.topic(w.name or "") for w in self.wanted
+            ]
+            size = sum(len(topic.partitions) for topic in topics if topic is not None)
+        return size > PARTITIONS_PER_PASS
+
+    def _topics(self, view: _View) -> Iterable[_Topic]:
+        if self.wanted is None:
+            return view.all_topics()
+        return (
             _failed(item.name, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
-            if item.name in refused
+            if item.name in self.refused
             else view.asked(item)
-            for item in wanted
-        ]
-        return view.response(topics, operations.cluster)
+            for item in self.wanted
+        )
 
-    asked = None if wanted is None else tuple([(w.name, w.topic_id) for w in wanted])
-    if asked is not None and len(asked) > CACHED_NAMES_MAX:
-        return make()
-    leaders = services.partitions.leaders_version, guesses.beyond, guesses.turn
-    generation = (services.image().position, leaders, unfinished)
-    scope = services.access.authorizer.scope(context)
-    question = (context.api_version, context.listener, scope, operations, asked, refused)
-    return services.metadata_cache.encoded(generation, question, context.api_version, make)
+    def _encoded(self, generation: Hashable, response: schema.MetadataResponse) -> EncodedBody:
+        version = self.context.api_version
+        if self.wanted is not None and len(self.wanted) > CACHED_NAMES_MAX:
+            return encode(version, response)
+        cache = self.services.metadata_cache
+        return cache.encoded(generation, self._key(), version, lambda: response)
 
 
 def _is_by_id(item: _Wanted) -> bool:

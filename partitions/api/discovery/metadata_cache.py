@@ -24,6 +24,13 @@ def _throttle_at(version: int) -> int | None:
     return 1 if version >= 9 else 0
 
 
+def encode(version: int, answer: wire.metadata.MetadataResponse) -> EncodedBody:
+    """A body that several requests can share."""
+    encoded = wire.encode_response(wire.ApiKey.METADATA, version, 0, answer)
+    errors = wire.error_finder(wire.ApiKey.METADATA)(answer)
+    return EncodedBody(b"".join(encoded)[_HEAD_BYTES:], errors, _throttle_at(version))
+
+
 class MetadataCache:
     """One per broker. `generation` identifies the state from which the bodies are made."""
 
@@ -35,6 +42,12 @@ class MetadataCache:
         self._bytes = 0
         self.hits = 0
         self.misses = 0
+
+    def find(self, generation: Hashable, question: Hashable) -> EncodedBody | None:
+        """The body for `question`, if it is kept."""
+        body = self._bodies.get(question) if generation == self._generation else None
+        self.hits += body is not None
+        return body
 
     def encoded(
         self,
@@ -48,15 +61,11 @@ class MetadataCache:
             self._bodies.clear()
             self._bytes = 0
             self._generation = generation
-        body = self._bodies.get(question)
+        body = self.find(generation, question)
         if body is not None:
-            self.hits += 1
             return body
         self.misses += 1
-        answer = make()
-        encoded = wire.encode_response(wire.ApiKey.METADATA, version, 0, answer)
-        errors = wire.error_finder(wire.ApiKey.METADATA)(answer)
-        body = EncodedBody(b"".join(encoded)[_HEAD_BYTES:], errors, _throttle_at(version))
+        body = encode(version, make())
         if len(body.tail) <= ENTRY_BYTES_MAX:
             self._keep(question, body)
         return body

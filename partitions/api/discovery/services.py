@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from partitions.api.discovery.metadata_cache import MetadataCache
+from partitions.api.discovery.metadata_queue import MetadataQueue
 from partitions.api.framework.coordinator_topic import CoordinatorTopics
 from partitions.api.framework.leadership import Leadership
 from partitions.api.framework.services import BaseServices, Controller, Partitions
@@ -29,6 +30,7 @@ class DiscoveryServices(BaseServices):
     coordinator_topics: CoordinatorTopics
     auto_creation: TopicCreation
     metadata_cache: MetadataCache = field(default_factory=MetadataCache)
+    metadata_queue: MetadataQueue = field(default_factory=MetadataQueue)
 
     def unfinished_topics(self) -> frozenset[str]:
         """New topics count as unknown until they have leaders. Kafka lists them with leaders from

@@ -11,6 +11,7 @@ from typing import Any
 
 from metadata.cluster.feature_levels import LEVEL_MAX
 from metadata.cluster.image import Broker, Cluster, MetadataImage, Partition, Topic
+from metadata.cluster.image.state import PartitionRef
 from metadata.cluster.leaders import Leader
 from metadata.cluster.live_settings import LiveSettings
 from metadata.cluster.records import BrokerRegistered, Listener
@@ -433,6 +434,11 @@ class FakeServices(BrokerServices):
             brokers=dict(self.brokers),
             topics={topic.topic_id: topic for topic in self.topics.values()},
             topic_ids={topic.name: topic.topic_id for topic in self.topics.values()},
+            groups={
+                partition.group: PartitionRef(topic.topic_id, number)
+                for topic in self.topics.values()
+                for number, partition in enumerate(topic.partitions)
+            },
         )
 
     def replace_image(self, image: MetadataImage) -> None:

@@ -10,6 +10,8 @@ from structlog.testing import capture_logs
 
 from partitions import wire
 from partitions.api import ControllerReply, ItemOutcome
+from partitions.api.discovery import metadata
+from partitions.api.discovery.metadata_queue import PAUSE_US
 from partitions.errors import ErrorCode
 from partitions.security import CLUSTER, Operation
 from tests.partitions.api.client import Client
@@ -267,6 +269,69 @@ def test_the_cache_never_answers_another_question(services: FakeServices) -> Non
     services.connected.clear()
     services.leaders_version += 1
     assert outside.ask(3, 9, everything()).controller_id == 2
+
+
+# --- large responses
+
+
+@pytest.fixture
+def described(services: FakeServices, monkeypatch: pytest.MonkeyPatch) -> list[int]:
+    """The numbers of the partitions that responses have got; four are a pass's share."""
+    services.add_topic("large", 10)
+    services.add_topic("small", 2)
+    monkeypatch.setattr(metadata, "PARTITIONS_PER_PASS", 4)
+    numbers, really = [], metadata._View._partition
+
+    def counting(view, number, partition):
+        numbers.append(number)
+        return really(view, number, partition)
+
+    monkeypatch.setattr(metadata._View, "_partition", counting)
+    return numbers
+
+
+@pytest.mark.parametrize("body", [everything(), about("small", "none", "large")])
+def test_a_large_response_is_made_over_several_passes(services, described, monkeypatch, body):
+    client = Client(services)
+    client.send(3, 9, body)
+    assert not described
+    while not (answers := client.receive()):
+        before = len(described)
+        services.reactor.advance(PAUSE_US)
+        assert len(described) - before <= 4
+    assert client.ask(3, 9, body) == answers[0][1] and len(described) == 12, "it is kept"
+    services.leaders_version += 1
+    monkeypatch.setattr(metadata, "PARTITIONS_PER_PASS", 12)
+    assert client.ask(3, 9, body) == answers[0][1] and len(described) == 24
+
+
+def test_a_small_response_does_not_wait_for_a_large_one(services, described) -> None:
+    Client(services).send(3, 9, everything())
+    assert len(Client(services).ask(3, 9, about("small")).topics[0].partitions) == 2
+
+
+def test_equal_requests_share_a_large_response_unless_it_is_begun(services, described) -> None:
+    early, late = [Client(services) for _ in range(3)], [Client(services) for _ in range(3)]
+    for client in early:
+        client.send(3, 9, everything())
+    services.reactor.advance(2 * PAUSE_US)
+    services.add_topic("new")
+    for client in late:
+        client.send(3, 9, everything())
+    for _ in range(20):
+        services.leaders_version += 1
+        services.reactor.advance(PAUSE_US)
+    assert [len(client.receive()[0][1].topics) for client in early + late] == [2] * 3 + [3] * 3
+    assert len(described) == 12 + 13
+
+
+def test_a_large_response_is_not_made_for_a_client_that_has_left(services, described) -> None:
+    client, other = Client(services), Client(services)
+    client.send(3, 9, everything())
+    other.send(3, 9, about("large"))
+    client.session.close()
+    services.reactor.advance(20 * PAUSE_US)
+    assert len(other.receive()) == 1 and len(described) == 10
 
 
 # --- DescribeCluster
