@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import structlog
 
-from metadata.cluster.leaders import LeaderTable
+from metadata.cluster.image import ImageDelta, MetadataImage
+from metadata.cluster.leaders import NOBODY, LeaderTable
 from metadata.quorum.leader_notices import LeaderNotices
 from metadata.quorum.replica import MetadataReplica
 from raftlog.boundary import Duty
@@ -32,36 +33,43 @@ class LeadershipLog:
         """Subscribe to leader changes."""
         self._reactor = reactor
         self._node = node
-        self._metadata = metadata
         self._table: LeaderTable = leader_notices.table
         self._led: dict[int, int] = {}
         """Term by group of the leaderships here at the last line."""
+        self._version = 0
+        """That of the table at the last line."""
         self._gathering = Duty(reactor, "log of leaderships", self._tell_leaderships)
         self._controller: tuple[int, int] | None = None
         """(node, term) of the controller in the last line."""
         self._missed: Timer | None = None
         self._lacking = False
         leader_notices.watch(self._leaders_changed)
+        metadata.watch(self._image_changed)
         metadata.watch_leadership(self._controller_changed)
 
     # --- partitions
+
+    def _image_changed(self, image: MetadataImage, delta: ImageDelta) -> None:
+        for topic in delta.topics_deleted:
+            for partition in topic.partitions:
+                self._led.pop(partition.group, None)
 
     def _leaders_changed(self) -> None:
         if not self._gathering.is_due:
             self._gathering.after(GATHER_US)
 
     def _tell_leaderships(self) -> None:
-        before, self._led = self._led, {}
+        """Only the changed rows are read: many elections take many seconds."""
+        delta = self._table.since(self._version, limit=len(self._table))
+        self._version = delta.version
         lost = taken = 0
-        for group in self._metadata.image.groups:
-            leader = self._table.leader(group)
-            if leader is None:
-                continue
-            if leader.node != self._node:
-                lost += group in before
-                continue
-            self._led[group] = leader.term
-            taken += before.get(group) != leader.term and leader.term > FIRST_TERM
+        for group, term, node in delta.rows:
+            before = self._led.pop(group, None)
+            if node == self._node:
+                self._led[group] = term
+                taken += before != term and term > FIRST_TERM
+            else:
+                lost += before is not None and node != NOBODY
         if taken or lost:
             log.info("leaderships changed", taken=taken, lost=lost, led=len(self._led))
 

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 from structlog.testing import capture_logs
 
-from metadata.cluster.leaders import LeaderTable
+from metadata.cluster.leaders import NOBODY, LeaderTable
 from metadata.quorum.replica import MetadataReplica
 from partitions.broker.leadership_log import GATHER_US, MISSED_US, LeadershipLog
 from raftlog.ready import SoftState
@@ -34,11 +35,12 @@ class Notices:
 
 
 class Holder(MetadataReplica):
-    """An image of GROUPS."""
+    def watch(self, watcher: Any) -> None:
+        self._watcher = watcher
 
-    @property
-    def image(self) -> Any:
-        return type("Image", (), {"groups": dict.fromkeys(GROUPS)})
+    def delete(self, group: int) -> None:
+        topic = SimpleNamespace(partitions=[SimpleNamespace(group=group)])
+        self._watcher(None, SimpleNamespace(topics_deleted=[topic]))
 
 
 class Rig:
@@ -86,9 +88,31 @@ def test_what_is_handed_over_is_said(lines: list[Any]) -> None:
     rig.notices.learn(2, 1, ME)
     rig.pass_us(2 * GATHER_US)
     rig.notices.learn(1, 2, OTHER)
-    rig.notices.table.forget([2])  # its topic is deleted
+    rig.notices.table.forget([2])
+    rig.holder.delete(2)
     rig.pass_us(2 * GATHER_US)
     assert [(line["taken"], line["lost"], line["led"]) for line in lines] == [(0, 1, 0)]
+
+
+def test_a_line_reads_only_the_leaders_that_have_changed(lines, monkeypatch) -> None:
+    rig = Rig()
+    for group in GROUPS:
+        rig.notices.learn(group, 1, ME)
+    rig.pass_us(2 * GATHER_US)
+    read, since = [], LeaderTable.since
+
+    def counting(*args, **named):
+        delta = since(*args, **named)
+        read.extend(delta.rows)
+        return delta
+
+    monkeypatch.setattr(LeaderTable, "since", counting)
+    monkeypatch.delattr(LeaderTable, "leader")
+    rig.notices.learn(7, 2, OTHER)
+    rig.notices.learn(8, 1, NOBODY)
+    rig.pass_us(2 * GATHER_US)
+    assert [row.group for row in read] == [7, 8]
+    assert [(line["lost"], line["led"]) for line in lines] == [(1, len(GROUPS) - 2)]
 
 
 def test_an_election_is_one_line_and_a_lost_quorum_a_warning(lines: list[Any]) -> None:
