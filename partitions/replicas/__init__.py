@@ -6,7 +6,8 @@ replicas to match the metadata image, and `reassignment` moves partitions to oth
 is the only control entry, `min_insync` enforces a `min.insync.replicas` above the majority,
 `full_disk` refuses writes when the disk is nearly full, `offline` describes a replica whose log is
 corrupt. `preferred_leaders` returns leaderships after failures, `draining` hands all of them over
-before a shutdown; both in batches, by `transfer_turns`.
+before a shutdown; both in batches, by `transfer_turns`. Periodic work visits all replicas in a
+`sweep`.
 
 Rules: the Raft group alone decides what is committed, not a list of in-sync replicas; nothing is
 served before the leader's no-op is committed; a peer's message never creates a replica.

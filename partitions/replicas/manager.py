@@ -41,13 +41,13 @@ from partitions.replicas.offline import OfflineReplica, report
 from partitions.replicas.preferred_leaders import PreferredLeaders
 from partitions.replicas.reopening import PartitionReopener
 from partitions.replicas.replica import PartitionReplica
+from partitions.replicas.sweep import Sweep
 from partitions.replicas.traffic import Traffic
 from partitions.storage import FileCache, FileLimits, LogConfig, PartitionLog
 from partitions.storage.readers.pool import ReadLimits, ReadPool
 from partitions.storage.remote.object_store import ObjectStore
 from partitions.storage.remote.reader import RemoteLimits, RemoteReader
 from partitions.storage.tables.cache import CACHE_BYTES, TableCache
-from raftlog.boundary import boundary_of
 from raftlog.core import members_of
 from raftlog.engine import Engine, Group
 from raftlog.engine.opening import Known
@@ -155,6 +155,7 @@ class ReplicaManager:
         self._removing: Counter[int] = Counter()
         """Groups whose directories are not removed yet. They cannot be created again before."""
         self._turns = CreationTurns(engine, reactor, self._consider_again)
+        self._retention = Sweep(reactor, "retention", self._retain)
         self._guard.on_room = self._make_up
         self.former_traffic = Traffic()
         """Traffic of replicas that this broker no longer has."""
@@ -227,10 +228,13 @@ class ReplicaManager:
         """The files of all logs."""
         return self._files
 
+    def is_running(self, replica: PartitionReplica) -> bool:
+        """False if it is not running yet, was deleted, or is offline."""
+        return self._by_partition.get((replica.topic_id, replica.partition)) is replica
+
     def is_steady(self, replica: PartitionReplica) -> bool:
-        """False if it is not running yet, was deleted, is offline, or gets a snapshot."""
-        is_running = self._by_partition.get((replica.topic_id, replica.partition)) is replica
-        return is_running and replica.group_handle.pause.is_running
+        """False if it is not running, or gets a snapshot."""
+        return self.is_running(replica) and replica.group_handle.pause.is_running
 
     def running(self) -> list[PartitionReplica]:
         """The replicas whose group is running."""
@@ -662,13 +666,13 @@ class ReplicaManager:
         free space again. Trimmed segments are removed at once: an idle partition would not sync
         otherwise.
         """
-        now_ms, boundary = self._reactor.wall_ms(), boundary_of(self._reactor)
-        for replica in list(self._by_partition.values()):  # one that fails holds up no other
-            boundary.run("duty retention", self._retain, replica, now_ms)
+        self._retention.begin(self._by_partition.values())
 
-    def _retain(self, replica: PartitionReplica, now_ms: int) -> None:
+    def _retain(self, replica: PartitionReplica) -> None:
+        if not self.is_running(replica):
+            return
         if replica.is_leader or self._guard.full:
-            target = replica.log.retention_target(now_ms, replica.high_watermark)
+            target = replica.log.retention_target(self._reactor.wall_ms(), replica.high_watermark)
             if target is not None and replica.config.delay_target_topic:
                 target = min(target, 0 if replica.room is None else replica.room.kept_from())
             if target is not None and target > replica.log_start_offset:

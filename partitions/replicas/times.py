@@ -17,6 +17,7 @@ import structlog
 
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.replica import PartitionReplica
+from partitions.replicas.sweep import Sweep
 from partitions.storage.segment import BatchFile, Segment
 from partitions.storage.time_check import TimeCheck
 from raftlog.boundary import boundary_of
@@ -47,14 +48,19 @@ class Times:
         self._manager = manager
         self._waiting: deque[PartitionReplica] = deque()
         """Replicas that may have a file to check; the first one's turn is now."""
+        self._found: list[PartitionReplica] = []
+        """Those that the sweep under way has found."""
+        self._sweep = Sweep(reactor, "timestamps", self._visit, partial(self._go_on, self._begin))
 
     def check(self) -> None:
         """To be called periodically."""
-        now_ms, replicas = self._reactor.wall_ms(), self._manager.running()
-        for replica in replicas:
-            self._boundary.run(PLACE, self._age, replica, now_ms)
-        if not self._waiting:
-            self._go_on(self._begin, replicas)
+        self._sweep.begin(self._manager.running())
+
+    def _visit(self, replica: PartitionReplica) -> None:
+        if self._manager.is_running(replica):
+            self._age(replica, self._reactor.wall_ms())
+        if not self._waiting and self._next_file(replica) is not None:
+            self._found.append(replica)
 
     def _age(self, replica: PartitionReplica, now_ms: int) -> None:
         if self._manager.has_leader_clock and replica.is_leader:
@@ -63,9 +69,11 @@ class Times:
             with _offline_if_corrupt(replica):
                 replica.log.roll_after(replica.log.config.segment_ms, now_ms)
 
-    def _begin(self, replicas: list[PartitionReplica]) -> None:
-        self._waiting.extend(each for each in replicas if self._next_file(each) is not None)
-        self._next()
+    def _begin(self) -> None:
+        found, self._found = self._found, []
+        if not self._waiting:
+            self._waiting.extend(found)
+            self._next()
 
     def _go_on(self, step: Callable[..., None], *args: object) -> None:
         """If the step fails, the next `check` begins again."""

@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+from collections import Counter
+
 import pytest
 
 from bench import many_brokers
-from partitions.replicas import draining, preferred_leaders
+from partitions.client import topics
+from partitions.replicas import draining, preferred_leaders, sweep
 from partitions.replicas.draining import Draining
+from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.preferred_leaders import PreferredLeaders
+from partitions.replicas.times import Times
 from partitions.testing import SimCluster
 from partitions.testing.logs import quiet_logs
 
@@ -62,3 +67,32 @@ def test_leaderships_leave_and_return_in_batches_without_a_search_for_each(monke
     cluster.run(work())
     assert PARTITIONS // 3 <= sum(leaving) <= PARTITIONS // 2
     assert PARTITIONS // 3 <= sum(returning) <= PARTITIONS
+
+
+@pytest.mark.parametrize(("owner", "visit"), [(ReplicaManager, "_retain"), (Times, "_visit")])
+def test_periodic_work_visits_a_few_replicas_in_each_pass(monkeypatch, owner, visit) -> None:
+    """Also if a topic is deleted before its turn."""
+    monkeypatch.setattr(sweep, "REPLICAS_PER_TURN", 2)
+    monkeypatch.setattr(sweep, "PAUSE_US", 100_000)
+    visits, really = [], getattr(owner, visit)
+
+    def counting(self, replica):
+        visits.append((cluster.reactor.now_us(), replica.topic, replica.partition))
+        really(self, replica)
+
+    monkeypatch.setattr(owner, visit, counting)
+    cluster = SimCluster(1, 1)
+    cluster.start()
+
+    async def work() -> None:
+        client = cluster.client()
+        await client.create_topic("t", 7, 1)
+        await client.create_topic("deleted", 2, 1)
+        visits.clear()
+        cluster.brokers[1].broker.upkeep._age()
+        await topics.delete(client, "deleted")
+        await cluster.sleep(600_000)
+
+    cluster.run(work())
+    assert list(Counter(when for when, _, _ in visits).values()) == [2, 2, 2, 2, 1]
+    assert sorted(number for _, topic, number in visits if topic == "t") == list(range(7))

@@ -1,0 +1,53 @@
+"""Visits all replicas of a broker, some at a time.
+
+With tens of thousands of replicas, one pass of the event loop over all of them would take longer
+than an election time-out, and the other brokers would replace every leader of this one.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterable
+
+from partitions.replicas.replica import PartitionReplica
+from raftlog.boundary import Duty, boundary_of
+from raftlog.seams import Reactor
+
+REPLICAS_PER_TURN = 250
+PAUSE_US = 1_000
+"""Between two turns."""
+
+
+class Sweep:
+    """The replicas that wait for their visit."""
+
+    def __init__(
+        self,
+        reactor: Reactor,
+        name: str,
+        visit: Callable[[PartitionReplica], None],
+        done: Callable[[], None] = lambda: None,
+    ) -> None:
+        """A replica may have been deleted or gone offline before `visit` gets it. A visit that
+        fails holds up no other. `done` is called after the last one."""
+        self._boundary = boundary_of(reactor)
+        self._place = f"duty {name}"
+        self._visit = visit
+        self._done = done
+        self._duty = Duty(reactor, name, self._turn)
+        self._waiting: deque[PartitionReplica] = deque()
+
+    def begin(self, replicas: Iterable[PartitionReplica]) -> None:
+        """Take the first turn now. A sweep that is under way goes on instead, or frequent ones
+        would never reach the last replicas."""
+        if not self._waiting:
+            self._waiting.extend(replicas)
+            self._turn()
+
+    def _turn(self) -> None:
+        for _ in range(min(REPLICAS_PER_TURN, len(self._waiting))):
+            self._boundary.run(self._place, self._visit, self._waiting.popleft())
+        if self._waiting:
+            self._duty.after(PAUSE_US)
+        else:
+            self._done()
