@@ -35,7 +35,8 @@ FEW = 3
 IDLE_S = 15.0
 """One period of the check for compactions."""
 PATIENCE_S_EACH = 0.02
-SETTLE_S_EACH = 0.004
+SETTLE_S_EACH = 0.008
+SCRAPE_S = 5.0
 COSTS = {
     "heap_mib": ("memory, KiB", 1024),
     "idle_processor_s": ("idle, processor us/s", 1e6 / IDLE_S),
@@ -153,8 +154,11 @@ def _until_served(
 
 def _settle(cluster: Brokers, size: int) -> None:
     """After a start, the logs are synced, and leaderships return to preferred replicas."""
-    time.sleep(SETTLE_S_EACH * size)
-    becomes_idle(cluster.pids, IDLE_S + SETTLE_S_EACH * size)
+    limit_s = IDLE_S + SETTLE_S_EACH * size
+    end = time.monotonic() + limit_s
+    while time.monotonic() < end and max(cluster.metric("quorate_wal_parts")) > 1:
+        time.sleep(SCRAPE_S)
+    becomes_idle(cluster.pids, limit_s)
 
 
 def _idle(cluster: Brokers) -> float:
