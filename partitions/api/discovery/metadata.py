@@ -17,7 +17,7 @@ send the same requests.
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
-from typing import NamedTuple, TypeAlias
+from typing import Any, NamedTuple, TypeAlias
 
 from metadata.cluster.decisions.topics import name_fault
 from metadata.cluster.image import Broker, MetadataImage, Partition, Topic
@@ -49,7 +49,7 @@ TOPIC_ID_VERSION = 12
 _Broker = schema.MetadataResponseBroker
 _Topic = schema.MetadataResponseTopic
 _Wanted = schema.MetadataRequestTopic
-_Answer: TypeAlias = EncodedBody | CancellablePending[EncodedBody]
+_Answer: TypeAlias = EncodedBody | CancellablePending[Any]
 AUTO_CREATE_MAX = 100
 """Topics that one Metadata request may create."""
 

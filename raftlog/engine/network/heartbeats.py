@@ -9,7 +9,7 @@ doubt a group is uncovered: covering is an optimisation and never decides anythi
 
 Lists live as long as one connection. An answer names the groups the follower does not (or no
 longer) hold, and tells whether count and digest agree; on a mismatch the leader starts over with a
-heartbeat marked `fresh`.
+heartbeat marked `fresh`. With many groups, that one has the whole list, so that none has to wake.
 
 A heartbeat may end with the commit indexes of covered groups (`commits`). Earlier releases refuse
 such a frame, and read all others.
@@ -25,8 +25,9 @@ from typing import NamedTuple
 from raftlog.errors import PeerFault
 from raftlog.types import Buffer
 
-ADDITIONS_MAX = 2_000
-"""Groups added by one heartbeat; the others are added by the next ones."""
+ADDITIONS_MAX = 65_535
+"""Groups added by one heartbeat; the others are added by the next ones. A group that waits for that
+costs more than one that is added."""
 COMMITS_MAX = 1_000
 """The same for commit indexes."""
 REMOVALS_MAX = 65_535

@@ -31,8 +31,12 @@ STOPPED_FACTOR = 10
 connection would only add work for a process that is late."""
 MANY_GROUPS = 256
 """With so many groups, leaders are told which followers have no connection, and hibernate without
-them. Otherwise each would keep a timer for heartbeats that are dropped. And the lists of covered
-groups do not start over for a difference that a refusal settles: that would wake all of them."""
+them. Otherwise each would keep a timer for heartbeats that are dropped. And they are not all woken for
+a difference between the lists of covered groups, or for a peer that is late."""
+PATIENCE_US_EACH = 100
+"""With many groups, a peer whose machine answers may be silent this much longer for each. That is
+about what waking a group costs. Without it, the work after one long pass would make the next ones
+longer still, and the elections would never end."""
 
 
 class Traffic:
@@ -225,7 +229,7 @@ class Links:
         for peer in self._peers.values():
             spoke = peer.replica.node in self.spoke
             peer.excuse(now, late_us, spoke=spoke)
-            if peer.check(now, self._timing.election_max_us, self._groups, self._touch):
+            if peer.check(now, self._patience_us(peer, now), self._groups, self._touch):
                 self._succeed(peer.replica)
             if not peer.up:
                 continue
@@ -248,6 +252,14 @@ class Links:
         self._request_flush()  # also without a peer: see `Engine.turns`
         self._beat_us = now + self._timing.heartbeat_us
         self._reactor.call_at(self._beat_us, self._beat)
+
+    def _patience_us(self, peer: Peer, now: int) -> int:
+        """How long the peer may be silent before the groups that it covers wake."""
+        timeout_us, groups = self._timing.election_max_us, len(self._groups)
+        is_late = groups >= MANY_GROUPS and now - min(peer.acked_us, peer.heard_us) > timeout_us
+        if is_late and self._transport.answers(peer.replica.node):
+            return timeout_us + PATIENCE_US_EACH * groups
+        return timeout_us
 
     def _is_cut_off(self, peer: Peer) -> bool:
         """True if a new connection might help to reach a peer that has long been silent."""
@@ -280,8 +292,8 @@ class Links:
         else:
             before = peer.answered_last
             sequence, agrees, refused = decode_reply(body)
-            if refused and len(self._groups) >= MANY_GROUPS:
-                peer.outdated_until = peer.sequence
+            if len(self._groups) >= MANY_GROUPS:
+                agrees = peer.keeps_list(sequence, agrees, refused)
             woken = peer.answered(sequence, agrees, refused, self._groups, now)
             if peer.answered_last != before:
                 self.traffic[replica.node].round_trip_us.add(now - peer.answered_us)

@@ -38,6 +38,7 @@ class Peer:
         "refused",
         "removed",
         "replica",
+        "resent",
         "sent",
         "sequence",
         "settled_from",
@@ -55,7 +56,10 @@ class Peer:
         self.fresh_from = 1
         """First heartbeat since the lists were last reset; answers to older ones are ignored."""
         self.outdated_until = 0
-        """The last heartbeat whose digest may include groups that the peer had refused already."""
+        """The last heartbeat whose digest may include groups that the peer had refused already,
+        or was known to be wrong."""
+        self.resent = 0
+        """The last heartbeat that has, or will have, the whole list."""
         self.acked_us = 0
         self.heard_us = 0
         self.unheard = 0
@@ -114,10 +118,14 @@ class Peer:
             for woken in self.uncover_led(groups):
                 woken.mark_dirty()
         added: list[tuple[int, int]] = []
-        has_more = len(self.candidates) > ADDITIONS_MAX
+        resends = self.resent == self.sequence + 1
+        if resends:
+            added, self.removed = list(self.leads.terms.items()), []
+        room = ADDITIONS_MAX - len(added)
+        has_more = len(self.candidates) > room
         if not self.candidates:
             self.candidates.clear()  # iterating takes time for each key that a dict has had
-        for group in list(islice(self.candidates.values(), ADDITIONS_MAX)):
+        for group in list(islice(self.candidates.values(), room)):
             node = group.node
             if node.is_known_to(self.replica) or node.coverable(self.replica):
                 node.cover(self.replica, True)
@@ -131,10 +139,23 @@ class Peer:
         removed, self.removed = self.removed, []
         self.sequence += 1
         self.sent.append((self.sequence, now_us))
-        fresh = self.sequence == self.fresh_from
+        fresh = resends or self.sequence == self.fresh_from
         count, digest = len(self.leads.terms), self.leads.digest
         commits = self.commits.take(self.sequence, groups)
         return PeerHeartbeat(self.sequence, fresh, count, digest, added, removed, commits)
+
+    def keeps_list(self, sequence: int, agrees: bool, refused: list[int]) -> bool:
+        """Can the groups stay covered after this answer? If the peer's list differs, the next
+        heartbeat has the whole one, and the peer refuses the groups that it does not follow."""
+        if self.answered_last < self.settled_from and (not agrees or sequence == self.resent):
+            self.settled_from = self.sequence + SETTLING  # they learn of other leaders later
+        if not agrees and sequence > self.outdated_until and sequence >= self.fresh_from:
+            if len(self.leads.terms) > ADDITIONS_MAX:
+                return False
+            self.outdated_until, self.resent = self.sequence, self.sequence + 1
+        if refused:
+            self.outdated_until = self.sequence
+        return True
 
     def answered(
         self, sequence: int, agrees: bool, refused: list[int], groups: dict[int, Group], now: int
@@ -145,7 +166,7 @@ class Peer:
             self.answered_last, self.answered_us = self.sent.popleft()
         if sequence < self.fresh_from:
             return []
-        if not agrees and sequence > self.outdated_until:
+        if not agrees:
             return self.uncover_led(groups)
         woken = []
         for group_id in refused:

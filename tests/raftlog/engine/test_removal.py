@@ -193,7 +193,6 @@ def test_done_means_in_the_log_whatever_crashes_and_cuts_happen(seed: int) -> No
 def woken_by_removals(monkeypatch, first_leads: bool, pause_us: int = 0) -> bool:
     """One node removes most groups before the others. Does one of the remaining groups wake?"""
     monkeypatch.setattr(links, "MANY_GROUPS", 1)
-    monkeypatch.setattr(peer, "ADDITIONS_MAX", 2)
     rig = Rig(1, groups=24)
     rig.run(5.0)
     first, woken = rig.nodes[0], False
