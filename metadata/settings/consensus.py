@@ -34,7 +34,8 @@ CONSENSUS: tuple[ConfigDef, ...] = (
         Whole(2, 600_000),
         "Followers wait a random time between the minimum and this before they start an "
         "election. A leader that hears from no quorum for this long steps down. It counts as "
-        "at least a tenth more than the minimum.",
+        "at least a tenth more than the minimum. A broker with 256 replicas or more waits 0.1 ms "
+        "longer for each, if the silent broker's machine still answers.",
         kafka=False,
     ),
     ConfigDef(

@@ -31,8 +31,8 @@ STOPPED_FACTOR = 10
 connection would only add work for a process that is late."""
 MANY_GROUPS = 256
 """With so many groups, leaders are told which followers have no connection, and hibernate without
-them. Otherwise each would keep a timer for heartbeats that are dropped. And they are not all woken for
-a difference between the lists of covered groups, or for a peer that is late."""
+them. Otherwise each would keep a timer for heartbeats that are dropped. And they are not all
+woken for a difference between the lists of covered groups, or for a peer that is late."""
 PATIENCE_US_EACH = 100
 """With many groups, a peer whose machine answers may be silent this much longer for each. That is
 about what waking a group costs. Without it, the work after one long pass would make the next ones
