@@ -34,7 +34,7 @@ from raftlog.launcher import VARIABLE, choice, compiled  # noqa: E402
 
 CHECKOUT: Final = Path(compiled.FOLDER).resolve()
 PACKAGES: Final = ("raftlog", "metadata", "partitions", "jepsen")
-RECIPE: Final = ("build.py", "loader.c", "modules.txt", "translate.py")
+RECIPE: Final = ("build.py", "loader.c", "lookups.h", "modules.txt", "translate.py")
 FLAGS: Final = (
     *("-O1", "-fPIC", "-fwrapv", "-fvisibility=hidden", "-DNDEBUG"),
     "-Werror=implicit-function-declaration",
@@ -154,7 +154,8 @@ def _units(folder: Path) -> list[str]:
     for number in range(count):
         lines = [f'#include "{path.name}"\n' for path in parts[number::count]]
         (folder / f"unit{number}.c").write_text("".join(lines))
-    shutil.copy(HERE / "loader.c", folder)
+    for name in ("loader.c", "lookups.h"):
+        shutil.copy(HERE / name, folder)
     return [*(f"unit{number}.c" for number in range(count)), main.name, "loader.c"]
 
 

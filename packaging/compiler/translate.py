@@ -44,7 +44,15 @@ _NEW_TUPLE: Final = custom_op(
 )
 _DEFINITIONS: Final = (
     "#define NEW_NAMED_TUPLE(type, args) PyTuple_Type.tp_new((PyTypeObject *)(type), args, NULL)\n"
+    '#include "lookups.h"\n'
 )
+_NAME: Final = r"(?P<name>\b\w+) = CPyStatics\[\d+\];.*\n *\w+ = "
+_LOOKUPS: Final = {
+    "seen_global": rf"(globals;\n *{_NAME})CPyDict_GetItem\((?=\w+, (?P=name)\))",
+    "seen_attribute": rf"({_NAME})CPyObject_GetAttr\((?=\w+, (?P=name)\))",
+    "seen_method": r"(= )PyObject_VectorcallMethod\(",
+}
+"""The functions of `lookups.h`, and the calls with a constant name that they replace."""
 
 
 def subclassed(compiled: Sequence[Path]) -> set[str]:
@@ -154,6 +162,13 @@ def _specialize_named_tuples(files: Iterable[nodes.MypyFile]) -> None:
                 specializers[line.fullname, None] = [partial(_new_named_tuple, line.info)]
 
 
+def with_memory(text: str) -> str:
+    """The C source in which look-ups of names remember their results."""
+    for function, pattern in _LOOKUPS.items():
+        text = re.sub(pattern, rf"\1SEEN({function}, ", text)
+    return text
+
+
 def _check(
     paths: Sequence[Path], group: str, compiler: CompilerOptions
 ) -> tuple[BuildResult, emitmodule.Groups]:
@@ -191,7 +206,8 @@ def translate(group: str, modules: Sequence[str]) -> list[str]:
         return problems
     shutil.copytree(Path(mypyc.__file__).with_name("lib-rt"), "c/runtime")
     for name, text in texts[0]:
-        Path("c", name).write_text(text, encoding="utf-8")
+        is_generated = name.startswith("__native")
+        Path("c", name).write_text(with_memory(text) if is_generated else text, encoding="utf-8")
     headers = sorted(each.get_header() for each in emitmodule.collect_source_dependencies(made))
     includes = "".join(f"#include <{header}>\n" for header in headers)  # mypyc's: in one file only
     Path("c/definitions.h").write_text(includes + _DEFINITIONS)

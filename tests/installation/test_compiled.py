@@ -70,6 +70,72 @@ class Sub(Base):
     def size(self):
         return 5
 """
+LOOKS = """
+import time
+from typing import Any
+
+LIMIT = 1
+
+def limit() -> int:
+    return LIMIT
+
+def clock() -> Any:
+    return time.time
+
+def size(of: Any) -> Any:
+    return of.size
+
+def count(of: Any) -> Any:
+    return of.count(0)
+"""
+CHANGES = """
+from raftlog.launcher import compiled
+compiled.use()
+import struct, time, types
+from raftlog import small
+
+def show(look, *arguments):
+    for _ in range(3):
+        try:
+            print(look(*arguments))
+        except AttributeError:
+            print("none")
+
+class Slots:
+    __slots__ = ("other", "size")
+class Shifted:
+    __slots__ = ("size",)
+class Constants:
+    size = 3
+class Closed(list):
+    __slots__ = ()
+class Open(list):
+    pass
+
+slots, shifted, module, with_dict = Slots(), Shifted(), types.ModuleType("module"), Open()
+slots.other, slots.size, shifted.size, module.size = 0, 1, 2, 4
+for of, change in [
+    (struct.Struct("i"), "of.__init__('q')"),
+    (slots, "of.size = 5"),
+    (shifted, "del of.size"),
+    (slots, "Slots.size = 6"),
+    (Constants, "of.size = 7"),
+    (Constants(), "of.size = 8"),
+    (Constants, "del of.size"),
+    (module, "of.size = 9"),
+    (module, "del of.size"),
+]:
+    show(small.size, of), exec(change), show(small.size, of)
+for of, change in [
+    ((0, 0), "of = [0]"),
+    (Closed(), "Closed.count = lambda self, item: 10"),
+    (with_dict, "of.count = lambda item: 11"),
+]:
+    show(small.count, of), exec(change), show(small.count, of)
+show(small.limit), show(small.clock)
+small.LIMIT, time.time = 12, 13
+show(small.limit), show(small.clock)
+"""
 USE = "from raftlog.launcher import compiled; print(compiled.use())"
 
 
@@ -228,6 +294,20 @@ def test_a_build_is_used_until_a_source_changes(tree):
     assert python(tree, "-c", f"import raftlog.small; {USE}").stdout == "False\n"
     (tree / "raftlog/limits.py").write_text(LIMITS.format(3))
     assert python(tree, "program.py").stdout == "False False False Pair(first=15, second=7)\n"
+
+
+@pytest.mark.guard
+def test_remembered_look_ups_notice_every_change(tree):
+    if build(tree, "--probe").returncode:
+        pytest.skip("there is no C compiler, or Python's headers are missing")
+    (tree / "raftlog/small.py").write_text(LOOKS)
+    done = build(tree, CFLAGS="-O0")
+    assert done.returncode == 0, done.stderr
+    plain, fast = (python(tree, "-c", CHANGES, QUORATE_COMPILED=each) for each in "01")
+    assert plain.stdout.endswith("13\n") and fast.stdout == plain.stdout, fast.stderr
+    assert not python(tree, "packaging/compiler/translate.py", "hot", "raftlog.small").stderr
+    written = "".join(path.read_text() for path in tree.glob("c/*.c"))
+    assert len(set(re.findall(r"SEEN\((\w+)", written))) == 3, "mypyc writes other calls now"
 
 
 @pytest.mark.soak
