@@ -11,7 +11,7 @@ from functools import partial
 from heapq import heappop, heappush
 from queue import SimpleQueue
 from random import Random, SystemRandom
-from typing import TypeVar
+from typing import Final, TypeVar
 
 import trio
 from trio.lowlevel import Abort, current_task, reschedule, wait_task_rescheduled
@@ -21,6 +21,9 @@ from raftlog.host import poller
 
 ROUNDS_PER_PASS = 4
 """Callbacks that call `call_soon` again are run in the same pass, up to this depth."""
+TICK_US: Final = 1000
+"""Timers are rounded up to this, so that those which are close share a pass."""
+ALARM_MAX_US: Final = 3_600_000_000
 
 Job = Callable[[], object]
 Done = Callable[[BaseException | None], None]
@@ -180,6 +183,8 @@ class TrioReactor:
         self._sequence = 0
         self._timer_wake = Wake()
         self._armed_us = 0
+        self._alarm: system.Alarm | None = None
+        """With it, the poller runs the timers. A time-out of trio costs as much as a whole pass."""
         self._lanes = (_Lane("storage"), _Lane("storage-background"))
         self._readers = _Readers(self._lanes[1])
         self._after_input: Callable[[Callable[[], None]], None] = _at_once
@@ -198,8 +203,11 @@ class TrioReactor:
         self._sequence += 1
         heappush(self._timers, (when_us, self._sequence, timer))
         if not self._armed_us or when_us < self._armed_us:
-            self._armed_us = when_us
-            self._timer_wake.set()
+            if self._alarm is None:
+                self._armed_us = when_us
+                self._timer_wake.set()
+            else:
+                self._set_alarm(self._alarm, when_us)
         return timer
 
     def call_soon(self, callback: Callable[[], None]) -> None:
@@ -289,16 +297,59 @@ class TrioReactor:
                 raise self._failure
 
     async def _run_timers(self) -> None:
+        alarm = self._alarm = system.open_alarm()
+        if alarm is None:
+            await self._wait_for_timers()
+            return
+        try:
+            self._armed_us = 0
+            self._set_alarm(alarm, 0)
+            await poller.current().serve(alarm.descriptor, partial(self._ring, alarm))
+        finally:
+            self._alarm = None
+            alarm.close()
+
+    async def _wait_for_timers(self) -> None:
         timers = self._timers
         while True:
-            now = self.now_us()
-            while timers and timers[0][0] <= now:
-                callback = heappop(timers)[2].callback
-                if callback is not None:
-                    callback()
-            while timers and timers[0][2].callback is None:
-                heappop(timers)
+            self._run_due()
             self._armed_us = timers[0][0] if timers else 0
             wait_s = (self._armed_us - self.now_us()) / 1e6 if timers else float("inf")
             with trio.move_on_after(max(0.0, wait_s)):
                 await self._timer_wake.wait()
+
+    def _ring(self, alarm: system.Alarm) -> bool:
+        """Run the timers that are due, after what earlier input has deferred."""
+        self.finish_pass()
+        self._in_pass = True
+        try:
+            self._run_due()
+        finally:
+            self._in_pass = False
+        self._armed_us = 0
+        if self._timers:
+            self._set_alarm(alarm, self._timers[0][0])
+        else:
+            alarm.set(None)
+        if self._soon:
+            self._after_input(self.finish_pass)
+        return True
+
+    def _set_alarm(self, alarm: system.Alarm, when_us: int) -> None:
+        """No effect if it is set to an earlier time."""
+        now_us = self.now_us()
+        when_us = min(when_us, now_us + ALARM_MAX_US)
+        at_us = -(-when_us // TICK_US) * TICK_US if when_us > now_us else now_us
+        if not self._armed_us or at_us < self._armed_us:
+            self._armed_us = at_us
+            alarm.set(at_us - now_us)
+
+    def _run_due(self) -> None:
+        """Afterwards the first timer is one that is not cancelled."""
+        timers, now_us = self._timers, self.now_us()
+        while timers and timers[0][0] <= now_us:
+            callback = heappop(timers)[2].callback
+            if callback is not None:
+                callback()
+        while timers and timers[0][2].callback is None:
+            heappop(timers)

@@ -8,6 +8,7 @@ POSIX; `tests/raftlog/test_system.py` holds them to it.
 from __future__ import annotations
 
 try:
+    from raftlog.system.alarm import Alarm, open_alarm
     from raftlog.system.connections import (
         CloseWatch,
         client_context,
@@ -50,6 +51,7 @@ except ModuleNotFoundError as error:  # fcntl or resource
 __all__ = [
     "VECTORS_MAX",
     "Address",
+    "Alarm",
     "CloseWatch",
     "Memory",
     "NotifySocket",
@@ -72,6 +74,7 @@ __all__ = [
     "lowest_ephemeral_port",
     "memory_used",
     "notify",
+    "open_alarm",
     "open_descriptors",
     "owner_of",
     "raise_descriptor_limit",

@@ -7,7 +7,14 @@ from collections.abc import Callable
 import pytest
 import trio
 
+from raftlog import system
 from raftlog.host import TrioReactor
+
+
+@pytest.fixture(autouse=True, params=["alarm", "time-outs"])
+def way(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    if request.param == "time-outs":
+        monkeypatch.setattr(system, "open_alarm", lambda: None)
 
 
 class Unforeseen(Exception):
@@ -73,3 +80,48 @@ async def test_what_input_puts_off_runs_before_the_next_task() -> None:
         assert done == ["handled", "put off"] * 2
         reactor.call_soon(nursery.cancel_scope.cancel)
         await trio.sleep_forever()
+
+
+async def test_timers_run_in_order_and_never_early() -> None:
+    reactor, done = TrioReactor(), trio.Event()
+    ran: list[int] = []
+
+    def add(after_us: int) -> None:
+        when_us = began_us + after_us
+        reactor.call_at(
+            when_us, lambda: ran.append(after_us if reactor.now_us() >= when_us else -1)
+        )
+
+    def add_all() -> None:
+        for after_us in (2**70, 3_000, 20_000, 2_500, 0):
+            add(after_us)
+        reactor.call_at(began_us + 1_000, fail).cancel()
+        reactor.call_at(began_us + 20_000, lambda: reactor.call_soon(done.set))
+
+    with trio.fail_after(10):
+        async with trio.open_nursery() as nursery:
+            began_us = reactor.now_us()
+            add_all()  # before it runs
+            await nursery.start(reactor.run)
+            await done.wait()
+            began_us, done = reactor.now_us(), trio.Event()
+            add_all()  # while it waits for a far one
+            await done.wait()
+            nursery.cancel_scope.cancel()
+    assert ran == [0, 2_500, 3_000, 20_000] * 2
+
+
+async def test_a_timer_that_is_always_due_lets_tasks_and_other_input_run() -> None:
+    reactor, done = TrioReactor(), trio.Event()
+
+    def again() -> None:
+        reactor.call_at(reactor.now_us(), again)
+
+    with trio.fail_after(10):
+        async with trio.open_nursery() as nursery:
+            await nursery.start(reactor.run)
+            again()
+            await trio.sleep(0.01)
+            reactor.offload(lambda: None, lambda error: done.set())
+            await done.wait()
+            nursery.cancel_scope.cancel()
