@@ -54,6 +54,30 @@ def take_frames(
     return position, 0
 
 
+class FrameTaker:
+    """`take_frames` for one connection. A PeerFault goes to `refuse`, which has to close it."""
+
+    __slots__ = ("_max_frame_bytes", "_refuse", "_take")
+
+    def __init__(
+        self,
+        take: Callable[[memoryview], None],
+        refuse: Callable[[PeerFault], None],
+        max_frame_bytes: int,
+    ) -> None:
+        self._take = take
+        self._refuse = refuse
+        self._max_frame_bytes = max_frame_bytes
+
+    def consume(self, view: memoryview) -> tuple[int, int]:
+        """After a fault, all bytes count as consumed."""
+        try:
+            return take_frames(view, self._take, self._max_frame_bytes)
+        except PeerFault as error:
+            self._refuse(error)
+            return len(view), 0
+
+
 class FrameSplitter:
     """Splits one stream and buffers at most one incomplete frame. Unusable after a PeerFault."""
 

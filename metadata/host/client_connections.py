@@ -29,7 +29,7 @@ from raftlog.boundary import Boundary
 from raftlog.cbor_schema import ANYTHING, Kind
 from raftlog.engine.network.handshake import other_secret
 from raftlog.errors import PeerFault
-from raftlog.framing import PREFIX, take_frames
+from raftlog.framing import PREFIX, FrameTaker
 from raftlog.host.accepting import accept
 from raftlog.host.authentication import demand_proof, draw_nonce, prove, read_hello_frame
 from raftlog.host.connecting import Connector, Patience
@@ -184,20 +184,18 @@ class Connections:
         self._streams[number] = stream
         try:
             begun(number)
-            consume = partial(self._consume, ReplicaId(number, b""), stream)
-            await stream.run(partial(self._run_pass, consume))
+            take = partial(self.rpc.receive, ReplicaId(number, b""))
+            frames = FrameTaker(take, partial(_bad_frame, stream), FRAME_BYTES_MAX)
+            await stream.run(partial(self._run_pass, frames.consume))
         finally:
             del self._streams[number]
             self.rpc.disconnected(number)
         return number
 
-    def _consume(self, client: ReplicaId, stream: Stream, view: memoryview) -> tuple[int, int]:
-        try:
-            return take_frames(view, partial(self.rpc.receive, client), FRAME_BYTES_MAX)
-        except PeerFault as error:
-            log.warning("closed a connection of the store", reason=str(error))
-            stream.close()
-            return len(view), 0
+
+def _bad_frame(stream: Stream, error: PeerFault) -> None:
+    log.warning("closed a connection of the store", reason=str(error))
+    stream.close()
 
 
 async def ask_once(

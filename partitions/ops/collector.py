@@ -24,7 +24,6 @@ from partitions.ops.exported_metrics import KAFKA_QUOTAS, SECTIONS, THROTTLES_MA
 from partitions.ops.health import readiness
 from partitions.ops.sources import ReplicaStatistics, Sources, Survey, survey
 from partitions.ops.warnings import Cause
-from partitions.replicas.traffic import Traffic
 from partitions.security.quotas import Throttle
 from raftlog.metrics import process
 from raftlog.metrics.exposition import Row, Rows, Table, one, pieces
@@ -196,7 +195,7 @@ def _traffic(seen: Survey) -> Iterator[Rows]:
     def with_total(counter: str) -> list[Row]:
         return [(("",), getattr(seen.total, counter)), *by_topic(counter)]
 
-    for counter in Traffic.__slots__:
+    for counter in ("batches_in", "bytes_in", "bytes_out", "messages_in", "reads"):
         name = counter.replace("bytes", "batch_bytes")
         yield one(f"quorate_{name}_total", getattr(seen.total, counter))
         yield Rows(f"quorate_topic_{name}_total", partial(by_topic, counter))

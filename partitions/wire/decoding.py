@@ -25,7 +25,7 @@ from typing import Any
 from partitions.wire.errors import MalformedFrame, TooManyElements
 from partitions.wire.schema import FIXED, LENGTH_CODE, Field, Schema
 from partitions.wire.source import Source
-from partitions.wire.varints import read_uvarint, skip_tags
+from partitions.wire.varints import read_compact_length, read_uvarint, skip_tags
 from raftlog.types import Buffer
 
 REQUEST_ELEMENTS_MAX = 100_000
@@ -56,15 +56,9 @@ def _repaired(data: Buffer) -> str:
     return text
 
 
-def _compact_length(data: Buffer, position: int) -> tuple[int, int]:
-    """A length plus one. The length overflows as Java's int does."""
-    value, position = read_uvarint(data, position)
-    return (value - 1 + 2**31) % 2**32 - 2**31 + 1, position
-
-
 _SCOPE = {
     "uv": read_uvarint,
-    "compact_length": _compact_length,
+    "compact_length": read_compact_length,
     "repaired": _repaired,
     "too_many": _too_many,
     "skip_tags": skip_tags,

@@ -25,6 +25,12 @@ def read_uvarint(buffer: Buffer, position: int) -> tuple[int, int]:
             raise MalformedFrame("a varint is longer than five bytes")
 
 
+def read_compact_length(buffer: Buffer, position: int) -> tuple[int, int]:
+    """A length plus one, and the position after it. The length overflows as Java's int does."""
+    value, position = read_uvarint(buffer, position)
+    return (value - 1 + 2**31) % 2**32 - 2**31 + 1, position
+
+
 def write_uvarint(out: bytearray, value: int) -> None:
     """Append `value` (not negative) to `out`."""
     while value >= 0x80:

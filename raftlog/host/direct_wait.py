@@ -15,17 +15,18 @@ import select
 from time import monotonic
 from typing import Final
 
-import trio
 from trio.lowlevel import Task
+
+from raftlog.host.loop_watch import LoopWatch
 
 STAY_MAX_S: Final = 0.2
 """A deadline that a callback gives to a cancel scope is noticed after this time at the latest."""
 
 
-class DirectWait(trio.abc.Instrument):
-    """Knows from trio's hooks until when no other task has anything to do."""
+class DirectWait:
+    """An instrument of trio, which knows until when no other task has anything to do."""
 
-    def __init__(self, task: Task, own: int, of_trio: int, watch: trio.abc.Instrument) -> None:
+    def __init__(self, task: Task, own: int, of_trio: int, watch: LoopWatch) -> None:
         """`task` is the poller's, and `own` its descriptor. `watch` is told of each wait, as trio
         tells it of its own."""
         self._task = task

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from time import monotonic_ns, thread_time_ns
-from typing import Final
+from typing import Any, Final, cast
 
 import trio
 
@@ -12,9 +12,12 @@ from raftlog.metrics.pauses import Pauses, PauseStatistics
 COUNTED_FROM_NS: Final = 1_000_000
 
 
-class LoopWatch(trio.abc.Instrument):
-    """The thread's clock is a system call, so it is read once in a millisecond of work. A pause's
-    processor time may include that much from before it."""
+class LoopWatch:
+    """An instrument of trio; a compiled class cannot inherit from `trio.abc.Instrument`.
+
+    The thread's clock is a system call, so it is read once in a millisecond of work. A pause's
+    processor time may include that much from before it.
+    """
 
     def __init__(self) -> None:
         self._pauses = Pauses()
@@ -23,7 +26,7 @@ class LoopWatch(trio.abc.Instrument):
     def start(self) -> None:
         """Watch the running loop from now on."""
         self._begin_ns, self._used_ns = monotonic_ns(), thread_time_ns()
-        trio.lowlevel.add_instrument(self)
+        trio.lowlevel.add_instrument(cast(Any, self))
 
     def after_io_wait(self, timeout: float) -> None:
         self._begin_ns = monotonic_ns()

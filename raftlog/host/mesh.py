@@ -31,7 +31,7 @@ from raftlog.engine.network.handshake import (
 )
 from raftlog.engine.network.identities import Identities
 from raftlog.errors import PeerFault
-from raftlog.framing import take_frames
+from raftlog.framing import FrameTaker
 from raftlog.host.accepting import Newcomers, accept
 from raftlog.host.authentication import demand_proof, draw_nonce, prove, read_hello_frame
 from raftlog.host.connecting import PATIENCE_MAX, Connector, Patience
@@ -478,8 +478,10 @@ class Mesh:
         stream = Stream(sock, max_pending_bytes=self._max_pending_bytes)
         self._established(theirs, stream)
         try:
-            consume = partial(self._consume, theirs.replica, stream)
-            await stream.run(partial(self.run_pass, consume))
+            take = partial(self.events.receive, theirs.replica)
+            refuse = partial(_bad_frame, theirs.replica, stream)
+            frames = FrameTaker(take, refuse, self._max_frame_bytes)
+            await stream.run(partial(self.run_pass, frames.consume))
         finally:
             self._ended(theirs.replica.node, stream)
 
@@ -572,14 +574,10 @@ class Mesh:
             log.info("peer disconnected", peer=link.replica.node)
             self.events.peer_disconnected(link.replica)
 
-    def _consume(self, replica: ReplicaId, stream: Stream, view: memoryview) -> tuple[int, int]:
-        """Pass every whole frame to the engine."""
-        try:
-            return take_frames(view, partial(self.events.receive, replica), self._max_frame_bytes)
-        except PeerFault as error:
-            log.error("peer sent a bad frame", peer=replica.node, error=str(error))
-            stream.close()
-            return len(view), 0
+
+def _bad_frame(replica: ReplicaId, stream: Stream, error: PeerFault) -> None:
+    log.error("peer sent a bad frame", peer=replica.node, error=str(error))
+    stream.close()
 
 
 def _reason(

@@ -13,9 +13,8 @@ import time
 from collections.abc import Callable
 from contextvars import copy_context
 from functools import partial
-from typing import Final
+from typing import Any, Final, cast
 
-from trio.abc import Instrument
 from trio.lowlevel import (
     Abort,
     RunVar,
@@ -29,6 +28,7 @@ from trio.lowlevel import (
 )
 
 from raftlog.host.direct_wait import DirectWait, descriptor_of_trio
+from raftlog.host.loop_watch import LoopWatch
 from raftlog.system.readiness import ReadWatch
 
 SHARED_MAX: Final = 32
@@ -63,14 +63,14 @@ class Poller:
         self._direct: DirectWait | None = None
         self._task = spawn_system_task(self._run, name="poller", context=copy_context())
 
-    def wait_directly(self, watch: Instrument) -> bool:
+    def wait_directly(self, watch: LoopWatch) -> bool:
         """From now on, use a `DirectWait` that reports to `watch`. Returns False if that is not
         possible here."""
         own, of_trio = self._watch.descriptor, descriptor_of_trio(self._task)
         if own is None or of_trio is None:
             return False
         self._direct = DirectWait(self._task, own, of_trio, watch)
-        add_instrument(self._direct)
+        add_instrument(cast(Any, self._direct))
         return True
 
     async def serve(self, descriptor: int, read: Callable[[], bool]) -> None:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import select
+from collections.abc import Callable
+from functools import partial
 
 
 class ReadWatch:
@@ -12,6 +14,11 @@ class ReadWatch:
         self._epoll = select.epoll() if hasattr(select, "epoll") else None
         self.descriptor = None if self._epoll is None else self._epoll.fileno()
         """It is readable while one of the others is."""
+        self.readable: Callable[[int], list[tuple[int, int]]] = (
+            (lambda most: []) if self._epoll is None else partial(self._epoll.poll, 0)
+        )
+        """`readable(most)` has (descriptor, events), without waiting. If there are more than
+        `most`, they take turns."""
 
     def add(self, descriptor: int) -> None:
         if self._epoll is not None:
@@ -21,10 +28,6 @@ class ReadWatch:
         """Call this before the descriptor is closed."""
         if self._epoll is not None:
             self._epoll.unregister(descriptor)
-
-    def readable(self, most: int) -> list[tuple[int, int]]:
-        """(descriptor, events), without waiting. If there are more than `most`, they take turns."""
-        return [] if self._epoll is None else self._epoll.poll(0, most)
 
     def close(self) -> None:
         if self._epoll is not None:

@@ -133,8 +133,10 @@ class PendingControls:
 
     def before_tiering(self, index: int) -> int:
         """`index`, or less: no entry about the remote tier waits up to the result."""
-        waiting = (entry.index - 1 for entry, _ in self._pending if is_tiering(entry.payload))
-        return min(index, next(waiting, index))
+        for entry, _ in self._pending:
+            if is_tiering(entry.payload):
+                return min(index, entry.index - 1)
+        return index
 
     def appended(self, entry: Entry) -> None:
         """A CONTROL entry was written."""

@@ -14,6 +14,7 @@ import trio
 import trio.testing
 
 from raftlog.host import Stream, TrioReactor, direct_wait, poller
+from raftlog.host.loop_watch import LoopWatch
 from raftlog.host.stream import Consume
 from tests.raftlog.host.test_stream import until
 
@@ -112,7 +113,7 @@ async def waiting_directly(consume: Consume) -> AsyncIterator[socket.socket]:
     with theirs, pytest.MonkeyPatch.context() as patch:
         patch.setattr(direct_wait, "STAY_MAX_S", 3600)
         patch.setattr(poller, "TURN_S", 0)
-        assert poller.current().wait_directly(Turns()), "has trio moved its epoll?"
+        assert poller.current().wait_directly(LoopWatch()), "has trio moved its epoll?"
         async with trio.open_nursery() as nursery:
             nursery.start_soon(Stream(mine, max_pending_bytes=100).run, consume)
             await trio.testing.wait_all_tasks_blocked()
@@ -137,6 +138,27 @@ async def test_passes_follow_each_other_without_trio_until_one_wakes_a_task() ->
         theirs.send(b"a")
         await done.wait()
     assert len(seen) == 50 and len(set(seen)) == 1
+
+
+@needs_epoll
+async def test_timers_follow_each_other_without_trio() -> None:
+    reactor, turns, seen, done = TrioReactor(), Turns(), [], trio.Event()
+
+    def tick() -> None:
+        seen.append(turns.number)
+        if len(seen) < 20:
+            reactor.call_soon(lambda: reactor.call_at(reactor.now_us() + 1, tick))
+        else:
+            done.set()
+
+    trio.lowlevel.add_instrument(turns)
+    async with trio.open_nursery() as nursery:
+        await nursery.start(reactor.run)
+        async with waiting_directly(lambda view: (tick() or len(view), 0)) as theirs:
+            theirs.send(b"a")
+            await done.wait()
+        nursery.cancel_scope.cancel()
+    assert len(set(seen[5:])) == 1
 
 
 @needs_epoll
