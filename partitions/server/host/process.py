@@ -220,6 +220,7 @@ class _Process:
                 await end(broker, listeners, connections, notifier)
                 nursery.cancel_scope.cancel()
         broker.close()
+        gc.freeze()  # or Python's exit collects every replica, which takes longer than the stop
 
     def _make_broker(
         self, addresses: Addresses, reactor: TrioReactor, mesh: Mesh, compactor: CompactionProcesses
