@@ -24,6 +24,7 @@ from partitions.replicas.transfer_turns import TransferTurns
 from raftlog.boundary import Duty
 from raftlog.cbor_schema import BOOL
 from raftlog.engine import Engine, Group
+from raftlog.engine.network.links import MANY_GROUPS
 from raftlog.seams import Reactor
 from raftlog.types import ReplicaId, Role
 
@@ -39,6 +40,9 @@ BATCH_US = 5_000
 """Leadership changes within this time are handled together."""
 CATCH_UP_US = 500_000
 """Interval of checks for replicas that have caught up, since there is no event for it."""
+SEARCH_US = 50
+"""With many groups, searches for leaderships are this far apart for each. A broker that cannot hand
+over would otherwise do nothing but search."""
 
 
 class Draining:
@@ -58,7 +62,7 @@ class Draining:
         self._loads: dict[ReplicaId, int] = {}
         """`_load` at the last search, with the successors that were chosen since."""
         self._duty = Duty(reactor, "draining", self._check)
-        self._due_us = 0
+        self._due_us = self._search_us = 0
         rpc.listen(TOPIC, BOOL, self._notified)
         engine.on_leadership = lambda group: self._check_soon()
         engine.reachability.drains = self.drains
@@ -118,6 +122,7 @@ class Draining:
         if self.active == before:
             return
         self._turns.forget()
+        self._search_us = 0
         for node in sorted(self._connected):
             self._rpc.notify(node, TOPIC, self.active)
         log.info("draining" if self.active else "draining stopped", leads=self.leads)
@@ -149,7 +154,12 @@ class Draining:
         return len(self._turns.moving)
 
     def _search(self) -> list[Group]:
-        led = [group for group in self._engine.groups.values() if group.node.role is Role.LEADER]
+        groups, now_us = self._engine.groups, self._reactor.now_us()
+        if now_us < self._search_us:
+            return self._turns.moving
+        if len(groups) >= MANY_GROUPS:
+            self._search_us = now_us + SEARCH_US * len(groups)
+        led = [group for group in groups.values() if group.node.role is Role.LEADER]
         self._abort_lost(led)
         self._loads = self._load() if led else {}
         return led

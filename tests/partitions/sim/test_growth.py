@@ -69,6 +69,32 @@ def test_leaderships_leave_and_return_in_batches_without_a_search_for_each(monke
     assert PARTITIONS // 3 <= sum(returning) <= PARTITIONS
 
 
+def test_a_broker_that_cannot_hand_over_searches_less_often_with_more_groups(monkeypatch) -> None:
+    monkeypatch.setattr(draining, "MANY_GROUPS", 10)
+    monkeypatch.setattr(draining, "SEARCH_US", 200_000)
+    searches = counted(monkeypatch, Draining, "_search")
+    cluster = SimCluster(1, 3)
+    cluster.start()
+
+    async def work() -> None:
+        await cluster.client().create_topic("t", 9, 3)
+        await cluster.sleep(10_000_000)
+        for node in (2, 3):
+            cluster.brokers[node].broker.draining.want(True)
+        await cluster.sleep(5_000_000)
+        first = cluster.brokers[1].broker.draining
+        assert first.leads == 10
+        searches.clear()
+        first.want(True)
+        await cluster.sleep(5_000_000)
+        assert [found for found in searches if found] == [10] * 3
+        cluster.brokers[2].broker.draining.want(False)
+        await cluster.sleep(3_000_000)
+        assert not first.leads
+
+    cluster.run(work())
+
+
 @pytest.mark.parametrize(("owner", "visit"), [(ReplicaManager, "_retain"), (Times, "_visit")])
 def test_periodic_work_visits_a_few_replicas_in_each_pass(monkeypatch, owner, visit) -> None:
     """Also if a topic is deleted before its turn."""
