@@ -6,7 +6,8 @@ if it is connected and nearly up to date: the partition accepts no writes during
 
 Starts and restarts do not wait for that interval. When a broker connects, preferred replicas
 campaign first where there is no leader. And until that broker has its partitions back, they are
-checked often; a broker that is still busy with its start gets none.
+checked often; a broker that is still busy with its start gets none. While hundreds of partitions
+are still electing leaders, none is returned: a transfer is one more election.
 
 Nor do new partitions wait. With many at once, a replica may be ready and win the first election
 before the preferred one; it hands over as soon as that one has caught up.
@@ -22,6 +23,7 @@ from partitions.replicas.transfer_turns import TransferTurns
 from raftlog.boundary import Duty
 from raftlog.core.progress import ProgressState
 from raftlog.engine import Engine, Group
+from raftlog.engine.network.links import MANY_GROUPS
 from raftlog.seams import Reactor
 from raftlog.types import ReplicaId, Role
 
@@ -76,6 +78,10 @@ class PreferredLeaders:
         """As of the last search: the groups that this broker leads, or may lead soon, by their
         preferred replica."""
         self._scan_us = 0
+        self._leaderless = 0
+        """The number of groups without a leader at the last search."""
+        self._is_electing = False
+        """They were many, and fewer than before. Those that stay so hold up nothing."""
         self._first_led: dict[Group, int] = {}
         """When this broker became the first leader of partitions that prefer another."""
         self._returns = Duty(reactor, "preferred leaders", self._check_returned)
@@ -151,7 +157,9 @@ class PreferredLeaders:
         receivers = [
             replica
             for replica, since_us in self._returned.items()
-            if now_us >= since_us + CLIENTS_BACK_US and self._engine.reachability.keeps_up(replica)
+            if now_us >= since_us + CLIENTS_BACK_US
+            and self._engine.reachability.keeps_up(replica)
+            and not self._is_electing
         ]
         if receivers != self._receivers:
             self._receivers = receivers
@@ -176,9 +184,12 @@ class PreferredLeaders:
 
     def _scan(self, now_us: int) -> None:
         groups, self._owed = list(self._groups()), {}
+        before, self._leaderless = self._leaderless, 0
         for group in groups:
+            self._leaderless += group.node.leader is None
             if group.node.role is Role.LEADER or group.node.leader is None:
                 self._owed.setdefault(self._likely_preferred(group), []).append(group)
+        self._is_electing = self._leaderless >= MANY_GROUPS and not 0 < before <= self._leaderless
         self._scan_us = now_us + SCAN_US * len(groups)
 
     def _successor(self, group: Group) -> ReplicaId | None:

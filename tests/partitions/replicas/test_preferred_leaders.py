@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import pytest
 
 from metadata.quorum.controller_operations import ALTER_CONFIGS
 from partitions.api import ControllerReply
 from partitions.replicas import preferred_leaders
+from partitions.replicas.manager import ReplicaManager
 from partitions.testing import SimCluster
 from raftlog.engine.campaigns import HOPELESS_MAX
-from raftlog.types import Role
+from raftlog.types import Configuration, Role
 from tests.partitions.kit import batch_of
 
 PARTITIONS = 6
@@ -45,6 +48,29 @@ async def unbalance(cluster: SimCluster) -> None:
     cluster.brokers[1].start()
     await cluster.sleep(1_500_000)
     assert 1 not in leaders(cluster)
+
+
+def test_leaderships_come_back_when_the_elections_of_many_partitions_make_no_more_progress(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(preferred_leaders, "MANY_GROUPS", 3)
+    node = SimpleNamespace(role=Role.FOLLOWER, leader=None, configuration=Configuration(()))
+    leaderless, really = [], ReplicaManager._running_groups
+    monkeypatch.setattr(ReplicaManager, "_running_groups", lambda self: really(self) + leaderless)
+    cluster = SimCluster(1, 3)
+    cluster.start()
+
+    async def work() -> None:
+        await unbalance(cluster)
+        leaderless.extend([SimpleNamespace(id=1_000, node=node)] * 40)
+        while len(leaderless) > 10:
+            leaderless.pop()
+            await cluster.sleep(500_000)
+            assert 1 not in leaders(cluster)
+        await cluster.sleep(3_000_000)
+        assert leaders(cluster) == preferred_nodes(cluster)
+
+    cluster.run(work())
 
 
 def test_leaderships_come_back_and_no_write_is_lost() -> None:
