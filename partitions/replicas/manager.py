@@ -343,11 +343,14 @@ class ReplicaManager:
 
     def start(self, engine: Engine, known: Known) -> None:
         opened, self._opened = self._opened, {}
+        now_us, now_ms = self._reactor.now_us(), self._reactor.wall_ms()
         for group, replica in opened.items():
             if group in self.offline:
                 continue
             replica.log.config = self._starting_log_config(replica.topic, replica.config)
             self._run(group, replica, known[group].hard_state)
+            if (newest_ms := replica.log.segments[-1].max_timestamp) >= 0:
+                replica.group_handle.written_us = now_us - 1000 * max(0, now_ms - newest_ms)
             if group in self._were_offline:
                 log.info(
                     "offline replica is back", topic=replica.topic, partition=replica.partition

@@ -5,17 +5,21 @@ time, all start over, and no leader is ever elected. So only some groups campaig
 others queue. The limit adapts like TCP's congestion window: each quick campaign raises it by one,
 and slow ones halve it. The metadata group never queues.
 
+Groups that were written last come first, so clients do not wait for the elections of idle
+partitions. That only holds on the one replica that is to campaign first (`Group.campaign`). If all
+replicas took the groups in the same order, they would split the votes.
+
 Without connections to a majority, a campaign cannot be won. A few such groups campaign anyway; the
 others wait for a connection. Otherwise they would all keep asking, and be answered at once.
 """
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from collections.abc import Callable
+from heapq import heappop, heappush
 
 from raftlog.core import Timing
-from raftlog.engine.group import Group
+from raftlog.engine.group import NEVER_US, Group
 from raftlog.types import METADATA_GROUP, Role
 
 ROOM_MIN, ROOM, ROOM_MAX = 16, 32, 512
@@ -41,7 +45,10 @@ class Campaigns:
         """After this time a campaign no longer counts towards the limit."""
         self.under_way: dict[int, int] = {}
         """Group id -> when its campaign began."""
-        self._waiting: OrderedDict[int, Group] = OrderedDict()
+        self._waiting: dict[int, Group] = {}
+        self._order: list[tuple[int, int, int]] = []
+        """A heap of (-written_us, arrival, group id). Groups that wait no more are skipped."""
+        self._arrivals = 0
         self._hopeless: set[int] = set()
         self._cut_off: dict[int, Group] = {}
         """Groups that wait for a connection."""
@@ -55,9 +62,14 @@ class Campaigns:
         if not self._reaches_majority(group):
             return self._admit_hopeless(group)
         if len(self.under_way) >= self._room:
+            if group.id not in self._waiting:
+                self._arrivals += 1
+                written_us = group.written_us if group.campaigns_first else NEVER_US
+                heappush(self._order, (-written_us, self._arrivals, group.id))
             self._waiting[group.id] = group
             return False
         self._waiting.pop(group.id, None)
+        group.campaigns_first = False
         self.under_way[group.id] = now_us
         return True
 
@@ -95,6 +107,7 @@ class Campaigns:
         """The campaign has ended or is not needed: start the next ones in the queue."""
         self._waiting.pop(group.id, None)
         self.under_way.pop(group.id, None)
-        while self._waiting and len(self.under_way) < self._room:
-            _, following = self._waiting.popitem(last=False)
-            self._begin(following, now_us)
+        while self._order and len(self.under_way) < self._room:
+            following = self._waiting.pop(heappop(self._order)[2], None)
+            if following is not None:
+                self._begin(following, now_us)

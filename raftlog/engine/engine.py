@@ -439,6 +439,8 @@ class Engine:
         if ready.entries:
             if group.before_write is not None:
                 group.before_write(ready.entries)
+            if ready.entries[-1].span:
+                group.written_us = self.reactor.now_us()
             self.references.stage(group, ready)
 
     def _sync_now(self) -> None:

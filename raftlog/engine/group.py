@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from enum import Enum
-from typing import Protocol, runtime_checkable
+from typing import Final, Protocol, runtime_checkable
 
 from raftlog import former_names
 from raftlog.core import Node
@@ -13,6 +13,8 @@ from raftlog.errors import ChangeRefused, GroupOffline, Misconfigured, NotLeader
 from raftlog.ready import SoftState
 from raftlog.storage import GroupLog
 from raftlog.types import Entry, EntryKind, ReplicaId, SnapshotMeta
+
+NEVER_US: Final = -(2**60)
 
 
 class Outcome(Enum):
@@ -87,6 +89,7 @@ class Group:
         "appended",
         "backlog_bytes",
         "before_write",
+        "campaigns_first",
         "checkpoint_requested",
         "closed",
         "commit",
@@ -103,6 +106,7 @@ class Group:
         "truncations",
         "new_reads",
         "waiters",
+        "written_us",
         "_mark",
         "_next_context",
         "_take_offline",
@@ -126,6 +130,10 @@ class Group:
         """Nothing more comes of it here: it was removed, or is offline."""
         self.dirty = False
         self.truncations = 0
+        self.written_us = NEVER_US
+        """When it last took records. That decides the order of `campaigns`."""
+        self.campaigns_first = False
+        """`campaign` was called, and the campaign has not begun yet."""
         self.appended = -1
         """Number of the last Ready whose entries went to the log before they were staged."""
         self.backlog_bytes = 0
@@ -237,6 +245,7 @@ class Group:
     def campaign(self, now_us: int) -> None:
         """Treat the leader as lost and campaign at once. Only followers do that."""
         self.node.leader_lost(now_us, first=True)
+        self.campaigns_first = True
         self.mark_dirty()
 
     def when_heard(self, callback: Callable[[], None]) -> None:

@@ -313,8 +313,12 @@ class Links:
         """The process of `lost` is gone or silent: elect new leaders for the groups that it led."""
         now = self._reactor.now_us()
         for group in list(self._groups.values()):  # a copy: a group may go offline here
-            if group.node.leader == lost:
-                group.node.leader_lost(now, first=self._is_first(group, lost))
+            if group.node.leader != lost:
+                continue
+            if self._is_first(group, lost):
+                group.campaign(now)
+            else:
+                group.node.leader_lost(now, first=False)
                 self._touch(group)
 
     def _is_first(self, group: Group, lost: ReplicaId) -> bool:

@@ -116,6 +116,42 @@ def test_a_setting_that_was_never_committed_deletes_nothing_and_does_not_stay():
     assert log.config == usual
 
 
+async def elections(cluster, partitions):
+    """By broker, which of these partitions it comes to lead, in order."""
+    elected, waiting = {node: [] for node in cluster.brokers}, set(partitions)
+    while waiting:
+        await cluster.sleep(1000)
+        for broker in cluster.running():
+            led = {each.partition for each in broker.broker.manager.running() if each.is_leader}
+            elected[broker.node] += sorted(led & waiting)
+            waiting -= led
+    return elected
+
+
+@pytest.mark.parametrize("event", ["failover", "start"])
+def test_partitions_in_use_get_their_leaders_before_the_idle_ones(event, monkeypatch):
+    for limit in ("ROOM", "ROOM_MAX"):
+        monkeypatch.setattr(f"raftlog.engine.campaigns.{limit}", 2)
+    monkeypatch.setattr("raftlog.engine.campaigns.HOPELESS_MAX", 0)
+    cluster, used = SimCluster(5, 3, whole_trace=False), range(54, 60)
+    cluster.start()
+    client = cluster.client()
+    cluster.run(client.create_topic("t", 60, 3, {"retention.ms": "-1"}))
+    settle(cluster)
+    for number in used:
+        cluster.run(client.produce("t", number, batch(-1, -1)))
+    settle(cluster, 1)
+    for broker in cluster.running()[: 1 if event == "failover" else None]:
+        broker.kill()
+    waiting = [number for number in range(60) if cluster.leader("t", number) is None]
+    assert set(used) & set(waiting) and len(waiting) >= 15
+    if event == "start":
+        for broker in cluster.brokers.values():
+            broker.start()
+    for numbers in cluster.run(elections(cluster, waiting)).values():
+        assert not set(used) & set(numbers[6:]), numbers
+
+
 def cost_of_a_start(partitions):
     """Python calls of three brokers, and their calls to partitions' files by name, from their start
     until all idle partitions have leaders and are synced. It is the second start, as most are."""
@@ -144,5 +180,6 @@ def test_what_a_start_costs_for_each_idle_replica():
     few, many = cost_of_a_start(4), cost_of_a_start(44)
     each = {name: (many[name] - few[name]) / (3 * 40) for name in many}
     assert each.pop("calls") <= 1200
+    del each["finish_writes"]  # It only looks into memory.
     files = {"listdir": 1, "open": 1, "size": 2, "pread": 2, "sync": 1, "sync_directory": 1}
     assert {name: round(count) for name, count in each.items() if round(count)} == files

@@ -7,6 +7,7 @@ from typing import Any
 
 from raftlog.core import Timing
 from raftlog.engine.campaigns import HOPELESS_MAX, ROOM, ROOM_MIN, Campaigns
+from raftlog.engine.group import NEVER_US
 from raftlog.types import METADATA_GROUP, Role
 
 TIMING = Timing(heartbeat_us=100, election_min_us=600, election_max_us=1_200)
@@ -25,12 +26,14 @@ class World:
             group.node.role = Role.PRE_CANDIDATE
             self.begun.append(group)
 
-    def groups(self, *numbers: int) -> list[Any]:
+    def groups(self, *numbers: int, written: int = NEVER_US, first: bool = False) -> list[Any]:
         """That ask at time 0."""
         found = []
         for number in numbers:
             node = SimpleNamespace(role=Role.FOLLOWER, confirmed=False)
-            found.append(SimpleNamespace(id=number, node=node))
+            found.append(
+                SimpleNamespace(id=number, node=node, written_us=written, campaigns_first=first)
+            )
             self.ask(found[-1], 0)
         return found
 
@@ -47,6 +50,19 @@ def test_a_campaign_that_ends_quickly_makes_room_for_two() -> None:
     assert len(world.begun) == ROOM
     world.win(groups[0], 10)
     assert world.begun == groups[: ROOM + 2]
+
+
+def test_those_written_last_leave_the_queue_first_on_the_replica_that_campaigns_first() -> None:
+    world = World()
+    running = world.groups(*range(1, ROOM + 1))
+    idle = world.groups(100, first=True)
+    second = world.groups(101, written=9)
+    older = world.groups(102, written=3, first=True)
+    newer = world.groups(103, written=7, first=True)
+    for group in running[:2]:
+        world.win(group, 10)
+    assert world.begun[ROOM:] == [*newer, *older, *idle, *second]
+    assert not newer[0].campaigns_first
 
 
 def test_slow_ones_halve_the_room_down_to_the_least() -> None:
