@@ -164,7 +164,7 @@ def salvage(data: bytes, salt: int, position: int) -> Iterator[tuple[int, int, R
             yield position, end, record
             position = end
         if position < len(data):
-            starts = (each.start() for each in _MAY_BE_FRAME.finditer(data, position + 1))
+            starts = map(re.Match.start, _MAY_BE_FRAME.finditer(data, position + 1))
             end = next((at for at in starts if any(sidecar.decode(data, salt, at))), len(data))
             yield position, end, None
             position = end

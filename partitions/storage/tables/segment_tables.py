@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Generator, Iterator, Mapping
 from functools import partial
+from itertools import starmap
 
 from partitions.storage import sidecar
 from partitions.storage.files import FileCache
@@ -170,7 +171,7 @@ class SegmentTables:
         if self.is_resident:
             return
         whole = Contents(self.fresh.first_index)
-        for part in [*(self._load(*each) for each in enumerate(self._pages())), self.fresh]:
+        for part in [*starmap(self._load, enumerate(self._pages())), self.fresh]:
             if part.has_gaps:
                 raise self._corrupt(0, self.paged_end)
             whole.points.extend(part.points.encode(0))
