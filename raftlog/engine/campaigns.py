@@ -5,9 +5,9 @@ time, all start over, and no leader is ever elected. So only some groups campaig
 others queue. The limit adapts like TCP's congestion window: each quick campaign raises it by one,
 and slow ones halve it. The metadata group never queues.
 
-Groups that were written last come first, so clients do not wait for the elections of idle
-partitions. That only holds on the one replica that is to campaign first (`Group.campaign`). If all
-replicas took the groups in the same order, they would split the votes.
+The queue begins with the groups in which this replica is to campaign first (`Group.campaign`), the
+latest written at the front. So clients do not wait for the elections of idle partitions. The other
+groups follow as they came: if all replicas took them in the same order, they would split the votes.
 
 Without connections to a majority, a campaign cannot be won. A few such groups campaign anyway; the
 others wait for a connection. Otherwise they would all keep asking, and be answered at once.
@@ -26,6 +26,7 @@ ROOM_MIN, ROOM, ROOM_MAX = 16, 32, 512
 """The limit's lowest, first and highest value."""
 HOPELESS_MAX = 16
 """Groups that campaign although no majority is connected."""
+_LAST = 1 - NEVER_US
 
 
 class Campaigns:
@@ -45,9 +46,10 @@ class Campaigns:
         """After this time a campaign no longer counts towards the limit."""
         self.under_way: dict[int, int] = {}
         """Group id -> when its campaign began."""
-        self._waiting: dict[int, Group] = {}
+        self._waiting: dict[int, tuple[int, Group]] = {}
+        """Group id -> (rank, group)."""
         self._order: list[tuple[int, int, int]] = []
-        """A heap of (-written_us, arrival, group id). Groups that wait no more are skipped."""
+        """A heap of (rank, arrival, group id). Groups that wait no more are skipped."""
         self._arrivals = 0
         self._hopeless: set[int] = set()
         self._cut_off: dict[int, Group] = {}
@@ -62,16 +64,21 @@ class Campaigns:
         if not self._reaches_majority(group):
             return self._admit_hopeless(group)
         if len(self.under_way) >= self._room:
-            if group.id not in self._waiting:
-                self._arrivals += 1
-                written_us = group.written_us if group.campaigns_first else NEVER_US
-                heappush(self._order, (-written_us, self._arrivals, group.id))
-            self._waiting[group.id] = group
+            self._enqueue(group)
             return False
         self._waiting.pop(group.id, None)
         group.campaigns_first = False
         self.under_way[group.id] = now_us
         return True
+
+    def _enqueue(self, group: Group) -> None:
+        """A group that waits already can only move forward."""
+        rank = -group.written_us if group.campaigns_first else _LAST
+        waiting = self._waiting.get(group.id)
+        if waiting is None or rank < waiting[0]:
+            self._waiting[group.id] = rank, group
+            self._arrivals += 1
+            heappush(self._order, (rank, self._arrivals, group.id))
 
     def _admit_hopeless(self, group: Group) -> bool:
         if len(self._hopeless) < HOPELESS_MAX:
@@ -110,4 +117,4 @@ class Campaigns:
         while self._order and len(self.under_way) < self._room:
             following = self._waiting.pop(heappop(self._order)[2], None)
             if following is not None:
-                self._begin(following, now_us)
+                self._begin(following[1], now_us)

@@ -55,8 +55,10 @@ def test_a_campaign_that_ends_quickly_makes_room_for_two() -> None:
 def test_those_written_last_leave_the_queue_first_on_the_replica_that_campaigns_first() -> None:
     world = World()
     running = world.groups(*range(1, ROOM + 1))
-    idle = world.groups(100, first=True)
-    second = world.groups(101, written=9)
+    second = world.groups(100, written=9)
+    idle = world.groups(101)
+    idle[0].campaigns_first = True
+    world.ask(idle[0], 1)
     older = world.groups(102, written=3, first=True)
     newer = world.groups(103, written=7, first=True)
     for group in running[:2]:
