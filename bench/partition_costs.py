@@ -35,7 +35,8 @@ FEW = 3
 IDLE_S = 15.0
 """One period of the check for compactions."""
 PATIENCE_S_EACH = 0.02
-SETTLE_S_EACH = 0.008
+SYNC_S_EACH, RETURN_S_EACH = 0.008, 0.001
+"""The longest waits after a start, for each partition."""
 SCRAPE_S = 5.0
 COSTS = {
     "heap_mib": ("memory, KiB", 1024),
@@ -154,11 +155,10 @@ def _until_served(
 
 def _settle(cluster: Brokers, size: int) -> None:
     """After a start, the logs are synced, and leaderships return to preferred replicas."""
-    limit_s = IDLE_S + SETTLE_S_EACH * size
-    end = time.monotonic() + limit_s
+    end = time.monotonic() + IDLE_S + SYNC_S_EACH * size
     while time.monotonic() < end and max(cluster.metric("quorate_wal_parts")) > 1:
         time.sleep(SCRAPE_S)
-    becomes_idle(cluster.pids, limit_s)
+    becomes_idle(cluster.pids, 2 * IDLE_S + RETURN_S_EACH * size)
 
 
 def _idle(cluster: Brokers) -> float:
