@@ -585,7 +585,7 @@ def _reason(
 ) -> str:
     """Why a connection was refused, for the operator."""
     if isinstance(error, trio.TooSlowError):
-        return f"no whole hello within {limit_s:g} s: is this a quorate broker?"
+        return f"no whole hello within {limit_s:g} s: it is still starting, or is no quorate broker"
     if isinstance(error, NotTls) and tls is not None:
         return f"this port needs TLS: {tls.advice}"
     if isinstance(error, ssl.SSLError):
