@@ -16,6 +16,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 import click
@@ -25,6 +26,7 @@ from bench.goals.builds import COMPILED, PLAIN, PLAIN_RELEASE, RELEASE, build
 from bench.large import brokers
 from bench.large.brokers import Brokers, heap_mib
 from bench.large.many_partitions import POLL_S, write_to_all
+from bench.large.slow_disk import evict
 from bench.rounds import Figures, medians
 from bench.table import say
 from jepsen.clients.client import Unsuitable
@@ -54,6 +56,9 @@ COSTS = {
 _build_option = click.option(
     "--build", "side", type=click.Choice([COMPILED, PLAIN]), default=COMPILED, show_default=True
 )
+_cold_option = click.option(
+    "--cold", is_flag=True, help="Drop the files from the page cache before starts and failovers."
+)
 
 
 @click.group(help=__doc__)
@@ -63,11 +68,12 @@ def main() -> None:
 
 @main.command()
 @click.argument("sizes", nargs=-1, type=click.IntRange(2 * FEW), required=True)
+@_cold_option
 @_build_option
-def costs(sizes: tuple[int, ...], side: str) -> None:
+def costs(sizes: tuple[int, ...], cold: bool, side: str) -> None:
     """The cost for each partition at these numbers of partitions, beyond that of three brokers with
     next to none; and the last size's as a multiple of the first one's."""
-    base, *found = (_measured(side, size) for size in (FEW, *sizes))
+    base, *found = (_measured(side, size, *["--cold"] * cold) for size in (FEW, *sizes))
     click.echo(f"{'':42}" + "".join(f"{size:>10,}" for size in sizes))
     for figure, (name, factor) in COSTS.items():
         row = [
@@ -114,37 +120,42 @@ def _measured(side: str, size: int, *flags: str) -> Figures:
 @click.argument("directory", type=click.Path(path_type=Path))
 @click.argument("size", type=int)
 @click.option("--only-starts", is_flag=True)
-def one(directory: Path, size: int, only_starts: bool) -> None:
+@_cold_option
+def one(directory: Path, size: int, only_starts: bool, cold: bool) -> None:
     """Print the figures of one cluster as JSON."""
     topics = {
         f"many-{first}": min(PARTITIONS_A_TOPIC, size - first)
         for first in range(0, size, PARTITIONS_A_TOPIC)
     }
     with brokers.running(directory, 3) as cluster:
+        until_served = partial(_until_served, cluster, topics, cold=cold)
         cluster.patience_s += PATIENCE_S_EACH * size
         for topic, partitions in topics.items():
             cluster.create_topic(topic, partitions)
         write_to_all(cluster, topics)
         cluster.shut_down(cluster.nodes)
-        figures = _until_served(cluster, topics, "stopped", cluster.heal)
+        figures = until_served("stopped", cluster.heal)
         _settle(cluster, size)
         write_to_all(cluster, topics)
         for node in cluster.nodes:
             cluster.kill(node)
-        figures |= _until_served(cluster, topics, "killed", cluster.heal)
+        figures |= until_served("killed", cluster.heal)
         if not only_starts:
             _settle(cluster, size)
             figures["idle_processor_s"] = _idle(cluster)
             figures["heap_mib"] = sum(map(heap_mib, cluster.pids))
-            figures |= _until_served(cluster, topics, "failover", lambda: cluster.kill(1))
+            figures |= until_served("failover", lambda: cluster.kill(1))
             becomes_idle(cluster.pids, IDLE_S)
             figures["down_processor_s"] = _idle(cluster)
     click.echo(json.dumps(figures))
 
 
 def _until_served(
-    cluster: Brokers, topics: dict[str, int], name: str, event: Callable[[], None]
+    cluster: Brokers, topics: dict[str, int], name: str, event: Callable[[], None], *, cold: bool
 ) -> Figures:
+    if cold:
+        os.sync()
+        evict(cluster.directory.glob("*/partitions/*/*"))
     earlier, begin = {pid: cpu_of(pid) for pid in cluster.pids}, time.monotonic()
     event()
     for topic in topics:
