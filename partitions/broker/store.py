@@ -119,7 +119,9 @@ class BrokerStore:
             level = 2 if self._metadata.image.feature_level >= STORE_MEMBERS else 1
             on_support(Support(level, "the cluster's is too low: run `quorate cluster upgrade`"))
 
-        replica = MachineReplica(StoreMachine(), command_bytes_max=ENTRY_BYTES_MAX)
+        replica = MachineReplica(
+            StoreMachine(), eager_commit=True, command_bytes_max=ENTRY_BYTES_MAX
+        )
         limits = StoreLimits(
             history_revisions=self._settings.integer("store.history.revisions"),
             quota_bytes=self._settings.integer("store.quota.bytes"),

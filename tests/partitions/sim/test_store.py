@@ -65,6 +65,18 @@ def test_what_was_written_survives_a_power_cut_and_a_forced_recovery() -> None:
     assert cluster.run(write(cluster, 3, Put(b"a", b"3"))) > GAP
 
 
+def test_writes_through_followers_do_not_wait_for_heartbeats() -> None:
+    heartbeat_ms = 100
+    cluster = SimCluster(1, settings=SETTINGS | {"raft.heartbeat.interval.ms": str(heartbeat_ms)})
+    cluster.start()
+    for node in cluster.brokers:
+        cluster.run(write(cluster, node, Put(b"a", b"1")))
+    begin_us = cluster.reactor.now_us()
+    for node in [*cluster.brokers] * 2:
+        cluster.run(write(cluster, node, Put(b"a", b"2")))
+    assert cluster.reactor.now_us() - begin_us < 1000 * heartbeat_ms
+
+
 def test_the_limits_are_settings() -> None:
     limits = {
         "store.history.revisions": "1",
