@@ -159,32 +159,47 @@ class Kafka:
     def rebalance(self, group: str) -> None:
         """Cause a rebalance: another consumer joins the group, gets partitions, and leaves
         again."""
-        from confluent_kafka import Consumer
+        from confluent_kafka import Consumer, ConsumerGroupType
 
-        found = self._admin.describe_consumer_groups([group])[group].result(ADMIN_S)
+        found = self._describe(group)
         members = [member.assignment.topic_partitions for member in found.members]
         topics = sorted({each.topic for partitions in members for each in partitions})
         if not topics:
             raise ValueError(f"no consumer of group {group!r} has a partition now")
+        protocol = (
+            {"group.protocol": "consumer", "group.remote.assignor": found.partition_assignor}
+            if found.type == ConsumerGroupType.CONSUMER
+            else {"partition.assignment.strategy": found.partition_assignor}
+        )
         joined: list[object] = []
         consumer = Consumer(
             {
                 "bootstrap.servers": self.bootstrap,
                 "group.id": group,
-                "partition.assignment.strategy": found.partition_assignor,
                 "enable.auto.commit": False,
                 "log_level": 0,
+                **protocol,
             }
         )
         consumer.subscribe(topics, on_assign=lambda _, partitions: joined.append(partitions))
         deadline = monotonic() + ADMIN_S
-        while not joined and monotonic() < deadline:
-            consumer.poll(0.1)
-        consumer.close()
-        if not joined:
+        is_done = False
+        with consumer:
+            while not is_done and monotonic() < deadline:
+                consumer.poll(0.1)
+                # With KIP-848, `on_assign` is not called for a member that gets no partition.
+                is_done = bool(joined) or self._is_stable_with(group, consumer.memberid())
+        if not is_done:
             raise TimeoutError(
                 f"no consumer could join group {group!r}: do its members still poll?"
             )
+
+    def _is_stable_with(self, group: str, member: str | None) -> bool:
+        found = self._describe(group)
+        return found.state.name == "STABLE" and member in [each.member_id for each in found.members]
+
+    def _describe(self, group: str) -> Any:
+        return self._admin.describe_consumer_groups([group])[group].result(ADMIN_S)
 
     def _begin(self, fault: str, topic: str, partition: int) -> Fault:
         return Fault(partial(self._do, "end", self._do("begin", fault, topic, partition)))

@@ -7,10 +7,14 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
+from confluent_kafka import Consumer
+from confluent_kafka.admin import AdminClient, NewTopic
 
+from partitions.testbroker import kafka_broker
 from tests.isolation import python_path
 from tests.live.cluster import ROOT
 from tests.live.waiting import wait_for
@@ -154,3 +158,23 @@ def test_projects_that_do_not_use_it_import_nothing_of_it(project: Path) -> None
 def test_each_test_has_an_empty_schema_registry(project: Path) -> None:
     done = run(project, "test_schemas.py", "-p", "no:randomly")
     assert "3 passed" in done.stdout, done.stdout + done.stderr
+
+
+@pytest.mark.parametrize("count", first(1, [2, 1]))
+def test_a_group_of_the_consumer_protocol_is_rebalanced(count: int) -> None:
+    assigned, revoked = [], []
+    with kafka_broker() as kafka, ThreadPoolExecutor(1) as thread:
+        admin = AdminClient({"bootstrap.servers": kafka.bootstrap, "log_level": 0})
+        admin.create_topics([NewTopic("orders", count)])["orders"].result(PATIENCE_S)
+        settings = {"bootstrap.servers": kafka.bootstrap, "group.protocol": "consumer"}
+        with Consumer(settings | {"group.id": "billing"}) as consumer:
+            consumer.subscribe(
+                ["orders"],
+                on_assign=lambda _, partitions: assigned.extend(partitions),
+                on_revoke=lambda _, partitions: revoked.extend(partitions),
+            )
+            wait_for(lambda: consumer.poll(0.1) or assigned, PATIENCE_S, "an assignment")
+            rebalance = thread.submit(kafka.rebalance, "billing")
+            wait_for(lambda: consumer.poll(0.1) or rebalance.done(), PATIENCE_S, "the rebalance")
+            rebalance.result()
+            assert len(revoked) == count // 2
