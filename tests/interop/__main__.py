@@ -143,6 +143,15 @@ def show(name: str, results: list[Result], verbose: bool) -> None:
             print(each.output[-1500:], flush=True)
 
 
+def show_selection(rows: Iterable[tuple[str, list[Result]]], verbose: bool) -> int:
+    """Show the rows of `--only`. The exit code is 1 if one of them has failed on quorate."""
+    states = set()
+    for name, results in rows:
+        show(name, results, verbose)
+        states.add(results[0].state)
+    return int(FAILED in states)
+
+
 def table(
     systems: Sequence[type], rows: Iterable[tuple[str, list[Result]]]
 ) -> Iterator[tuple[str, list[Result]]]:
@@ -184,17 +193,11 @@ def main() -> int:
     given = parser.parse_args()
     schemas = [r for r in registry.ROWS if given.only in r.name and is_installed(r.name, r.install)]
     if given.only.startswith(registry.PREFIX):  # these need neither Java nor a shared cluster
-        for called, results in table([Quorate], registry.run(schemas)):
-            show(called, results, given.verbose)
-        return 0
+        return show_selection(table([Quorate], registry.run(schemas)), given.verbose)
     for part in (tiered, image, monitoring):
         if given.only.startswith(part.PREFIX.rstrip(":/ ")):
             rows = part.run() if is_installed(part.PREFIX.rstrip(": "), part.install) else ()
-            states = set()
-            for called, results in table([Quorate], rows):
-                show(called, results, given.verbose)
-                states.add(results[0].state)
-            return int(FAILED in states)
+            return show_selection(table([Quorate], rows), given.verbose)
     return compare(given, schemas)
 
 
@@ -216,8 +219,7 @@ def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
     versions = installed_pythons(given.only)
     systems = (Quorate, Kafka) if java and not given.only else (Quorate,)
     stores = etcd_servers.SYSTEMS[: 1 if given.only else None]
-    passed = []
-    for called, results in chain(
+    rows = chain(
         table(systems, call_and_test(given.only, java, go)),
         run_programs(programs, systems),
         moving.run() if moves else (),
@@ -232,12 +234,14 @@ def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
         pythons.run(versions),
         table(stores, etcd_parts.run(for_etcd, stores)),
         apiserver.run() if kube else (),
-    ):
+    )
+    if given.only:
+        return show_selection(rows, given.verbose)
+    passed = []
+    for called, results in rows:
         show(called, results, given.verbose)
         if results[0].state == PASSED:
             passed.append(called)
-    if given.only:
-        return 0
     not_run = {each.name for each in PROGRAMS if each not in programs}
     not_run.update(installation.ROWS.keys() - installs, pythons.VERSIONS.keys() - versions)
     not_run.update(each.name for each in registry.ROWS if each not in schemas)
