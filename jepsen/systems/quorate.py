@@ -87,7 +87,7 @@ class Quorate(QuorateNodes, Brokers):
     def begin(self) -> None:
         if self.tiered:
             if not self.links.is_local:
-                raise Unsuitable("the option tiered needs a folder that all nodes share: no --ssh")
+                raise Unsuitable("the option tiered cannot run over SSH: nodes share a folder")
             self._bucket.mkdir(exist_ok=True)
         voters = [
             f"--voter={node}@{self.for_peers(node)}:{secrets.token_hex(16)}" for node in self.nodes

@@ -278,9 +278,9 @@ LISTENERS: tuple[ConfigDef, ...] = (
         Scope.BROKER,
         Parsed(_optional_address, "host:port, or empty for none"),
         "Address where this broker serves a small key-value store with locks, leases and "
-        "watches, for other programs: `quorate meta`, or `metadata.connect` in Python. Set it on "
-        "every voter of the metadata quorum, or on none. Its TLS settings have the prefix "
-        "`listener.name.store.`.",
+        "watches, for other programs: `quorate meta`, or `metadata.connect` in Python. The voters "
+        "of the metadata quorum replicate the store, also those without this setting. Its TLS "
+        "settings have the prefix `listener.name.store.`.",
         kafka=False,
     ),
     ConfigDef(
@@ -446,7 +446,8 @@ LIMITS: tuple[ConfigDef, ...] = (
         OneOf(("header", "records")),
         "What is checked of a produced batch. `header`: its header and CRC; a batch with broken "
         "records is stored, and stops its consumers. `records`: every record too, which takes "
-        "the broker's time. Records for compacted topics are always checked.",
+        "the broker's time. Records are always checked in compacted topics, in waiting rooms, "
+        "and in topics that check schemas.",
         dynamic=True,
         kafka_note="Kafka has no such setting, and always checks the records.",
     ),

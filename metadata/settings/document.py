@@ -43,7 +43,8 @@ Names and defaults are Kafka's unless a note says otherwise. *Dynamic* settings 
 brokers run, for one broker or for all, by `quorate config set` or any Kafka client
 (IncrementalAlterConfigs). A dynamic value takes precedence over the broker's file, and a value for
 one broker over the value for all. Other settings can only change in the file, with a restart. A
-topic's settings can always change; one that is not set defaults to the broker's setting beside it.
+topic's settings can change at any time, unless their description says otherwise. One that is not
+set defaults to the broker's setting beside it.
 Defaults of new topics (`num.partitions`, `default.replication.factor`) are those of the broker that
 is the controller, so set them for all brokers.
 """

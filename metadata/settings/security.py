@@ -99,7 +99,7 @@ TLS: Final = (
         "PEM",
         _PEM,
         "Format of the broker's certificate and key.",
-        kafka_note="Kafka's default is JKS, a format of Java.",
+        kafka_note="Kafka's default is JKS, a format of Java. A listener with TLS refuses JKS.",
     ),
     _setting(
         "ssl.keystore.location",
@@ -135,7 +135,7 @@ TLS: Final = (
         "PEM",
         _PEM,
         "Format of the trusted certificates.",
-        kafka_note="Kafka's default is JKS, a format of Java.",
+        kafka_note="Kafka's default is JKS, a format of Java. A listener with TLS refuses JKS.",
     ),
     _setting(
         "ssl.truststore.location",

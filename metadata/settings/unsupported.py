@@ -61,7 +61,7 @@ UNAVAILABLE: Mapping[str, tuple[Row, ...]] = {
     "this limit is not available in this release": (
         Row("max.connections.per.ip.overrides", STRING, "", dynamic=True),
     ),
-    "the broker does not check single records; `max.message.bytes` limits batches": (
+    "a batch that the broker decodes is limited to 8 MiB, or to `max.message.bytes` if larger": (
         Row(
             "max.decompressed.message.bytes",
             INT,
@@ -72,7 +72,7 @@ UNAVAILABLE: Mapping[str, tuple[Row, ...]] = {
 }
 
 HARMLESS: Mapping[str, tuple[Row, ...]] = {
-    "brokers do not log in to each other with SASL, nor to any other service": (
+    "brokers do not log in to each other with SASL": (
         Row("sasl.client.callback.handler.class", CLASS, None),
         Row("sasl.kerberos.kinit.cmd", STRING, "/usr/bin/kinit", dynamic=True),
         Row("sasl.kerberos.min.time.before.relogin", LONG, "60000", dynamic=True),
@@ -130,7 +130,7 @@ HARMLESS: Mapping[str, tuple[Row, ...]] = {
         Row("metadata.log.dir", STRING, None),
         Row("replica.alter.log.dirs.io.max.bytes.per.second", LONG, MAX, dynamic=True),
     ),
-    "voters are set by `controller.quorum.voters` when a directory is formatted": (
+    "the first voters are `controller.quorum.voters`; `quorate cluster voters` changes them": (
         Row("controller.quorum.auto.join.enable", BOOLEAN, "false"),
     ),
     "protocols of groups cannot be disabled in this release": (

@@ -105,7 +105,10 @@ MEANINGS: dict[E, Meaning] = {
         "The same, but detected after the batch was committed: the batch stays.",
         "Restart the missing brokers. Clients retry; idempotent producers write no duplicates.",
     ),
-    E.INVALID_REQUIRED_ACKS: Meaning("`acks` is none of 0, 1 and -1 (all).", "Correct it."),
+    E.INVALID_REQUIRED_ACKS: Meaning(
+        "`acks` is none of 0, 1 and -1 (all), or is not -1 for a transactional batch.",
+        "Correct it.",
+    ),
     E.ILLEGAL_GENERATION: Meaning(
         "The member's generation of the group is outdated.",
         _AGAIN,
@@ -135,8 +138,7 @@ MEANINGS: dict[E, Meaning] = {
     ),
     E.TOPIC_AUTHORIZATION_FAILED: Meaning(
         "The client may not do this to the topic.",
-        "The brokers store their state in internal topics, which no client can change. Use another "
-        "topic.",
+        "Add an access rule for the client with `quorate acl create`.",
     ),
     E.SECURITY_DISABLED: Meaning(
         "A request about access rules, which do not apply in this cluster.",
@@ -188,8 +190,8 @@ MEANINGS: dict[E, Meaning] = {
         "Upgrade the client.",
     ),
     E.POLICY_VIOLATION: Meaning(
-        "A limit is exceeded: 10,000 partitions per request, 200,000 in the cluster, 10,000 "
-        "quotas, or groups or committed offsets of one partition of `__consumer_offsets`. Or "
+        "A [limit](limits.md) is exceeded, such as 10,000 partitions per request, 200,000 in the "
+        "cluster, 10,000 quotas, or that of groups, committed offsets or transactional ids. Or "
         "records of a topic with `cleanup.policy=compact` should be deleted, or the schema "
         "registry's topic. Or a producer "
         "writes to a topic that a restore or a mirror is filling.",
@@ -362,7 +364,8 @@ MEANINGS: dict[E, Meaning] = {
     ),
     E.INVALID_RECORD: Meaning(
         "A record for a compacted topic has no key, or one for a topic that checks schemas names "
-        "none of its subject. Or a batch is inconsistent or cut off.",
+        "none of its subject. Or a delay exceeds `delay.max.ms`. Or a batch is inconsistent or "
+        "cut off.",
         "Give every record a key, or change the topic's `cleanup.policy`. Register the schema, and "
         "use its serializer. Anything else is a bug in the client.",
     ),

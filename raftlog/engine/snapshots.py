@@ -301,7 +301,9 @@ class BufferedSnapshot:
 
     def write(self, cursor: int, data: bytes) -> None:
         """Append `data`. A repeated chunk overwrites the same bytes; a gap raises ValueError."""
-        if cursor > len(self._data) or cursor + len(data) > SNAPSHOT_BYTES_MAX:
+        if cursor + len(data) > SNAPSHOT_BYTES_MAX:
+            raise ValueError(f"the snapshot is larger than the limit of {SNAPSHOT_BYTES_MAX} bytes")
+        if cursor > len(self._data):
             raise ValueError(f"snapshot chunk at {cursor} does not follow {len(self._data)}")
         self._data[cursor : cursor + len(data)] = data
 

@@ -31,7 +31,7 @@ CONSUMER_GROUPS: tuple[ConfigDef, ...] = (
         Scope.BROKER,
         Whole(1, 7),
         "Replicas of `__consumer_offsets`. The topic cannot be created, and no group used, "
-        "before so many brokers run.",
+        "before the cluster has so many brokers, of which a majority is live.",
         kafka_note="At most 7, as for any topic.",
     ),
     ConfigDef(

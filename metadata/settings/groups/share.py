@@ -51,7 +51,7 @@ SHARE_GROUPS: tuple[ConfigDef, ...] = (
         Scope.BROKER,
         Whole(1, 7),
         "Replicas of `__share_group_state`. The topic cannot be created, and no share group used, "
-        "before so many brokers run.",
+        "before the cluster has so many brokers, of which a majority is live.",
         kafka_note="At most 7, as for any topic.",
     ),
     ConfigDef(

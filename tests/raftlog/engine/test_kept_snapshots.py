@@ -236,7 +236,7 @@ def test_a_gap_and_too_much_are_refused(monkeypatch: pytest.MonkeyPatch) -> None
     sink.write(0, b"123")
     with pytest.raises(ValueError, match="does not follow 3"):
         sink.write(4, b"")
-    with pytest.raises(ValueError, match="does not follow 3"):
+    with pytest.raises(ValueError, match="larger than the limit of 4 bytes"):
         sink.write(3, b"45")
 
 
