@@ -208,7 +208,11 @@ async def _partition(
         start = missing[-1][1] if missing else copy.first
     if after and choice.time_ms is not None:
         later = Span(end if before else start, after[1].end)
-        end = await _cut(repository, segments, later, choice.time_ms, origin.topic.name)
+        end, damage = await _cut(repository, segments, later, choice.time_ms)
+        if damage is not None:
+            if not choice.skips_damage:
+                raise Damaged(f"{where}: {damage.text}")
+            plan.differences.append(f"{where} may end too early: {damage.text}")
     chosen, missing = cover(segments, start, end)
     if missing and not choice.skips_damage:
         raise Damaged(f"{where}: {absent(*missing[0]).text}")
@@ -221,20 +225,21 @@ def _hole(start: int, end: int) -> Segment:
 
 
 async def _cut(
-    repository: Repository, segments: list[Segment], span: Span, time_ms: int, name: str
-) -> int:
-    """The offset of the first record after a time, or the end."""
+    repository: Repository, segments: list[Segment], span: Span, time_ms: int
+) -> tuple[int, Cause | None]:
+    """The offset of the first record after a time, or the end. If that record is in a damaged
+    segment, the result is the start of the damage, and its cause."""
     for segment in cover(segments, span.start, span.end)[0]:
         if segment.latest_ms <= time_ms:
             continue
         read = await read_segment(repository, segment, span.start, span.end)
         if isinstance(read, Cause):
-            raise Damaged(f"{name}: {read.text}")
+            return read.start, read
         for header, batch in split_batches(read.batches):
             if header.max_timestamp > time_ms:
                 if found := find_record(batch, header, time_ms + 1, span.start):
-                    return found[1]
-    return max(span.start, span.end)
+                    return found[1], None
+    return max(span.start, span.end), None
 
 
 def _groups(plan: Plan, topics: list[Topic], choice: Choice) -> list[Group]:

@@ -244,6 +244,24 @@ async def a_time_cuts_inside_a_batch(site):
 
 
 @story
+async def a_damaged_object_at_the_time_can_be_skipped(site):
+    await site.topic("t")
+    await site.write("t", b"0")
+    await site.backup()
+    now = site.now_ms()
+    await site.sleep(10 * SECOND_US)
+    await site.write("t", *[Record(timestamp=now + ms, value=b"v") for ms in (4000, 6000)])
+    await site.backup()
+    key = site.keys(layout.RECORDS)[1]
+    site.bucket.objects[key] = (7).to_bytes(8) + site.bucket.objects[key][8:]
+    with pytest.raises(Damaged):
+        await site.restore(time_ms=now + 5000)
+    (difference,) = (await site.restore(time_ms=now + 5000, skips_damage=True)).differences
+    assert difference.startswith("t-0 may end too early: offsets 1")
+    assert await values(site.new, "t") == [b"0"]
+
+
+@story
 async def trimmed_records_only_come_back_on_request(site):
     await site.topic("t")
     await site.write("t", b"0", b"1", b"2", b"3", codec=Codec.LZ4)
