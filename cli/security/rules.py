@@ -98,14 +98,16 @@ def _store(broker: Broker, _: datetime) -> Open:
     settings = broker.settings
     if _exposed(settings.store_etcd_listener) and not _requires_certificates(settings, ETCD):
         yield (
-            "whoever reaches store.etcd.listener can read and change the key-value store",
+            "whoever reaches store.etcd.listener can read and change the key-value store, "
+            "unless its own users are enabled",
             "bind it to a loopback address, or use ETCD:SSL with ssl.client.auth=required",
         )
     if not _exposed(settings.store_listener) or _requires_certificates(settings, STORE):
         return
     if settings.values["store.secret"] is None:
         yield (
-            "whoever reaches store.listener can read and change the key-value store",
+            "whoever reaches store.listener can read and change the key-value store, "
+            "unless its own users are enabled",
             "bind it to a loopback address, or use STORE:SSL with ssl.client.auth=required",
         )
     elif settings.security_protocols.get(STORE) != "SSL":
@@ -183,7 +185,7 @@ def _rules_for_everybody(facts: Facts) -> Iterator[Finding]:
         yield Finding(
             f"access rules give everybody {_some(given)}",
             "`quorate acl list --principal everybody` (or ANONYMOUS) shows them, `quorate acl "
-            "remove` removes them",
+            "delete` removes them",
         )
 
 

@@ -55,7 +55,7 @@ def readiness(facts: ReadinessFacts) -> Readiness:
         reasons.append("the engine is stuck, and the process is about to end")
     if facts.draining:
         reasons.append(
-            "the broker is draining: it is stopping, was drained, or is short of disk space"
+            "the broker is draining: it is stopping, was drained, or its disk is full or slow"
         )
     if not facts.registered:
         reasons.append("the broker is not registered with the controller, or is fenced")

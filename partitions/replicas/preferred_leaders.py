@@ -236,7 +236,7 @@ def obstacle(
     if engine.reachability.is_offline(target, group.id):
         return "it is offline"
     if engine.reachability.drains(target.node) and not may_drain:
-        return "it is draining: it is stopping, was drained, or is short of disk space"
+        return "it is draining: it is stopping, was drained, or its disk is full or slow"
     behind = group.node.last_index - progress.match
     if progress.state is not ProgressState.REPLICATE or behind > lag_max:
         return f"it is {behind} entries behind"
