@@ -100,7 +100,7 @@ def plan(
 
     `survivors` are replicas on brokers that will follow, so they are not abandoned.
     `digits`: 8 random bytes for the recovery id. `address`: of this broker's peer listener, if the
-    directory was not formatted as a voter. `salvages`: the result of `plan_salvages`.
+    directory has recorded it. `salvages`: the result of `plan_salvages`.
     """
     me, salvaged = properties.replica, {each.copy.group: each.copy for each in salvages}
     copies = [salvaged.get(copy.group, copy) for copy in copies]
@@ -111,8 +111,6 @@ def plan(
     terms = tuple([forced_term(copy.hard_state.term, copy.last.term) for copy in copies])
     if any(copy.is_store and copy.group != STORE_GROUP for copy in copies):
         voter = _own_voter(properties, address)
-        if address:
-            voter = Voter(*me, *split(address))  # it may have moved since it was a founder
         new_store = properties._replace(cluster_id=f"recovered-{digits.hex()}", voters=(voter,))
         # Its snapshot gets the store's highest level.
         new_store = new_store._replace(upgraded=max(properties.upgraded, 1))
@@ -159,12 +157,13 @@ def _check(copy: Copy, me: ReplicaId, *, accept_worse: bool) -> None:
 
 
 def _own_voter(properties: Properties, address: str) -> Voter:
+    """The latest address counts, because a founder may have moved."""
+    if address:
+        return Voter(*properties.replica, *split(address))
     for voter in properties.voters:
         if (voter.node_id, voter.directory_id) == properties.replica:
             return voter
-    if not address:
-        raise Misconfigured("metadata: this broker's peer address is unknown: it has never run")
-    return Voter(properties.node_id, properties.directory_id, *split(address))
+    raise Misconfigured("metadata: this broker's peer address is unknown: it has never run")
 
 
 def force(

@@ -27,7 +27,7 @@ TERM_JUMP: Final = 1 << 22
 """Number of terms to skip. The lost voters may have held elections unknown to this copy. Their
 entries and new ones here must not share index and term, and a leader epoch that their clients saw
 must not be reused. An election takes an election time-out and a working majority, so four million
-of them would take weeks. With 2**31 terms (leader epochs are int32) there is room for 511
+of them would take weeks. With 2**31 terms (leader epochs are int32) there is room for 510
 recoveries."""
 
 

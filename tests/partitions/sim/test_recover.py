@@ -242,3 +242,11 @@ def test_a_mutant_is_caught(
         disaster.survivor.start()
         disaster.cluster.run(serves_alone(disaster), limit_us=30_000_000)
     print(f"{type(caught.value).__name__}: {caught.value}")  # for whoever asks how
+
+
+def test_a_founder_that_has_moved_is_recovered_at_its_new_address() -> None:
+    here = recover.examine(Disaster(1).survivor.disk, PART_BYTES)
+    plan = recover.plan(
+        here.properties, here.copies, (), accept_worse=False, digits=DIGITS, address="moved:7"
+    )
+    assert [voter.address for voter in plan.properties.voters] == ["moved:7"]
