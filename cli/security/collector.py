@@ -125,8 +125,9 @@ def _secure_ports(node: int, settings: BrokerSettings) -> Iterator[_Port]:
         ports.append(settings.store_listener)
     names = {"admin.listener": ADMIN, "store.etcd.listener": ETCD, "store.listener": STORE}
     for port in filter(None, ports):
-        if not port.wildcard and port.port:
-            yield _Port(node, names.get(port.name, port.name), port.host, port.port)
+        reached = settings.advertised_listeners[0] if port.wildcard else port
+        if not reached.wildcard and port.port:
+            yield _Port(node, names.get(port.name, port.name), reached.host, port.port)
 
 
 def _look(port: _Port, limit_s: float) -> Certificate | str:
