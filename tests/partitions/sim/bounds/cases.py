@@ -122,8 +122,9 @@ def settings_of(case: Case) -> Settings:
         return Settings(consistent(brokers, case.name, case.value), {}, {})
     if case.scope is Scope.TOPIC:
         return Settings(brokers, own, {})
-    if case.definition.type in NUMBERS:  # the brokers' limits must allow it
-        name = case.definition.broker_name
+    name = case.definition.broker_name
+    if case.definition.type in NUMBERS and name in BROKER_CONFIGS:
+        # The brokers' limits must allow the value.
         value = min(int(case.value), int(extremes(BROKER_CONFIGS[name])[1]))
         brokers = consistent(brokers, name, str(value))
         own = {case.name: brokers[name]}
