@@ -18,7 +18,7 @@ from cli.terminal.output import echo, emit_json
 @click.option(
     "--ignore-unreplicated",
     is_flag=True,
-    help="Only list what has too few replicas to spare one, and exit with 0 all the same.",
+    help="List what has too few replicas to spare one, but do not fail because of it.",
 )
 @wait_option("How long to wait for the other replicas to catch up.", 0.0)
 @output_option
