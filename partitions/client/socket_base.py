@@ -163,7 +163,10 @@ class SocketConnection(Connection):
         if self._socket is not None:
             with suppress(OSError):  # it wakes a thread that waits for a response
                 socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
-            self._socket.close()
+            self._free(self._socket)
+
+    def _free(self, ended: socket.socket) -> None:
+        ended.close()
 
 
 def _no_response(timeout_s: float) -> ClientError:

@@ -9,8 +9,8 @@ import socket
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Coroutine, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Coroutine, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from typing import Any, Final, TypeVar
 
 from partitions import wire
@@ -95,6 +95,7 @@ class _Connection(SocketConnection):
     def __init__(self, network: Sockets, address: Address) -> None:
         super().__init__(network, address)
         self._turn = threading.RLock()
+        self._closing = threading.RLock()
         self._buffer = memoryview(bytearray()) if network.reuses_buffers else None
 
     @property
@@ -104,10 +105,34 @@ class _Connection(SocketConnection):
                 self._close_if_over()
             finally:
                 self._turn.release()
+            if self._closed:
+                self.close()
         return self._closed
 
+    def close(self) -> None:
+        with self._closing:
+            super().close()
+
+    def _free(self, ended: socket.socket) -> None:
+        """A thread that has the turn keeps the descriptor, and frees it afterwards. Otherwise
+        OpenSSL could go on with the number when it already belongs to another file."""
+        if self._turn.acquire(blocking=False):
+            try:
+                ended.close()
+            finally:
+                self._turn.release()
+
+    @contextmanager
+    def _taking_turn(self) -> Iterator[None]:
+        try:
+            with self._turn:
+                yield
+        finally:
+            if self._closed:
+                self.close()
+
     async def open(self, timeout_s: float) -> None:
-        with self._turn:
+        with self._taking_turn():
             if self._closed:
                 raise self._failure
             if self._socket is None:
@@ -118,7 +143,7 @@ class _Connection(SocketConnection):
                     raise
 
     async def request(self, request: wire.Request[R], version: int, timeout_s: float) -> R:
-        with self._turn:
+        with self._taking_turn():
             if self._closed or self._socket is None:
                 raise self._failure
             try:

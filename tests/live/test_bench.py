@@ -48,7 +48,7 @@ def test_side_by_side_a_users_topic_and_ctrl_c(tmp_path):
             try:
                 assert any("records so far" in each for each in process.stderr)
                 process.send_signal(signal.SIGINT)
-                assert process.wait(COMMAND_S) == ExitCode.INTERRUPTED
+                assert process.wait(COMMAND_S) == ExitCode.INTERRUPTED, process.stderr.read()
             finally:
                 process.kill()
         assert [each["name"] for each in run("topic list")] == ["orders"]

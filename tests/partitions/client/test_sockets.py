@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import socket
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -32,6 +33,30 @@ def test_an_idle_connection_notices_its_end() -> None:
         assert not connection.is_closed
         ends.set()
     assert wait_for(lambda: connection.is_closed, PATIENCE_S, "the end to be noticed")
+
+
+def test_a_descriptor_is_not_freed_while_another_thread_uses_it(monkeypatch) -> None:
+    """OpenSSL keeps its number, and would read from the next file that the process opens."""
+    entered, closed, descriptors = threading.Event(), threading.Event(), []
+    with server(lambda each: each.recv(4096)) as address, ThreadPoolExecutor(1) as thread:
+        connection = Sockets("test").connection(address)
+        run(connection.open(PATIENCE_S))
+        exchange, descriptor = connection._exchange, connection._socket.fileno()
+
+        def held_up(opened, *more):
+            entered.set()
+            closed.wait(PATIENCE_S)
+            descriptors.append(opened.fileno())
+            return exchange(opened, *more)
+
+        monkeypatch.setattr(connection, "_exchange", held_up)
+        request = connection.request(wire.delete_groups.DeleteGroupsRequest(), 0, PATIENCE_S)
+        asked = thread.submit(run, request)
+        assert entered.wait(PATIENCE_S)
+        connection.close()
+        closed.set()
+        assert isinstance(asked.exception(PATIENCE_S), OSError)
+    assert (descriptors, connection._socket.fileno()) == ([descriptor], -1)
 
 
 def test_a_write_on_a_connection_that_breaks_has_an_unknown_outcome() -> None:
