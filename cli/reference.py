@@ -36,7 +36,8 @@ and the command does not fail for it. The texts may change; the kinds do not:
 | `error_kind` | Exit code | |
 |---|---|---|
 | `denied` | 1 | you lack a right; the thing may or may not exist |
-| `not_found` | 1; 2 for a partition or a profile | the thing does not exist |
+| `not_found` | 1; 2 for a profile, and in most commands for a partition \
+| the thing does not exist |
 | `already_exists` | 1 | the thing to create exists |
 | `login_failed` | 1 | the server wants another login, or other settings of TLS |
 | `unavailable` | 1 | the cluster responds, but a leader or a broker is missing now |
@@ -48,9 +49,9 @@ and the command does not fail for it. The texts may change; the kinds do not:
 | `terminated` | 143 | SIGTERM |
 | `failed` | 1 | anything else, or several kinds at once |
 
-A command that has done a part of its work exits with 1, whatever the kinds are. Lists have only
-what you may describe, because brokers leave out the rest: ask for a thing by name to learn whether
-it exists.
+A command that reports several items exits with 1 if only some of them fail, whatever the kinds are.
+Lists have only what you may describe, because brokers leave out the rest: ask for a thing by name,
+and the kind tells `not_found` from `denied`.
 
 ## Exit codes
 """
@@ -59,23 +60,26 @@ _ENDS = {
     ExitCode.OK: "done",
     ExitCode.FAILED: "the cluster reported an error or is not healthy, or a part of the work "
     "failed; a broker cannot start because its disk is full",
-    ExitCode.USAGE: "the arguments are invalid; nothing was done",
+    ExitCode.USAGE: "the arguments are invalid; nothing was done. At an invalid line of input, "
+    "`produce` and `queue send` have sent the lines before it",
     ExitCode.UNREACHABLE: "no address of the cluster could be connected to",
     ExitCode.TIMED_OUT: "connected, but no response in time: the request may or may not have been "
-    "applied",
+    "applied. Most commands with `--wait` also exit with 4 when that time is over",
     ExitCode.PRECONDITION: "a precondition on this machine is not met: a port is taken, or a "
     "directory is lost, damaged or formatted differently; a restart does not help",
     ExitCode.UNAVAILABLE: "`cluster health` only: brokers respond, but a part of the cluster is "
     "unavailable",
-    ExitCode.DIFFERS: "a restore is complete, but something that it names is not as it was",
-    ExitCode.INTERRUPTED: "Ctrl-C. `quorate dev` and `quorate broker start`, which run until "
-    "then, exit with 0 instead",
+    ExitCode.DIFFERS: "`backup restore` or `mirror promote --force` is complete, but something "
+    "that it names is not as in the source",
+    ExitCode.INTERRUPTED: "Ctrl-C. These run until then, and exit with 0 instead: `dev`, "
+    "`broker start`, `container start`, `console`, `registry serve`, `meta serve`, `mirror run`, "
+    "`backup create --follow`, and `queue work` without `--until-end`",
     ExitCode.TERMINATED: "`SIGTERM`, likewise. A consumer of a group commits the printed records "
     "and leaves the group first",
 }
 _BROKEN_PROMISE = (
-    "`broker start` only: a fatal error, for example a failed sync of the disk; "
-    "the last line of the log has the reason"
+    "`broker start` and `container start` only: a fatal error, for example a failed sync of the "
+    "disk; the last line of the log has the reason"
 )
 
 

@@ -159,7 +159,7 @@ def drain(
 
     Exits with 0 when the broker leads nothing, and with 1 when it still leads partitions after
     --wait because no other replica can lead them now. The broker keeps trying. Partitions without
-    another replica are not waited for.
+    another replica are not waited for, but also make it exit with 1.
     """
     from cli.kafka import draining
     from cli.kafka.connecting import run

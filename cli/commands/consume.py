@@ -246,8 +246,9 @@ def consume(
     schema. --count counts the matches. --last does not: it chooses the records that are searched. A
     group also commits the records that do not match.
 
-    --timeout limits the wait for the end offsets of partitions. The wait for new records is only
-    limited with --until-end, --until, --last and --timeout-ms.
+    --timeout limits the wait for the end offsets of partitions. With --until-end, --until or
+    --last, and without --group, it also limits the wait for records. Otherwise only --timeout-ms
+    does.
     """
     encodings = (key_encoding, value_encoding)
     headers, decoding = exact_headers(target), None

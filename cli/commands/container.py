@@ -80,7 +80,7 @@ def found(config: Path | None, wait_s: float, output: str) -> None:
     """Found a new, empty cluster. Run it once, in the container of a voter.
 
     All voters must be waiting with empty volumes. Exits with 5 if a broker of an existing cluster
-    responds, and with 4 if a voter does not.
+    responds, and with 4 if a voter has not responded, or knows no controller, after --wait.
     """
     import trio
 

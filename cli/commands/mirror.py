@@ -114,7 +114,7 @@ def pair_options(command: Command) -> Command:
     "acting",
     metavar="NAME",
     multiple=True,
-    help="Also copy a setting that acts, such as remote.storage.enable. May be repeated.",
+    help="Also copy a setting with side effects, such as remote.storage.enable. May be repeated.",
 )
 @click.option(
     "--metrics", type=AddressText(port=9645), help="Serve /metrics at this address, without TLS."
@@ -203,9 +203,9 @@ def promote(force: bool, dry_run: bool, wait_s: float, output: str, pair: Pair) 
     open transactions and members of groups. Then it compares the ends and last records of all
     partitions, and the offsets of all groups.
 
-    Exits with 0 if they are equal and open. Nothing is opened with 1, if a topic is stopped or a
-    dry run finds a difference, and with 4 after --wait. With --force it exits with 7 if something
-    may be missing, which it names.
+    Exits with 0 if they are equal and open. Exits with 1 if a topic is stopped or a dry run finds a
+    difference, and with 4 if the source is still in use or differs after --wait; nothing is opened
+    then. With --force it exits with 7 if something may be missing, which it names.
     """
     from cli.copying import mirrors, running
 

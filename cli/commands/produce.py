@@ -168,7 +168,8 @@ def schema_options(command: Command) -> Command:
     "--key-separator",
     "-K",
     type=Separator(),
-    help="Text between key and value, such as : or \\t. A line without it has no key.",
+    help="Text between key and value, such as : or \\t. A line without it has the key of "
+    "--key, or none.",
 )
 @click.option(
     "--input",
@@ -279,7 +280,8 @@ def produce(
     """Send each line of standard input, or of a file, as one record. The topic must exist.
 
     Exits with 0 only if every record was acknowledged as required by --acks. Counts and throughput
-    are printed on stderr. It stops at the first line that cannot be sent; those before it are sent.
+    are printed on stderr. It stops at the first line that is invalid, or that the client refuses;
+    those before it are sent. It goes on after a record that a broker refuses.
     """
     acks = "all" if acks == "-1" else acks
     if idempotent and acks != "all":

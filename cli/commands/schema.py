@@ -321,7 +321,7 @@ def check_topic(topic: str, output: str, target: Target) -> None:
     """Tell what quorate's registry would skip in another registry's TOPIC (default: _schemas).
 
     It only reads, from any Kafka cluster. Exits with 1 if a record would be skipped that the other
-    registry uses, or if a subject would be limited.
+    registry uses, or if a subject has a setting or a schema that quorate does not fully support.
     """
     try:
         state = connecting.run(target, review.read, topic, target.timeout_s)

@@ -38,7 +38,7 @@ SHOWN = ("time", "topics", "partitions", "offsets", "groups", "users", "store", 
     type=Seconds(min=1, max=86_400),
     default=60.0,
     show_default=True,
-    help="With --follow: the backup has all that is older than this. It warns when it has not.",
+    help="With --follow: how far the backup may be behind. It warns when it is further behind.",
 )
 @click.option(
     "--metrics",
@@ -74,8 +74,9 @@ def create(
     and reads only the records that are new. After an interruption it goes on where it was. The
     credentials of users are only saved with a passphrase, and by a super user.
 
-    Exits with 1 if records were missed, if a partition or the key-value store could not be read, or
-    if this user may see no topic, or no longer one that the backup has. All else is saved then.
+    Exits with 1 if records were missed, if a partition or the key-value store could not be read, if
+    this user may see no topic, or if a topic of the backup is now hidden from this user. All else
+    is saved then. If the schemas cannot be copied, it exits with 1 and makes no recovery point.
     """
     from cli.copying import backups, running
     from partitions.copy.cluster.survey import HIDDEN_TOPICS

@@ -77,7 +77,8 @@ COLUMNS = {
     "acting",
     metavar="NAME",
     multiple=True,
-    help="Bring back a setting that acts, such as remote.log.storage.url. May be repeated.",
+    help="Bring back a setting that is left out for its side effects, such as "
+    "remote.log.storage.url. May be repeated.",
 )
 @click.option("--without-credentials", is_flag=True, help="Leave out all that is encrypted.")
 @click.option(

@@ -301,7 +301,7 @@ def _done(dry_run: bool) -> str:
     shell_complete=complete_topics,
     help="A topic, or some of its partitions. May be repeated.",
 )
-@dry_run_option("Only show the offsets.")
+@dry_run_option("Only show the partitions whose offsets would be deleted.")
 @output_option
 @target_options
 def delete_offsets(

@@ -179,7 +179,7 @@ def _ports_tls(given: dict[str, Any]) -> PortsTls:
     type=Mebibytes(min=1),
     default=1024,
     show_default=True,
-    help="Maximum memory of keys, values and history. Above it, only deletes are accepted.",
+    help="Maximum memory of keys, values and history. Above it, puts and new leases are refused.",
 )
 @click.option(
     "--history",

@@ -42,7 +42,7 @@ _COLUMNS = {
 def status(ctx: click.Context, output: str, members: Members) -> None:
     """Show each member's view: the leader, the revision, and how full the store is.
 
-    Exits with 1 unless all members respond and reach a majority.
+    Exits with 1 unless all members of --address respond and reach a majority.
     """
     import trio
 

@@ -75,9 +75,10 @@ def work(
     A command that cannot start uses up no delivery. The worker waits if this machine is short of
     processes or memory, and ends otherwise.
 
-    No one else gets the message while the command runs, however long that takes. If the worker is
-    killed, others get it at once. Ctrl-C and SIGTERM let the commands that run finish; a second
-    Ctrl-C ends them, and others get their messages.
+    No one else gets the message while the command runs, however long that takes, unless the worker
+    loses its lock, for example when it is cut off from the brokers. If the worker is killed, others
+    get it at once. Ctrl-C and SIGTERM let the commands that run finish; a second Ctrl-C ends them,
+    and others get their messages.
     """
     if reason := obstacle(command[0]):
         raise Invalid(reason)

@@ -162,9 +162,11 @@ def describe(names: tuple[str, ...], offsets: bool, output: str, target: Target)
 
     Of a tiered topic it also shows the first offset and the size on the leader's disk, the end and
     the size in the object store, and the size of the closed segments that wait for their upload.
-    NOT UPLOADED also counts the open segment, and SINCE is the age of the oldest of that.
+    NOT UPLOADED also counts the open segment, and SINCE is the age of the oldest data in NOT
+    UPLOADED.
 
-    Exits with 1 when a leader does not respond with its offsets, which are `-` then.
+    With --offsets, exits with 1 when a leader does not respond with its offsets, which are `-`
+    then.
     """
     from cli.kafka.connecting import run
     from cli.kafka.tiering.states import rows_with_tiers

@@ -86,8 +86,8 @@ def restore(
     cluster's records are reserved in _schemas; it exits with 1 if other schemas have them already.
 
     Exits with 0 when all partitions are restored, with 1 when one cannot be, or begins empty for
-    lack of its manifest, and with 4 when they are not after --wait. The brokers continue then, and
-    the same command waits again.
+    lack of its manifest, and with 4 when they are still being copied after --wait. The brokers
+    continue then, and the same command waits again.
     """
     from cli.kafka.configs import TOPIC, plain_value
     from cli.kafka.connecting import run

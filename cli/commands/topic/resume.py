@@ -56,8 +56,9 @@ def resume(
     the last copy, so first save them with `quorate topic restore`. Never use this while another
     cluster still uses these objects. It takes the right DELETE on the topic.
 
-    Exits with 0 when no partition is stopped any more, and after --dry-run; with 1 when a partition
-    has no leader that responds; with 4 when one is still stopped after --wait.
+    Exits with 0 when no partition is stopped any more, or --dry-run has listed those that are; with
+    1 when a partition has no leader that responds, also in a dry run; with 4 when one is still
+    stopped after --wait.
     """
     from cli.kafka.connecting import run
 
