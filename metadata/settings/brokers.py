@@ -327,16 +327,22 @@ LISTENERS: tuple[ConfigDef, ...] = (
         "store.history.revisions",
         10_000,
         0,
-        "Past revisions that the store keeps for reads and watches. Its leader's value applies.",
+        "Past revisions that the store keeps for reads and watches; fewer when it is near "
+        "`store.quota.bytes`. Its leader's value applies.",
     ),
     _store_limit(
         "store.max.transaction.keys",
         1_000_000,
         1,
-        "Keys in the ranges of a transaction of the store. Brokers pause while they look at them.",
+        "Maximum number of keys in the ranges of one transaction of the store. Brokers pause while "
+        "they scan them.",
     ),
     _store_limit(
-        "store.max.watches", 1_000_000, 1, "Watches of the store's clients, of a kilobyte each."
+        "store.max.watches",
+        1_000_000,
+        1,
+        "Maximum number of watches of the store's clients on this broker. Each takes about a "
+        "kilobyte.",
     ),
     _store_limit(
         "store.max.pending.bytes",
@@ -353,8 +359,10 @@ LIMITS: tuple[ConfigDef, ...] = (
         str(100 * 1024 * 1024),
         Scope.BROKER,
         Whole(1024, INT32),
-        "Largest request frame. A larger one is not read, and its connection is closed. Requests "
-        "other than Produce are refused above a tenth of it, or 1 MiB if that is more.",
+        "Largest request frame, capped at a sixteenth of the process's memory limit (cgroup or "
+        "ulimit). A larger one is not read, and its connection is closed. Requests other than "
+        "Produce and quorate's ImportBatches are refused above a tenth of it, or 1 MiB if that is "
+        "more.",
     ),
     ConfigDef(
         "queued.max.request.bytes",
@@ -364,8 +372,8 @@ LIMITS: tuple[ConfigDef, ...] = (
         Parsed(_queued_bytes, f"a whole number up to {INT64}"),
         "Memory for incomplete and unanswered requests of all connections. Above it the broker "
         "stops reading from connections that need more. It is raised to twice "
-        "socket.request.max.bytes if it is less. "
-        "Each waiting connection uses up to 4 KiB in addition.",
+        "socket.request.max.bytes if it is less, and capped at a sixteenth of the process's memory "
+        "limit (cgroup or ulimit). Each waiting connection uses up to 4 KiB in addition.",
         kafka_note="Kafka's default is -1, no limit; here that means this default.",
     ),
     ConfigDef(
@@ -374,7 +382,8 @@ LIMITS: tuple[ConfigDef, ...] = (
         str(55 * 1024 * 1024),
         Scope.BROKER,
         Whole(1024, INT32),
-        "Maximum bytes of batches in one fetch response, whatever the client asks for.",
+        "Maximum size of the batches in one fetch response, whatever the client asks for. The "
+        "first batch may exceed it.",
         dynamic=True,
     ),
     ConfigDef(
@@ -467,10 +476,10 @@ LIMITS: tuple[ConfigDef, ...] = (
         str(256 * 1024 * 1024),
         Scope.BROKER,
         Whole(0, INT64),
-        "Disk space of `log.dirs` to keep free, never less than two parts of the write-ahead "
-        "log. Below it, the broker transfers its leaderships, and refuses produce requests to "
-        "partitions that only it can lead (KAFKA_STORAGE_ERROR). Below half of it, its follower "
-        "replicas stop accepting entries too.",
+        "Disk space of `log.dirs` to keep free, never less than twice `wal.part.bytes`. Below it, "
+        "the broker transfers its leaderships, and refuses produce requests to partitions that "
+        "only it can lead (KAFKA_STORAGE_ERROR). Below half of it, its follower replicas stop "
+        "accepting entries too.",
         dynamic=True,
         kafka=False,
     ),
@@ -481,8 +490,8 @@ LIMITS: tuple[ConfigDef, ...] = (
         Scope.BROKER,
         Whole(1, INT32),
         "If syncs of the write-ahead log take longer than this on average, for ten seconds, the "
-        "broker transfers its leaderships, until they took less than half of it for a minute. At "
-        "most half of the brokers do this at the same time.",
+        "broker transfers its leaderships, until they took less than half of it for a minute. If "
+        "more than half of the brokers are slow, none does this.",
         dynamic=True,
         kafka=False,
     ),
@@ -501,7 +510,8 @@ LIMITS: tuple[ConfigDef, ...] = (
         str(64 * 1024 * 1024),
         Scope.BROKER,
         Whole(1, INT64),
-        "Memory for what these threads have read, with read-ahead. It is freed after ten seconds.",
+        "Memory for what the threads of `num.io.threads` have read, with read-ahead. It is freed "
+        "after ten idle seconds.",
         dynamic=True,
         kafka=False,
     ),
@@ -549,7 +559,8 @@ LIMITS: tuple[ConfigDef, ...] = (
         "1.7976931348623157E308",
         Scope.BROKER,
         Decimal(1, None),
-        "Limit for what a compaction reads and writes, together.",
+        "Bytes per second that all compactions of a broker read and write together. Each gets this "
+        "rate divided by `log.cleaner.threads`.",
         dynamic=True,
     ),
     ConfigDef(
@@ -625,7 +636,7 @@ BALANCE: tuple[ConfigDef, ...] = (
         "failures.",
         dynamic=True,
         kafka_note="Each leader decides for its own partitions; Kafka's controller does it for "
-        "all, and only above leader.imbalance.per.broker.percentage.",
+        "all.",
     ),
     ConfigDef(
         "auto.replica.rebalance.enable",
@@ -656,8 +667,8 @@ BALANCE: tuple[ConfigDef, ...] = (
         "false",
         Scope.BROKER,
         Boolean(),
-        "Copy its partitions to a broker that returns with a new directory, as `quorate broker "
-        "refill` does. Use the same value on all brokers. The container image sets it.",
+        "When a broker returns with a new directory, copy its partitions back to it, as `quorate "
+        "broker refill` does. Use the same value on all brokers. The container image sets it.",
         dynamic=True,
         kafka=False,
     ),

@@ -89,9 +89,10 @@ CONSENSUS: tuple[ConfigDef, ...] = (
         str(128 * 1024),
         Scope.BROKER,
         Whole(0, INT64),
-        "Batches of a partition that arrive together and have this size are written only to their "
-        "segment, at the price of one more sync; more is needed if many partitions have such "
-        "batches. 0 writes all batches to the write-ahead log too. From feature level 6 on.",
+        "Batches of a partition that arrive together and have at least this size are written only "
+        "to their segment, at the price of one more sync; the threshold rises if many partitions "
+        "have such batches. 0 writes all batches to the write-ahead log too. From feature level 6 "
+        "on.",
         kafka=False,
     ),
     ConfigDef(
@@ -100,8 +101,9 @@ CONSENSUS: tuple[ConfigDef, ...] = (
         str(20 * _MIB),
         Scope.BROKER,
         Whole(1, INT64),
-        "Bytes of metadata entries after which a snapshot replaces the log. Five thousand "
-        "entries trigger one too.",
+        "Bytes of metadata entries after which a snapshot replaces the log. Five thousand entries "
+        "trigger one too. After a snapshot of 16 MiB or more, the log must also grow by about half "
+        "of the snapshot's size.",
     ),
     ConfigDef(
         "unsafe.no.fsync",

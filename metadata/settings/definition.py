@@ -135,7 +135,7 @@ class OneOf:
 
     @property
     def allowed(self) -> str:
-        return " or ".join(self.words)
+        return " or ".join(word or "empty" for word in self.words)
 
     def parse(self, text: str) -> str:
         for word, reason in self.refused:

@@ -73,6 +73,15 @@ that a port is secured or that records are kept when they are not.
 
 _OURS = "quorate's own"
 
+_UNITS = {
+    "log.cleaner.dedupe.buffer.size": "bytes",
+    "log.dirs.free.bytes.min": "bytes",
+    "log.dirs.sync.ms.max": "ms",
+    "offset.metadata.max.bytes": "",
+    "sasl.server.max.receive.size": "bytes",
+}
+"""Settings whose names do not end with their unit. Empty: the description names it."""
+
 _PLURALS = (
     ("This setting is", "These settings are"),
     ("this limit is", "these limits are"),
@@ -138,7 +147,7 @@ def _shown(default: str | None) -> str:
 
 
 def _text(d: ConfigDef) -> str:
-    unit = {"ms": " Milliseconds.", "bytes": " Bytes."}.get(d.unit, "")
+    unit = {"ms": " Milliseconds.", "bytes": " Bytes."}.get(_UNITS.get(d.name, d.unit), "")
     notes = ([f"*{d.kafka_note}*"] if d.kafka_note else []) + ([] if d.kafka else [f"*{_OURS}*"])
     return " ".join([d.documentation + unit, *notes])
 

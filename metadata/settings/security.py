@@ -157,7 +157,9 @@ TLS: Final = (
         ConfigType.STRING,
         "none",
         OneOf(("none", "requested", "required")),
-        "Whether clients present a certificate. Its subject becomes the client's principal.",
+        "Whether clients present a certificate. On an SSL listener, its subject becomes the "
+        "client's principal. A SASL_SSL listener only uses this setting with its prefix, "
+        "`listener.name.NAME.`.",
     ),
     _setting(
         "ssl.enabled.protocols",
@@ -172,7 +174,8 @@ TLS: Final = (
         "",
         _TEXT,
         "Accepted cipher suites, for TLS 1.2 with OpenSSL's or Java's names. Empty: those that "
-        "OpenSSL considers secure.",
+        "OpenSSL considers secure. Naming any suite of TLS 1.3 enables all of them. A version of "
+        "TLS with no suite in the list is turned off.",
     ),
     _setting(
         "ssl.principal.mapping.rules",
@@ -226,7 +229,8 @@ SASL: Final = (
         ConfigType.INT,
         "524288",
         Whole(1, INT32),
-        "Largest message of a login.",
+        "Largest request before a login. At most 16 KiB, unless the listener has GSSAPI or "
+        "OAUTHBEARER.",
     ),
 )
 KERBEROS: Final = (
@@ -424,8 +428,8 @@ FAILED_LOGINS: Final = (
         ConfigType.INT,
         "100",
         Lenient(Whole(0, 10_000), Whole(0, INT32)),
-        "A client whose login has failed is answered and disconnected after this time, or after 10 "
-        "seconds if it is longer.",
+        "A client whose login has failed is answered and disconnected after this time. More than "
+        "10 seconds count as 10.",
     ),
 )
 AUTHORIZATION: Final = (
@@ -512,8 +516,9 @@ QUOTAS: tuple[ConfigDef, ...] = (
         "1",
         Scope.BROKER,
         Lenient(Whole(1, 10_000), Whole(1, INT32)),
-        "A client that has used little of its quota may use that of so many windows at once. "
-        "Over a longer time, it never gets more than its quota. At most 10,000 windows count.",
+        "A client may save up unused quota for this many windows (`quota.window.size.seconds`), "
+        "and use it in one burst. Over a longer time, it never gets more than its quota. At most "
+        "10,000 windows count.",
         kafka_note="Kafka's default is 11: a client may send as much as in eleven seconds at once, "
         "and then has to wait for as long.",
     ),
@@ -523,7 +528,7 @@ QUOTAS: tuple[ConfigDef, ...] = (
         "1",
         Scope.BROKER,
         Whole(1, INT32),
-        "The length of these windows.",
+        "The length of each window of `quota.window.num`.",
     ),
     ConfigDef(
         "controller.quota.window.num",

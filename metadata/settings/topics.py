@@ -49,8 +49,9 @@ TOPICS: tuple[ConfigDef, ...] = (
         "0",
         Scope.TOPIC,
         Whole(0, INT64),
-        "When somebody wanted this topic to be compacted at once (`quorate topic compact --now`). "
-        "All replicas then compact everything that was written before, whatever its share is.",
+        "The Unix time of the last request to compact this topic at once (`quorate topic compact "
+        "--now`). All replicas then compact everything that was written before, regardless of "
+        "`min.cleanable.dirty.ratio`. `min.compaction.lag.ms` still applies.",
         dynamic=True,
         kafka=False,
     ),
@@ -65,7 +66,8 @@ TOPICS: tuple[ConfigDef, ...] = (
         "loop for up to 0.5 s, so it is cheaper to set the codec in the producers. "
         "Change it once all brokers run a release that accepts other values than `producer`.",
         dynamic=True,
-        kafka_note="Batches that decompress to more than 1 MiB keep the codec of their producer.",
+        kafka_note="Batches that decompress to more than 1 MiB keep the codec of their producer, "
+        "as do a request's remaining batches after 0.1 s of recompression.",
     ),
     ConfigDef(
         "compression.gzip.level",
@@ -127,7 +129,7 @@ TOPICS: tuple[ConfigDef, ...] = (
         "4096",
         Scope.BOTH,
         Whole(0, INT32),
-        "Bytes of batches between two entries of a segment's sparse index.",
+        "Size of the batches between two entries of a segment's sparse index.",
         dynamic=True,
         synonym="log.index.interval.bytes",
     ),
@@ -137,7 +139,7 @@ TOPICS: tuple[ConfigDef, ...] = (
         str(INT64),
         Scope.BOTH,
         Whole(1, INT64),
-        "Age of a record at which it is compacted, whatever the share of such records is.",
+        "Age of a record at which it is compacted, regardless of `min.cleanable.dirty.ratio`.",
         dynamic=True,
         synonym="log.cleaner.max.compaction.lag.ms",
     ),
@@ -222,8 +224,8 @@ TOPICS: tuple[ConfigDef, ...] = (
         "-1",
         Scope.BOTH,
         Lenient(Whole(-1, INT64), Whole(-INT64 - 1, INT64)),
-        "Maximum size of a partition, above which its oldest segments are deleted; -1 or less: no "
-        "limit.",
+        "A partition's oldest segments are deleted as long as at least this size remains; -1 or "
+        "less: no limit.",
         dynamic=True,
         synonym="log.retention.bytes",
     ),

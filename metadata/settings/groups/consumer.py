@@ -52,7 +52,8 @@ CONSUMER_GROUPS: tuple[ConfigDef, ...] = (
         Scope.BROKER,
         Whole(1, INT32),
         "How long committed offsets are kept after the last member has left the group, or after "
-        "the commit if the group never had members. Minutes.",
+        "the commit if the group never had members, or its members no longer subscribe to the "
+        "topic. Minutes.",
     ),
     ConfigDef(
         "offsets.retention.check.interval.ms",
@@ -68,8 +69,8 @@ CONSUMER_GROUPS: tuple[ConfigDef, ...] = (
         "4096",
         Scope.BROKER,
         Whole(0, INT32),
-        "Maximum length, in characters, of the metadata that a client may attach to a committed "
-        "offset.",
+        "Maximum length of the metadata that a client may attach to a committed offset. Despite "
+        "the name, it counts UTF-16 characters, as Java does.",
         kafka_note="Never more than 32,767 bytes, like any string of Kafka's protocol.",
     ),
     ConfigDef(
@@ -78,8 +79,8 @@ CONSUMER_GROUPS: tuple[ConfigDef, ...] = (
         "3000",
         Scope.BROKER,
         Lenient(Whole(0, INT32), Whole(-INT32 - 1, INT32)),
-        "How long the first rebalance of an empty group waits for more members; 0 or less: not at "
-        "all.",
+        "How long the first rebalance of an empty classic group waits for more members; 0 or less: "
+        "not at all.",
     ),
     ConfigDef(
         "group.min.session.timeout.ms",
@@ -87,7 +88,7 @@ CONSUMER_GROUPS: tuple[ConfigDef, ...] = (
         "6000",
         Scope.BROKER,
         Lenient(Whole(1, INT32), Whole(-INT32 - 1, INT32)),
-        "The minimum session timeout of members. A value below 1 counts as 1.",
+        "The minimum session timeout of members of classic groups. A value below 1 counts as 1.",
     ),
     ConfigDef(
         "group.max.session.timeout.ms",
@@ -95,7 +96,7 @@ CONSUMER_GROUPS: tuple[ConfigDef, ...] = (
         "1800000",
         Scope.BROKER,
         Whole(1, INT32),
-        "The maximum session timeout of members.",
+        "The maximum session timeout of members of classic groups.",
     ),
     ConfigDef(
         "group.max.size",
@@ -103,7 +104,7 @@ CONSUMER_GROUPS: tuple[ConfigDef, ...] = (
         str(INT32),
         Scope.BROKER,
         Whole(1, INT32),
-        "Maximum number of members of one group.",
+        "Maximum number of members of one classic group.",
     ),
     *timeouts(
         "consumer",
@@ -123,8 +124,8 @@ CONSUMER_GROUPS: tuple[ConfigDef, ...] = (
         "uniform,range",
         Scope.BROKER,
         OneOf(("uniform,range", "range,uniform", "uniform", "range")),
-        "What shares the partitions among the members of a consumer group. Members choose one, and "
-        "the first one is the default.",
+        "The assignors that may divide the partitions among the members of a consumer group. "
+        "Members choose one, and the first one is the default.",
         kafka_note="No classes of your own.",
     ),
     ConfigDef(

@@ -80,7 +80,8 @@ SHARE_GROUPS: tuple[ConfigDef, ...] = (
         "2",
         Scope.BROKER,
         Whole(2, 25),
-        "The smallest value of `group.share.delivery.count.limit`, and of a single group.",
+        "The smallest value of `group.share.delivery.count.limit`, and of a group's override of "
+        "it.",
     ),
     ConfigDef(
         "group.share.max.delivery.count.limit",
@@ -88,7 +89,7 @@ SHARE_GROUPS: tuple[ConfigDef, ...] = (
         "25",
         Scope.BROKER,
         Whole(2, 25),
-        "The largest value of `group.share.delivery.count.limit`, and of a single group.",
+        "The largest value of `group.share.delivery.count.limit`, and of a group's override of it.",
         kafka_note="10 in Kafka.",
     ),
     ConfigDef(
@@ -105,7 +106,8 @@ SHARE_GROUPS: tuple[ConfigDef, ...] = (
         "1000",
         Scope.BROKER,
         Whole(1000, 3_600_000),
-        "The smallest value of `group.share.record.lock.duration.ms`, and of a single group.",
+        "The smallest value of `group.share.record.lock.duration.ms`, and of a group's override of "
+        "it.",
         kafka_note="15000 in Kafka.",
     ),
     ConfigDef(
@@ -114,7 +116,8 @@ SHARE_GROUPS: tuple[ConfigDef, ...] = (
         "3600000",
         Scope.BROKER,
         Whole(1000, 3_600_000),
-        "The largest value of `group.share.record.lock.duration.ms`, and of a single group.",
+        "The largest value of `group.share.record.lock.duration.ms`, and of a group's override of "
+        "it.",
         kafka_note="60000 in Kafka.",
     ),
     ConfigDef(
@@ -132,7 +135,8 @@ SHARE_GROUPS: tuple[ConfigDef, ...] = (
         "100",
         Scope.BROKER,
         Whole(100, 10_000),
-        "The smallest value of `group.share.partition.max.record.locks`, and of a single group.",
+        "The smallest value of `group.share.partition.max.record.locks`, and of a group's override "
+        "of it.",
     ),
     ConfigDef(
         "group.share.max.partition.max.record.locks",
@@ -140,7 +144,8 @@ SHARE_GROUPS: tuple[ConfigDef, ...] = (
         "10000",
         Scope.BROKER,
         Whole(100, 10_000),
-        "The largest value of `group.share.partition.max.record.locks`, and of a single group.",
+        "The largest value of `group.share.partition.max.record.locks`, and of a group's override "
+        "of it.",
         kafka_note="4000 in Kafka.",
     ),
     ConfigDef(
@@ -149,7 +154,8 @@ SHARE_GROUPS: tuple[ConfigDef, ...] = (
         "2000",
         Scope.BROKER,
         Whole(1, INT32),
-        "Members of share groups that read from this broker.",
+        "Maximum number of share sessions: one for each member of a share group that reads from "
+        "this broker.",
     ),
     *timeouts("share", "A member of a share group that sends no heartbeat for so long is removed."),
     ConfigDef(
@@ -158,7 +164,7 @@ SHARE_GROUPS: tuple[ConfigDef, ...] = (
         "200",
         Scope.BROKER,
         Whole(1, 1000),
-        "Members of one share group. Further ones get GROUP_MAX_SIZE_REACHED.",
+        "Maximum number of members of one share group. Further ones get GROUP_MAX_SIZE_REACHED.",
     ),
     ConfigDef(
         "errors.deadletterqueue.topic.name.prefix",
@@ -251,8 +257,8 @@ OF_ONE_GROUP: tuple[ConfigDef, ...] = (
         "",
         Scope.GROUP,
         Pattern(r"(?!__)[a-zA-Z0-9._-]{0,249}", "the name of a topic that is not internal"),
-        "Where a share group's records go that are rejected, or fail too often. The topic needs "
-        "`errors.deadletterqueue.group.enable=true`. Empty: they are only archived.",
+        "The topic for a share group's records that are rejected or fail too often. The topic "
+        "needs `errors.deadletterqueue.group.enable=true`. Empty: they are only archived.",
     ),
     ConfigDef(
         "errors.deadletterqueue.copy.record.enable",

@@ -30,7 +30,8 @@ STREAMS_GROUPS: tuple[ConfigDef, ...] = (
         "2",
         Scope.BROKER,
         Whole(0, INT32),
-        "The largest value of `group.streams.num.standby.replicas`, and of a single group.",
+        "The largest value of `group.streams.num.standby.replicas`, and of a group's override of "
+        "it.",
     ),
     ConfigDef(
         "group.streams.initial.rebalance.delay.ms",

@@ -19,7 +19,7 @@ def timeouts(kind: str, removal: str) -> Iterator[ConfigDef]:
         full = f"group.{kind}.{name}"
         yield _milliseconds(full, default, documentation)
         for limit, value, word in (("min", default, "smallest"), ("max", high, "largest")):
-            text = f"The {word} value of `{full}`, and of a single group."
+            text = f"The {word} value of `{full}`, and of a group's override of it."
             yield _milliseconds(f"group.{kind}.{limit}.{name}", value, text)
 
 

@@ -149,9 +149,9 @@ _OF_THE_STORE = (
         Scope.BROKER,
         _URL,
         "The object store of tiered topics: `s3://BUCKET/PATH`, `gs://BUCKET/PATH`, "
-        "`az://CONTAINER/PATH`, or `file:///PATH` for a folder that all brokers share. It is set "
-        "for all brokers; the value in the controller's file becomes that with the first tiered "
-        "topic.",
+        "`az://CONTAINER/PATH`, or `file:///PATH` for a folder that all brokers share. It is a "
+        "cluster-wide setting. If the cluster has none, the value in the controller's file is "
+        "adopted with the first tiered topic.",
         dynamic=True,
         kafka=False,
         hides_refused=True,
@@ -184,7 +184,8 @@ _OF_THE_STORE = (
         None,
         Scope.BROKER,
         Pattern(r"[A-Za-z0-9_-]{0,64}", "the name of a region"),
-        "The region of an S3 bucket. Not set: `AWS_REGION`, or else `us-east-1`.",
+        "The region of an S3 bucket. Not set: `AWS_REGION`, then `AWS_DEFAULT_REGION`, or else "
+        "`us-east-1`.",
         kafka=False,
     ),
     ConfigDef(
