@@ -19,19 +19,23 @@ _INTRODUCTION = """\
 # APIs and error codes
 
 The Kafka APIs that a broker serves, generated from `partitions/api/registry.py`,
-`partitions/wire/schemas` and `partitions/errors.py` by
+`partitions/wire/schemas` and `partitions/api/error_meanings.py` by
 `python -m partitions.api.document > docs/reference/apis.md`.
 
 A client learns the versions from ApiVersions and uses the highest one that both sides support.
 A request with an unsupported API or version closes the connection with a line in the broker's
 log; only ApiVersions is then answered in version 0 (KIP-511).
 
-*Kafka 4.4* is the range of versions that it has schemas for; lower ones are retired (KIP-896). The
+The column *Kafka 4.4* has the versions in Kafka's schemas; lower ones are retired (KIP-896). The
 feature `metadata.version` in ApiVersions is at Kafka 4.4's level, for tools that derive the
 supported APIs from it; it cannot be changed, and nothing else depends on it.
 
 The advertised APIs and versions are those of a broker of Kafka 4.4, so tools that guess the release
 from them say so. APIs of missing features are answered as by a Kafka on which these are off.
+
+The column *required permission* lists what an API may check; a request needs only those that apply
+to it. For example, CreateTopics needs CREATE on either the cluster or the topic, and ALTER on the
+cluster only for a restore.
 """
 
 _OWN = f"""\
@@ -62,14 +66,14 @@ WITHIN: dict[ApiKey, str] = {
     "partition",
     ApiKey.ELECT_LEADERS: "unclean elections are refused",
     ApiKey.ALTER_CONFIGS: "of topics, brokers and groups",
-    ApiKey.INCREMENTAL_ALTER_CONFIGS: "of topics, brokers and groups",
-    ApiKey.ADD_RAFT_VOTER: "always answered when the broker votes",
+    ApiKey.INCREMENTAL_ALTER_CONFIGS: "of topics, brokers, brokers' loggers and groups",
+    ApiKey.ADD_RAFT_VOTER: "the response always waits until the broker is a voter",
     ApiKey.UPDATE_FEATURES: "of `quorate.version` only; levels never fall",
     ApiKey.DESCRIBE_QUORUM: "of `__cluster_metadata` and `__store`, in [our terms](differences.md)",
     ApiKey.ADD_PARTITIONS_TO_TXN: "4 and 5, which are meant for Kafka's brokers, refuse internal "
     "topics",
-    ApiKey.LIST_TRANSACTIONS: "a pattern is refused if the ids have more than two million "
-    "characters, or more than 256 different ones",
+    ApiKey.LIST_TRANSACTIONS: "a pattern is refused if the ids together have more than two "
+    "million characters, or more than 256 different characters",
     ApiKey.ALTER_REPLICA_LOG_DIRS: "there is one directory, so nothing moves",
     ApiKey.STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE: "refused, as by a Kafka without a plug-in",
     ApiKey.UNREGISTER_CONTROLLER: "no controller is registered: voters are brokers",

@@ -30,9 +30,10 @@ MEANINGS: dict[E, Meaning] = {
         "Check the broker's log at that time.",
     ),
     E.OFFSET_OUT_OF_RANGE: Meaning(
-        "Fetch or DeleteRecords below the log start offset or above the high watermark.",
-        "Consumers follow `auto.offset.reset`. Give `quorate topic trim` an offset between "
-        "the two.",
+        "Fetch below the log start offset or beyond the log's end, DeleteRecords above the high "
+        "watermark, or ImportBatches beyond the log's end.",
+        "Consumers follow `auto.offset.reset`. Give `quorate topic trim` an offset up to the high "
+        "watermark.",
     ),
     E.CORRUPT_MESSAGE: Meaning(
         "A produced batch whose CRC, length or compressed data is wrong.",
@@ -79,16 +80,19 @@ MEANINGS: dict[E, Meaning] = {
         "Shorten it.",
     ),
     E.COORDINATOR_LOAD_IN_PROGRESS: Meaning(
-        "The group's coordinator is loading its log, or has too many uncommitted records; or "
-        "a producer id is requested before the broker is registered.",
+        "The coordinator of the group or transactional id is loading its log, or has too many "
+        "uncommitted records; or a producer id is requested before the broker is registered.",
         _CLIENT,
     ),
     E.COORDINATOR_NOT_AVAILABLE: Meaning(
-        "`__consumer_offsets` does not exist yet, has no leader, or lacks a majority.",
-        "Wait. If it persists, check that there are `offsets.topic.replication.factor` brokers.",
+        "The coordinator's topic (`__consumer_offsets`, `__transaction_state` or "
+        "`__share_group_state`) does not exist yet, or its partition has no leader, lacks a "
+        "majority or cannot be loaded.",
+        "Wait. If it persists, read the broker's log, and check that there are enough brokers for "
+        "the topic's replication factor, such as `offsets.topic.replication.factor`.",
     ),
     E.NOT_COORDINATOR: Meaning(
-        "Another broker coordinates the group.",
+        "Another broker coordinates the group or transactional id.",
         _CLIENT,
     ),
     E.INVALID_TOPIC_EXCEPTION: Meaning(
@@ -97,12 +101,14 @@ MEANINGS: dict[E, Meaning] = {
         "Choose another name.",
     ),
     E.NOT_ENOUGH_REPLICAS: Meaning(
-        "Fewer replicas are connected than `min.insync.replicas`, or the schemas of records cannot "
-        "be looked up; nothing was written.",
+        "Fewer replicas are connected than `min.insync.replicas`, the schemas of records cannot "
+        "be looked up, the transaction's coordinator is not ready, or the request has too many "
+        "records to decode. The batch was not written.",
         "Restart the missing brokers; clients retry.",
     ),
     E.NOT_ENOUGH_REPLICAS_AFTER_APPEND: Meaning(
-        "The same, but detected after the batch was committed: the batch stays.",
+        "The batch is committed and stays, but fewer replicas than `min.insync.replicas` have it: "
+        "the others are disconnected, or have not stored it within 30 s.",
         "Restart the missing brokers. Clients retry; idempotent producers write no duplicates.",
     ),
     E.INVALID_REQUIRED_ACKS: Meaning(
@@ -118,8 +124,8 @@ MEANINGS: dict[E, Meaning] = {
         "Give all members the same `partition.assignment.strategy`.",
     ),
     E.INVALID_GROUP_ID: Meaning(
-        "The group's id is empty, or it, an instance's id or a protocol's name is longer than "
-        "4,096 bytes.",
+        "The group's id is empty. Or a group's id, an instance's id or a protocol's name is "
+        "longer than 4,096 bytes.",
         "Choose another id.",
     ),
     E.UNKNOWN_MEMBER_ID: Meaning(
@@ -141,7 +147,7 @@ MEANINGS: dict[E, Meaning] = {
         "Add an access rule for the client with `quorate acl create`.",
     ),
     E.SECURITY_DISABLED: Meaning(
-        "A request about access rules, which do not apply in this cluster.",
+        "A request about access rules, while no authorizer is configured.",
         "Set `authorizer.class.name` on all brokers.",
     ),
     E.GROUP_AUTHORIZATION_FAILED: Meaning("The client may not do this to the group.", _DENIED),
@@ -152,9 +158,12 @@ MEANINGS: dict[E, Meaning] = {
         "`message.timestamp.after.max.ms`.",
     ),
     E.UNSUPPORTED_VERSION: Meaning(
-        "ApiVersions in an unsupported version (the response lists the supported ones); "
-        "ListOffsets with a special timestamp that its version does not have.",
-        _CLIENT,
+        "The request needs a higher feature level than the cluster has, or UpdateFeatures asks "
+        "for a level while a broker lacks it or is down. Or ApiVersions has an unsupported "
+        "version, or a request uses something that its version lacks, such as a special timestamp "
+        "of ListOffsets.",
+        "Raise the [feature level](../operate/upgrade.md#feature-levels) once all brokers are "
+        "upgraded and running. Clients handle ApiVersions by themselves.",
     ),
     E.TOPIC_ALREADY_EXISTS: Meaning(
         "A topic with this name exists.", "Nothing, or `quorate topic create --if-not-exists`."
@@ -164,8 +173,8 @@ MEANINGS: dict[E, Meaning] = {
         "Use a larger number: partitions cannot be removed.",
     ),
     E.INVALID_REPLICATION_FACTOR: Meaning(
-        "It is not between 1 and 7, or larger than the number of brokers, or no majority of the "
-        "replicas would be live.",
+        "The replication factor is not between 1 and 7, or larger than the number of brokers, or "
+        "no majority of the replicas would be live.",
         "Start more brokers, or use a smaller factor.",
     ),
     E.INVALID_REPLICA_ASSIGNMENT: Meaning(
@@ -192,9 +201,9 @@ MEANINGS: dict[E, Meaning] = {
     E.POLICY_VIOLATION: Meaning(
         "A [limit](limits.md) is exceeded, such as 10,000 partitions per request, 200,000 in the "
         "cluster, 10,000 quotas, or that of groups, committed offsets or transactional ids. Or "
-        "records of a topic with `cleanup.policy=compact` should be deleted, or the schema "
-        "registry's topic. Or a producer "
-        "writes to a topic that a restore or a mirror is filling.",
+        "the request would delete records of a topic with `cleanup.policy=compact`, delete the "
+        "schema registry's topic, or remove a broker that still runs, votes or has replicas. Or a "
+        "producer writes to a topic that a restore or a mirror is filling.",
         "The message says which; see [differences.md](differences.md).",
     ),
     E.OUT_OF_ORDER_SEQUENCE_NUMBER: Meaning(
@@ -229,6 +238,10 @@ MEANINGS: dict[E, Meaning] = {
         "without one.",
         _DENIED,
     ),
+    E.TRANSACTION_COORDINATOR_FENCED: Meaning(
+        "WriteTxnMarkers has an older coordinator epoch than the producer's last marker.",
+        "Use the coordinator epoch from DescribeProducers.",
+    ),
     E.TRANSACTIONAL_ID_NOT_FOUND: Meaning(
         "The transactional id does not exist.", "List the transactions to find the right one."
     ),
@@ -250,15 +263,16 @@ MEANINGS: dict[E, Meaning] = {
     ),
     E.KAFKA_STORAGE_ERROR: Meaning(
         "The disk is nearly full (`log.dirs.free.bytes.min`), the replica on this broker is "
-        "offline, or a read took longer than `log.read.timeout.ms`.",
+        "offline, a read took longer than `log.read.timeout.ms`, or a read from the object store "
+        "failed.",
         "Free disk space; `quorate log dirs` and the broker's log name offline replicas.",
     ),
     E.LOG_DIR_NOT_FOUND: Meaning(
-        "A replica should move to a directory that is not the broker's.",
+        "AlterReplicaLogDirs names a directory that is not the broker's.",
         "A broker has one directory: leave `log_dirs` out of the reassignment, or write `any`.",
     ),
     E.REPLICA_NOT_AVAILABLE: Meaning(
-        "A replica should move to a directory of a broker that does not have it yet.", _CLIENT
+        "AlterReplicaLogDirs names a partition of which this broker has no replica yet.", _CLIENT
     ),
     E.DELEGATION_TOKEN_AUTH_DISABLED: Meaning(
         "There are no delegation tokens.", "Use SCRAM, or tokens of OAUTHBEARER."
@@ -267,7 +281,7 @@ MEANINGS: dict[E, Meaning] = {
         "A client without a login asks about delegation tokens.", "There are none anyway."
     ),
     E.CONTROLLER_ID_NOT_REGISTERED: Meaning(
-        "A controller should be unregistered, but voters are brokers.",
+        "The response to UnregisterController: voters are registered only as brokers.",
         "Use `quorate cluster voters remove`, and `quorate broker remove`.",
     ),
     E.NON_EMPTY_GROUP: Meaning(
@@ -275,7 +289,8 @@ MEANINGS: dict[E, Meaning] = {
         "Stop them first.",
     ),
     E.GROUP_ID_NOT_FOUND: Meaning(
-        "The group does not exist.", "List the groups to find the right id."
+        "The group does not exist, or is of another type than the request is for.",
+        "List the groups to find the right id.",
     ),
     E.FETCH_SESSION_ID_NOT_FOUND: Meaning(
         "The fetch session does not exist: the broker was restarted, or needed room for others.",
@@ -317,8 +332,9 @@ MEANINGS: dict[E, Meaning] = {
         "The message says which. Retry when it has caught up.",
     ),
     E.GROUP_MAX_SIZE_REACHED: Meaning(
-        "The group has `group.max.size`, `group.consumer.max.size` or `group.share.max.size` "
-        "members, or the metadata of all members of all groups is larger than 256 MiB.",
+        "The group has `group.max.size`, `group.consumer.max.size`, `group.share.max.size` or "
+        "`group.streams.max.size` members, or the metadata of all members of all groups is larger "
+        "than 256 MiB.",
         "Use fewer members, or raise the setting.",
     ),
     E.FENCED_MEMBER_EPOCH: Meaning(
@@ -346,14 +362,30 @@ MEANINGS: dict[E, Meaning] = {
         "Use a different one for each member.",
     ),
     E.ELIGIBLE_LEADERS_NOT_AVAILABLE: Meaning(
-        "An unclean election is requested: requests cannot cause one.",
+        "ElectLeaders asks for an unclean election of a partition without a leader, which is "
+        "always refused.",
         "Restart a majority of the replicas, or read [recovery.md](../operate/recovery.md).",
     ),
-    E.ELECTION_NOT_NEEDED: Meaning("The preferred replica leads already.", "Nothing."),
+    E.ELECTION_NOT_NEEDED: Meaning(
+        "The preferred replica leads already; for an unclean election, any replica does.",
+        "Nothing.",
+    ),
     E.DUPLICATE_VOTER: Meaning("The broker already votes in the metadata quorum.", "Nothing."),
     E.VOTER_NOT_FOUND: Meaning(
         "The broker has no vote in the metadata quorum, or another directory than the given one.",
         "`quorate cluster quorum` shows the voters.",
+    ),
+    E.BROKER_ID_NOT_REGISTERED: Meaning(
+        "UnregisterBroker names a broker that is not registered.",
+        "`quorate cluster status` shows the brokers.",
+    ),
+    E.INCONSISTENT_CLUSTER_ID: Meaning(
+        "AddRaftVoter or RemoveRaftVoter names another cluster.",
+        "Check the cluster's id and the broker's address.",
+    ),
+    E.INVALID_UPDATE_VERSION: Meaning(
+        "UpdateFeatures would lower `quorate.version`, or change another feature.",
+        "Only raise `quorate.version`.",
     ),
     E.NO_REASSIGNMENT_IN_PROGRESS: Meaning(
         "There is no reassignment of the partition to cancel.", "Nothing."
@@ -363,9 +395,9 @@ MEANINGS: dict[E, Meaning] = {
         "Stop those members first.",
     ),
     E.INVALID_RECORD: Meaning(
-        "A record for a compacted topic has no key, or one for a topic that checks schemas names "
-        "none of its subject. Or a delay exceeds `delay.max.ms`. Or a batch is inconsistent or "
-        "cut off.",
+        "A record for a compacted topic has no key, or a record for a topic that checks schemas "
+        "lacks the id of a schema of its subject. Or a delay exceeds `delay.max.ms`. Or a batch "
+        "is inconsistent or cut off.",
         "Give every record a key, or change the topic's `cleanup.policy`. Register the schema, and "
         "use its serializer. Anything else is a bug in the client.",
     ),
@@ -399,11 +431,11 @@ MEANINGS: dict[E, Meaning] = {
     ),
     E.UNSUPPORTED_ENDPOINT_TYPE: Meaning(
         "DescribeCluster asks for neither brokers nor controllers.",
-        _CLIENT,
+        _BUG_OF_CLIENT,
     ),
     E.INVALID_RECORD_STATE: Meaning(
-        "A member of a share group acknowledges a record that it has no lock on: the time is over, "
-        "or the partition has a new leader.",
+        "A member of a share group acknowledges a record that it has no lock on: the lock has "
+        "expired, or the partition has a new leader.",
         "Nothing: the record is delivered again. If it happens often, "
         "`group.share.record.lock.duration.ms` is shorter than the processing takes.",
     ),
@@ -434,14 +466,10 @@ MEANINGS: dict[E, Meaning] = {
 
 BETWEEN_BROKERS = frozenset(
     {
-        E.BROKER_ID_NOT_REGISTERED,
         E.DUPLICATE_BROKER_REGISTRATION,
         E.FENCED_STATE_EPOCH,
-        E.INCONSISTENT_CLUSTER_ID,
         E.INVALID_REGISTRATION,
-        E.INVALID_UPDATE_VERSION,
         E.STALE_BROKER_EPOCH,
-        E.TRANSACTION_COORDINATOR_FENCED,
     }
 )
 """Brokers return these to each other; clients never see them."""

@@ -32,7 +32,7 @@ only your monitoring can reach. It has no passwords, but it can [use TLS and req
 certificates](../operate/tls.md), unless `broker.workers` is above 1.
 
 [Alerts and dashboards](../operate/monitoring.md) come with quorate. The rows of a topic, a group or
-a peer end when it is deleted.
+a peer disappear when it is deleted.
 
 Counters start at 0 with the process. Histograms have a bucket for every power of two
 microseconds from {1 << FIRST_BUCKET} us to {(1 << LAST_BUCKET) / 1e6:.1f} s.

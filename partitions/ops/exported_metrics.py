@@ -120,14 +120,14 @@ REQUESTS = Section(
             "quorate_certificate_expiry_timestamp_seconds",
             _G,
             ("listener",),
-            "When the first certificate in the chain of a port with TLS expires, in seconds since "
+            "The earliest expiry in the certificate chain of a port with TLS, in seconds since "
             "1970. It changes when renewed files are in use.",
         ),
         Metric(
             "quorate_truststore_expiry_timestamp_seconds",
             _G,
             ("listener",),
-            "When the first of the certificates that the port trusts expires.",
+            "The earliest expiry among the certificates that the port trusts.",
         ),
         Metric("quorate_requests_in_flight", _G, (), "Requests being processed."),
         Metric(
@@ -167,7 +167,7 @@ REQUESTS = Section(
             "quorate_delay_overdue_records",
             _G,
             ("topic",),
-            "Those of them whose time has passed.",
+            "Waiting records whose delivery time has passed.",
         ),
         Metric(
             "quorate_delay_delivered_records_total",
@@ -197,7 +197,7 @@ REQUESTS = Section(
                 f"kafka_server_{kind}_throttle_time",
                 _G,
                 ("user", "client_id"),
-                f"The same in milliseconds, for quotas called {quota}.",
+                f"`{_THROTTLES.name}` in milliseconds, for the quota {quota}.",
             )
             for kind, quota in KAFKA_QUOTAS.items()
         ],
@@ -408,7 +408,7 @@ _UNCLEANABLE = Metric(
 COMPACTION = Section(
     "Compaction",
     (
-        Metric("quorate_compactions_total", _C, (), "Compactions of partitions here."),
+        Metric("quorate_compactions_total", _C, (), "Compactions that succeeded here."),
         Metric("quorate_compactions_failed_total", _C, (), "Compactions that failed."),
         Metric(
             "quorate_compaction_read_bytes_total",
@@ -440,7 +440,8 @@ COMPACTION = Section(
             "quorate_partition_dirty_ratio",
             _G,
             _PARTITION,
-            "The share of these bytes; above min.cleanable.dirty.ratio a compaction begins.",
+            "Dirty bytes as a share of all bytes that can be compacted; above "
+            "min.cleanable.dirty.ratio a compaction begins.",
         ),
         Metric(
             "quorate_partition_compacted_timestamp_seconds",
@@ -467,7 +468,7 @@ COMPACTION = Section(
             "kafka_log_logcleanermanager_uncleanable_bytes",
             _G,
             (),
-            "Bytes in these partitions that could be compacted.",
+            "Dirty bytes of the partitions whose last compaction failed.",
         ),
         Metric(
             "kafka_log_logcleanermanager_max_dirty_percent",
@@ -485,7 +486,8 @@ CONSENSUS = Section(
             "quorate_raft_groups",
             _G,
             (),
-            "Raft groups: one per partition, and the metadata quorum.",
+            "Raft groups here: one per replica, the metadata quorum, and the embedded store if "
+            "this broker has a copy.",
         ),
         Metric("quorate_raft_groups_led", _G, (), "Raft groups led here."),
         Metric(
@@ -508,27 +510,32 @@ CONSENSUS = Section(
             "quorate_event_loop_pause_seconds",
             _H,
             (),
-            "Times in which the event loop did not look for input, since the broker serves "
-            "clients: it worked, waited for the disk, or got no processor. Those below 1 ms are "
-            "not counted.",
+            "Pauses in which the event loop did not look for input, counted from when the broker "
+            "began to serve clients: the loop worked, waited for the disk, or got no processor. "
+            "Those below 1 ms are not counted.",
         ),
         Metric(
             "quorate_event_loop_pause_max_seconds",
             _G,
             ("window",),
-            "The longest of them in the last `5s` and `1m`.",
+            "The longest pause in the last `5s` and `1m`.",
         ),
         Metric(
             "quorate_event_loop_pause_cpu_max_seconds",
             _G,
             ("window",),
-            "The most processor time that the loop used in one of them. If it is much less, the "
-            "loop waited: for a core, the disk or another thread.",
+            "The most processor time that the loop used in one pause. If it is much less than the "
+            "longest pause, the loop waited: for a core, the disk or another thread.",
         ),
         Metric(
             "quorate_wal_sync_seconds", _H, (), "Duration of each fdatasync of the write-ahead log."
         ),
-        Metric("quorate_wal_rounds_total", _C, (), "Rounds written; several may share a sync."),
+        Metric(
+            "quorate_wal_rounds_total",
+            _C,
+            (),
+            "Rounds (batched writes) of the write-ahead log; several may share a sync.",
+        ),
         Metric(
             "quorate_wal_rounds_synced_in_place_total",
             _C,
@@ -599,7 +606,7 @@ CLUSTER = Section(
             "1 while writes are refused because the disk is nearly full.",
         ),
         Metric("quorate_disk_size_bytes", _G, (), "Size of the file system of log.dirs."),
-        Metric("quorate_disk_free_bytes", _G, (), "Its space that the broker may still use."),
+        Metric("quorate_disk_free_bytes", _G, (), "Free space on that file system."),
         Metric(
             "quorate_disk_free_min_bytes",
             _G,
@@ -650,8 +657,8 @@ FAULTS = Section(
             "quorate_contained_exceptions_total",
             _C,
             ("place",),
-            "Unexpected exceptions that ended a request, a connection or one turn of a duty. Each "
-            "is a bug; the log has the traceback of the first one.",
+            "Unexpected exceptions that ended a request, a connection or one run of a background "
+            "task. Each is a bug; the log has the traceback of the first one.",
         ),
     ),
 )

@@ -36,8 +36,8 @@ _SCRUB = (
 )
 _INDEXES = (
     Metric("quorate_index_cache_bytes", _G, (), "Used part of `log.index.cache.bytes`."),
-    Metric("quorate_index_cache_hits_total", _C, (), "Look-ups that found their page there."),
-    Metric("quorate_index_cache_misses_total", _C, (), "Look-ups that read it from its file."),
+    Metric("quorate_index_cache_hits_total", _C, (), "Index pages found in the cache."),
+    Metric("quorate_index_cache_misses_total", _C, (), "Index pages read from their files."),
     Metric("quorate_indexes_rebuilt_total", _C, (), "Damaged indexes that were rebuilt."),
 )
 STORED_DATA = Section("Scrub and indexes", (*_SCRUB, *_INDEXES))

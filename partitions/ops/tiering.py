@@ -22,16 +22,26 @@ _PARTITION = ("topic", "partition")
 
 _COUNTERS = (
     Metric(f"{_KAFKA}copyrequests_total", _C, (), "Uploads of segments that were begun."),
-    Metric(f"{_KAFKA}copyerrors_total", _C, (), "Those that have failed."),
-    Metric(f"{_KAFKA}copybytes_total", _C, (), "Bytes of those that have succeeded."),
+    Metric(f"{_KAFKA}copyerrors_total", _C, (), "Uploads that have failed."),
+    Metric(f"{_KAFKA}copybytes_total", _C, (), "Bytes of uploads that have succeeded."),
     Metric(f"{_KAFKA}deleterequests_total", _C, (), "Requests to remove objects."),
-    Metric(f"{_KAFKA}deleteerrors_total", _C, (), "Those that have failed."),
-    Metric(f"{_KAFKA}fetchrequests_total", _C, (), "Requests to the store for consumers."),
+    Metric(f"{_KAFKA}deleteerrors_total", _C, (), "Removal requests that have failed."),
+    Metric(f"{_KAFKA}fetchrequests_total", _C, (), "Requests to the object store for consumers."),
     Metric(f"{_KAFKA}fetcherrors_total", _C, (), "Reads of consumers that have failed."),
-    Metric(f"{_KAFKA}fetchbytes_total", _C, (), "Bytes that were read from the store."),
+    Metric(
+        f"{_KAFKA}fetchbytes_total",
+        _C,
+        (),
+        "Bytes that were read from the object store for consumers.",
+    ),
     Metric("quorate_remote_objects_removed_total", _C, (), "Objects that were removed."),
     Metric("quorate_remote_reads_damaged_total", _C, (), "Reads of missing or damaged objects."),
-    Metric("quorate_remote_scrub_bytes_total", _C, (), "Bytes that the scrub has read there."),
+    Metric(
+        "quorate_remote_scrub_bytes_total",
+        _C,
+        (),
+        "Bytes that the scrub has read from the object store.",
+    ),
     Metric(
         "quorate_remote_bad_segments_found_total",
         _C,
@@ -47,19 +57,33 @@ _REQUESTS = Metric(
     "upload, and retries within a request's time, count as one.",
 )
 _GAUGES = (
-    Metric("quorate_remote_failing", _G, (), "1 while `quorate cluster status` names a problem."),
+    Metric(
+        "quorate_remote_failing",
+        _G,
+        (),
+        "1 while tiered storage has a problem on this broker; `quorate cluster status` names it.",
+    ),
     Metric("quorate_remote_cache_bytes", _G, (), "Used part of `remote.log.reader.cache.bytes`."),
-    Metric("quorate_remote_deleted_topics", _G, (), "Deleted topics that the controller watches."),
+    Metric(
+        "quorate_remote_deleted_topics",
+        _G,
+        (),
+        "Deleted topics whose folders the controller still empties, or checks for late uploads.",
+    ),
 )
 _SUMS = {
-    "lag_bytes": Metric(f"{_KAFKA}copylagbytes", _G, (), "Closed segments not yet uploaded."),
-    "lag_segments": Metric(f"{_KAFKA}copylagsegments", _G, (), "Their number."),
-    "remote_bytes": Metric(
-        f"{_KAFKA}logsizebytes", _G, (), "The partitions led here, in the store."
+    "lag_bytes": Metric(
+        f"{_KAFKA}copylagbytes", _G, (), "Bytes of closed segments not yet uploaded."
     ),
-    "remote_segments": Metric(f"{_KAFKA}logmetadatacount", _G, (), "Their segments there."),
+    "lag_segments": Metric(f"{_KAFKA}copylagsegments", _G, (), "Closed segments not yet uploaded."),
+    "remote_bytes": Metric(
+        f"{_KAFKA}logsizebytes", _G, (), "Bytes in the object store, of partitions led here."
+    ),
+    "remote_segments": Metric(
+        f"{_KAFKA}logmetadatacount", _G, (), "Segments in the object store, of partitions led here."
+    ),
     "pending_bytes": Metric(
-        "quorate_remote_pending_bytes", _G, (), "All that is not uploaded, with open segments."
+        "quorate_remote_pending_bytes", _G, (), "Bytes not yet uploaded, including open segments."
     ),
     "bad_segments": Metric(
         "quorate_remote_bad_segments", _G, (), "Segments with an object that is known to be bad."
@@ -69,11 +93,11 @@ _EACH = {
     field: Metric(f"quorate_partition_{name}", _G, _PARTITION, text)
     for field, name, text in (
         ("local_start", "local_start_offset", "The first offset on the leader's disk."),
-        ("remote_end", "remote_end_offset", "The offset after the last one in the store."),
-        ("remote_bytes", "remote_bytes", "Size of the segments in the store."),
+        ("remote_end", "remote_end_offset", "The offset after the last one in the object store."),
+        ("remote_bytes", "remote_bytes", "Size of the segments in the object store."),
         ("lag_bytes", "upload_lag_bytes", "Size of the closed segments not yet uploaded."),
-        ("pending_bytes", "upload_pending_bytes", "The same with the open segment."),
-        ("pending_seconds", "upload_pending_seconds", "Since the oldest of that was written."),
+        ("pending_bytes", "upload_pending_bytes", "Bytes not uploaded, with the open segment."),
+        ("pending_seconds", "upload_pending_seconds", "Age of the oldest record not uploaded."),
     )
 }
 _OLDEST = Metric(

@@ -21,9 +21,9 @@ use, under the same names and labels. Name the job `etcd`, or change their selec
 | in your program | also at `await store.serve_metrics(2381)` |
 | in a broker | also on its [admin port](metrics.md) |
 
-A port of their own needs the extra `etcd`. It has `/health`, `/livez` and `/readyz` too, but no
-keys, and asks for no certificate. In a broker, syncs and peers are shared with the partitions, and
-their metrics include them. Clients of the store's own protocol count everywhere but under "Calls".
+A separate port for metrics needs the extra `etcd`. It has `/health`, `/livez` and `/readyz` too,
+but serves no keys, and asks for no certificate. In a broker, the metrics of syncs and peers include
+the partitions' traffic. Clients of the store's own protocol count everywhere but under "Calls".
 Histograms have a bucket for every power of two microseconds.
 
 Of etcd's metrics these are missing:

@@ -17,7 +17,12 @@ def _section(title: str, *rows: tuple[str, Kind, str] | Metric) -> Section:
 
 CONSENSUS: Final = _section(
     "Leader and proposals",
-    Metric("etcd_server_id", _G, ("server_id",), "Always 1; the label is the member's id in hex."),
+    Metric(
+        "etcd_server_id",
+        _G,
+        ("server_id",),
+        "Always 1; the label is the member's id in etcd's API, in hex.",
+    ),
     ("etcd_server_has_leader", _G, "Whether this member knows a leader."),
     ("etcd_server_is_leader", _G, "Whether this member leads."),
     ("etcd_server_is_learner", _G, "Whether this member has no vote."),
@@ -30,7 +35,12 @@ CONSENSUS: Final = _section(
 )
 PEERS: Final = _section(
     "Peers",
-    Metric("etcd_network_active_peers", _G, ("Local", "Remote"), "Whether the peer is heard."),
+    Metric(
+        "etcd_network_active_peers",
+        _G,
+        ("Local", "Remote"),
+        "Whether the peer is connected and was heard from recently.",
+    ),
     Metric("etcd_network_peer_round_trip_time_seconds", _H, ("To",), "Round trips of heartbeats."),
     Metric("etcd_network_peer_sent_bytes_total", _C, ("To",), "Bytes of frames for the peer."),
     Metric("etcd_network_peer_received_bytes_total", _C, ("From",), "Bytes of frames from it."),
@@ -52,8 +62,8 @@ CALLS: Final = _section(
 )
 DATA: Final = _section(
     "Keys, watches and leases",
-    ("etcd_server_quota_backend_bytes", _G, "The quota."),
-    ("etcd_mvcc_db_total_size_in_bytes", _G, "What counts towards the quota."),
+    ("etcd_server_quota_backend_bytes", _G, "The store's size quota."),
+    ("etcd_mvcc_db_total_size_in_bytes", _G, "Bytes that count towards the quota."),
     ("etcd_mvcc_db_total_size_in_use_in_bytes", _G, "The same: there is nothing to defragment."),
     ("etcd_debugging_mvcc_keys_total", _G, "Keys."),
     ("etcd_debugging_mvcc_current_revision", _G, "The revision."),
@@ -65,7 +75,7 @@ DATA: Final = _section(
     ("etcd_debugging_mvcc_watcher_total", _G, "Watches on this member."),
     ("etcd_debugging_lease_granted_total", _C, "Leases granted."),
     ("etcd_debugging_lease_revoked_total", _C, "Leases revoked or expired."),
-    ("etcd_debugging_server_lease_expired_total", _C, "Leases that it has let expire as leader."),
+    ("etcd_debugging_server_lease_expired_total", _C, "Leases that expired while this member led."),
     ("etcd_debugging_auth_revision", _G, "The revision of users and roles."),
     ("quorate_store_leases", _G, "Leases."),
     ("quorate_store_feature_level", _G, "The store's feature level."),
@@ -77,7 +87,7 @@ FAULTS: Final = _section(
         "quorate_contained_exceptions_total",
         _C,
         ("place",),
-        "Unexpected exceptions that ended a request, a connection or one turn of a duty.",
+        "Unexpected exceptions that ended a request, a connection or one run of a background task.",
     ),
 )
 """Of the whole process: a broker's admin port has its own."""
