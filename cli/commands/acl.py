@@ -14,6 +14,7 @@ from cli.shared_options import (
     Command,
     Target,
     dry_run_option,
+    is_given,
     output_option,
     passed_as,
     target_options,
@@ -196,7 +197,8 @@ def delete(principal: str, dry_run: bool, output: str, target: Target, **rule: A
     from cli.kafka.connecting import run
     from cli.security import access_rules
 
-    rules = _rules(principal, **rule) if rule["rights"] else []
+    is_narrowed = rule["rights"] or any(map(is_given, ("operations", "prefix", "deny", "host")))
+    rules = _rules(principal, **rule) if is_narrowed else []
     wanted = [AclFilter(*each) for each in rules] or [AclFilter(principal=_principal(principal))]
     if dry_run:
         removed = run(target, access_rules.matching, wanted)

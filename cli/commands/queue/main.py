@@ -155,7 +155,7 @@ async def _create_topic(client: Client, name: str, partitions: int, config: dict
     "--key-separator",
     "-K",
     type=Separator(),
-    help="Text between key and message, such as : or \\t.",
+    help="Text between key and message in a line, such as : or \\t. Arguments have no key.",
 )
 @click.option(
     "--header",

@@ -181,6 +181,14 @@ def test_access_rules(ask):
     assert ask("acl list") == [other]
 
 
+@pytest.mark.parametrize("simulated", [RULES], indirect=True)
+def test_an_option_without_a_resource_does_not_delete_all_rules(ask, quorate):
+    added = ask("acl create alice --produce orders")
+    for option in ("--deny", "--prefix", "--host=10.0.0.9", "--operation=read"):
+        assert quorate("acl", "delete", "alice", option).code == ExitCode.USAGE
+    assert ask("acl list") == added
+
+
 def test_access_rules_that_are_off_are_not_an_empty_list(quorate, simulated):
     result = quorate("acl", "list")
     assert (result.code, "access rules are off" in result.err) == (ExitCode.FAILED, True)
