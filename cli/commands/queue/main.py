@@ -100,7 +100,11 @@ async def _create(
     # Before the topic: workers must not begin with the default settings.
     await _set(client, configs.Owner(configs.GROUP, name), settings)
     # Dead letters stay until they are sent again or trimmed.
-    accepts = {"errors.deadletterqueue.group.enable": "true", "retention.ms": "-1"}
+    accepts = {
+        "errors.deadletterqueue.group.enable": "true",
+        "retention.ms": "-1",
+        "retention.bytes": "-1",
+    }
     if not await _create_topic(client, letters, 1, accepts):
         await _set(client, configs.Owner(configs.TOPIC, letters), accepts)
     return await _create_topic(client, name, partitions, {})

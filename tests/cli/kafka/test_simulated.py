@@ -189,6 +189,13 @@ def test_an_option_without_a_resource_does_not_delete_all_rules(ask, quorate):
     assert ask("acl list") == added
 
 
+@pytest.mark.parametrize("simulated", [{"log.retention.bytes": "1000000"}], indirect=True)
+def test_dead_letters_are_exempt_from_the_retention_of_the_cluster(ask):
+    ask("queue create jobs")
+    for name in ("retention.ms", "retention.bytes"):
+        assert ask(f"config describe --topic dlq.jobs {name}")[0]["value"] == "-1"
+
+
 def test_access_rules_that_are_off_are_not_an_empty_list(quorate, simulated):
     result = quorate("acl", "list")
     assert (result.code, "access rules are off" in result.err) == (ExitCode.FAILED, True)
