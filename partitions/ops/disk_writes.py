@@ -18,7 +18,7 @@ _LIMIT = Metric(
     "quorate_disk_unsynced_limit_bytes",
     Kind.GAUGE,
     (),
-    "The unsynced bytes at which producers wait: a 32nd of the memory.",
+    "The unsynced bytes at which producers wait: a 32nd of the memory, at least 16 MiB.",
 )
 _BEHIND = Metric(
     "quorate_disk_behind_seconds_total",

@@ -37,9 +37,9 @@ a peer disappear when it is deleted.
 Counters start at 0 with the process. Histograms have a bucket for every power of two
 microseconds from {1 << FIRST_BUCKET} us to {(1 << LAST_BUCKET) / 1e6:.1f} s.
 
-The number of rows is limited: the first {PARTITIONS_MAX} partitions, {TOPICS_MAX} topics and
-{GROUPS_MAX} groups
-of a broker, sorted by name, have rows of their own, and {OFFSETS_MAX} committed offsets.
+The number of rows is limited: at most {PARTITIONS_MAX} partitions, {TOPICS_MAX} topics,
+{GROUPS_MAX} groups and {OFFSETS_MAX} committed offsets of a broker have rows of their own.
+For most metrics, these are the first by name.
 `quorate_metrics_rows_left_out` counts the others. A topic's counters belong to the replicas on the
 broker: they drop when one is removed, which Prometheus treats as a counter reset.
 
@@ -49,7 +49,8 @@ meaning of the metric requires.
 
 With several brokers on one machine (`broker.workers`), `admin.listener` serves one page for all of
 them. Every sample has the additional label `broker`, with the broker's id, and `/readyz` has the
-reasons of all. A broker that does not respond within 5 s is left out.
+reasons of all. A broker that does not respond within 5 s is left out of `/metrics`. `/livez` only
+checks their supervisor.
 
 A broker with a copy of the embedded store has [its metrics](store-metrics.md) too.
 

@@ -87,7 +87,9 @@ REQUESTS = Section(
         Metric(
             "quorate_request_bytes_total", _C, ("api",), "Bytes of requests, without size prefixes."
         ),
-        Metric("quorate_response_bytes_total", _C, ("api",), "Bytes of responses."),
+        Metric(
+            "quorate_response_bytes_total", _C, ("api",), "Bytes of responses, with size prefixes."
+        ),
         Metric(
             "quorate_throttled_requests_total",
             _C,
@@ -114,7 +116,8 @@ REQUESTS = Section(
             "quorate_logins_failed_total",
             _C,
             ("listener",),
-            "SASL logins that failed. The audit log has their users and addresses.",
+            "SASL logins that failed. The audit log has their users and addresses, at a limited "
+            "rate.",
         ),
         Metric(
             "quorate_certificate_expiry_timestamp_seconds",
@@ -232,12 +235,18 @@ TRAFFIC = Section(
         Metric("quorate_messages_in_total", _C, (), "Messages in these batches."),
         Metric("quorate_batch_bytes_in_total", _C, (), "Bytes of these batches, as stored."),
         Metric("quorate_reads_total", _C, (), "Partition reads that returned records."),
-        Metric("quorate_batch_bytes_out_total", _C, (), "Bytes of batches read for consumers."),
+        Metric(
+            "quorate_batch_bytes_out_total",
+            _C,
+            (),
+            "Bytes of batches read for consumers, and for the broker's coordinators, schema checks "
+            "and dead letters.",
+        ),
         Metric("quorate_topic_batches_in_total", _C, ("topic",), "Batches appended, by topic."),
         Metric("quorate_topic_messages_in_total", _C, ("topic",), "Messages appended."),
         Metric("quorate_topic_batch_bytes_in_total", _C, ("topic",), "Bytes appended."),
         Metric("quorate_topic_reads_total", _C, ("topic",), "Reads that returned records."),
-        Metric("quorate_topic_batch_bytes_out_total", _C, ("topic",), "Bytes read for consumers."),
+        Metric("quorate_topic_batch_bytes_out_total", _C, ("topic",), "These bytes, by topic."),
         Metric(
             "kafka_server_brokertopicmetrics_messagesin_total",
             _C,
@@ -254,7 +263,7 @@ TRAFFIC = Section(
             "kafka_server_brokertopicmetrics_bytesout_total",
             _C,
             ("topic",),
-            "Bytes of batches read for consumers, by topic and in total.",
+            "Bytes of batches read, by topic and in total.",
         ),
     ),
 )
@@ -355,7 +364,8 @@ PARTITIONS = Section(
             ("of",),
             "Partitions, topics, groups, committed offsets (of the groups that have rows) and "
             "partitions of share groups without rows of their own, because there are too many. "
-            "Metrics that are totals include them.",
+            "Metrics that are totals include them. Groups whose ids have more than 255 characters "
+            "count here too.",
         ),
         _alias("kafka_server_replicamanager_partitioncount", _COPIES),
         _alias("kafka_server_replicamanager_leadercount", _LEADERS),
@@ -396,7 +406,10 @@ PARTITIONS = Section(
 )
 
 _LONGEST = Metric(
-    "quorate_compaction_longest_seconds", _G, (), "Duration of the longest compaction."
+    "quorate_compaction_longest_seconds",
+    _G,
+    (),
+    "Duration of the longest successful compaction since the broker's start.",
 )
 _UNCLEANABLE = Metric(
     "quorate_partitions_uncleanable",
@@ -414,7 +427,7 @@ COMPACTION = Section(
             "quorate_compaction_read_bytes_total",
             _C,
             (),
-            "Bytes that compactions have read. They read what is new twice.",
+            "Bytes that successful compactions have read. They read what is new twice.",
         ),
         Metric(
             "quorate_compaction_saved_bytes_total",
@@ -447,7 +460,8 @@ COMPACTION = Section(
             "quorate_partition_compacted_timestamp_seconds",
             _G,
             _PARTITION,
-            "End of the last compaction since the broker's start, in seconds since 1970; or 0.",
+            "End of the last successful compaction since the broker's start, in seconds since "
+            "1970; or 0.",
         ),
         Metric(
             "quorate_partition_compaction_seconds",
@@ -505,7 +519,7 @@ CONSENSUS = Section(
         ),
         Metric("quorate_raft_frames_received_total", _C, (), "Frames from other brokers."),
         Metric("quorate_raft_frames_sent_total", _C, (), "Frames to other brokers."),
-        Metric("quorate_engine_passes_total", _C, (), "Event loop iterations that had work."),
+        Metric("quorate_engine_passes_total", _C, (), "Passes of the Raft engine over its work."),
         Metric(
             "quorate_event_loop_pause_seconds",
             _H,
@@ -645,7 +659,8 @@ TRANSACTIONS = Section(
             _G,
             (),
             "Partitions that do not know the end of a decided transaction yet, summed over the "
-            "transactions. If it stays above 0, a partition has no leader.",
+            "transactions. If it stays above 0 without new transactions, a partition has no "
+            "leader, or fewer connected replicas than min.insync.replicas.",
         ),
     ),
 )

@@ -125,7 +125,7 @@ SHARE_GROUPS = Section(
             _G,
             _SHARED,
             "Records that members have now. This metric and the following ones are exported by the "
-            "partition's leader, while the group has members.",
+            "partition's leader; the gauges while members read the partition.",
         ),
         Metric(
             "quorate_share_group_redelivered_records",
@@ -145,7 +145,8 @@ SHARE_GROUPS = Section(
             _G,
             _SHARED,
             "Records from the first one that is not done to the last one that was read for the "
-            "group, without archived ones: at most `group.share.partition.max.record.locks`.",
+            "group, without archived ones: the group's `share.partition.max.record.locks` "
+            "limits them.",
         ),
         _ACKNOWLEDGED,
         Metric(
@@ -159,14 +160,14 @@ SHARE_GROUPS = Section(
             "quorate_share_group_lock_timeouts_total",
             _C,
             ("group",),
-            "Records whose locks ended before a member acknowledged them.",
+            "Records whose locks expired before a member acknowledged them.",
         ),
         Metric(
             "quorate_share_group_given_up_total",
             _C,
             ("group",),
-            "Records that are not delivered again, because the last delivery of "
-            "`group.share.delivery.count.limit` failed. Rejected ones are acknowledged.",
+            "Records that are not delivered again, because they have reached the group's "
+            "`share.delivery.count.limit`. Rejected records do not count.",
         ),
         Metric(
             "kafka_server_sharegroupmetrics_recordacknowledgements_total",

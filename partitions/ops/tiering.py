@@ -86,7 +86,10 @@ _SUMS = {
         "quorate_remote_pending_bytes", _G, (), "Bytes not yet uploaded, including open segments."
     ),
     "bad_segments": Metric(
-        "quorate_remote_bad_segments", _G, (), "Segments with an object that is known to be bad."
+        "quorate_remote_bad_segments",
+        _G,
+        (),
+        "Segments in which the current leader has found a bad object.",
     ),
 }
 _EACH = {
@@ -97,11 +100,19 @@ _EACH = {
         ("remote_bytes", "remote_bytes", "Size of the segments in the object store."),
         ("lag_bytes", "upload_lag_bytes", "Size of the closed segments not yet uploaded."),
         ("pending_bytes", "upload_pending_bytes", "Bytes not uploaded, with the open segment."),
-        ("pending_seconds", "upload_pending_seconds", "Age of the oldest record not uploaded."),
+        (
+            "pending_seconds",
+            "upload_pending_seconds",
+            "Age of the oldest segment not uploaded. A restart resets it to the time since the "
+            "segment's last write.",
+        ),
     )
 }
 _OLDEST = Metric(
-    "quorate_remote_pending_seconds", _G, (), "The age of the oldest record that is not uploaded."
+    "quorate_remote_pending_seconds",
+    _G,
+    (),
+    "The largest `quorate_partition_upload_pending_seconds` of the partitions led here.",
 )
 TIERS = Section(
     "Tiered storage", (*_COUNTERS, _REQUESTS, *_GAUGES, *_SUMS.values(), _OLDEST, *_EACH.values())
