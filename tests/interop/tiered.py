@@ -11,7 +11,9 @@ import re
 import subprocess
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
+from http import HTTPStatus
+from http.client import HTTPConnection
 from pathlib import Path
 from unittest.mock import patch
 
@@ -67,6 +69,12 @@ def seaweed(directory: Path) -> Iterator[str]:
         )
         return f" {BUCKET}\tsize:" in done.stdout
 
+    def has_volume() -> bool:
+        """A new master holds back writes for some seconds, while it waits for volume servers."""
+        with closing(HTTPConnection("127.0.0.1", ports["master.port"], PATIENCE_S)) as master:
+            master.request("GET", f"/vol/grow?collection={BUCKET}&count=2")
+            return master.getresponse().status == HTTPStatus.OK
+
     with (
         (directory / "weed.log").open("wb") as log,
         subprocess.Popen([weed, "server", *flags], cwd=directory, stdout=log, stderr=log) as server,
@@ -74,6 +82,7 @@ def seaweed(directory: Path) -> Iterator[str]:
         try:
             wait_for(lambda: "S3 API Server" in Path(log.name).read_text(), PATIENCE_S, "SeaweedFS")
             wait_for(has_bucket, PATIENCE_S, "the bucket")
+            wait_for(has_volume, PATIENCE_S, "a volume")
             yield f"http://127.0.0.1:{ports['s3.port']}"
         finally:
             server.kill()
