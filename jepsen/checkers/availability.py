@@ -68,7 +68,7 @@ def written(f: str, value: Any) -> list[Hashable]:
                 keys.append(WHOLE)  # their keys are short-lived
         return keys
     if f in ("write", "cas", "commit"):
-        return [value[0]]
+        return [value[0] if value and isinstance(value, list | tuple) else WHOLE]
     return [WHOLE] if f in OF_WHOLE else []
 
 

@@ -319,3 +319,8 @@ def test_a_history_that_nobody_can_read(quorate: Runner, tmp_path: Path) -> None
 @pytest.mark.parametrize("command", ["run", "analyze", "list"])
 def test_help_has_an_example(quorate: Runner, command: str) -> None:
     assert f"Example: quorate jepsen {command}" in quorate("jepsen", command, "--help").out
+
+
+def test_a_mutant_without_a_trial_does_not_count_as_caught(quorate, tmp_path) -> None:
+    result = quorate("jepsen", "mutants", "forget-vote", "--store", str(tmp_path))
+    assert (result.code, "no trial for forget-vote" in result.err) == (2, True)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 
 from cli.commands.jepsen.suite import INVALID, VALID, choice, store_option
+from cli.errors import Invalid
 from cli.shared_options import output_option
 from cli.terminal.output import emit_rows, note
 
@@ -43,6 +44,11 @@ def mutants(names: Sequence[str], level: str | None, times: int, store: Path, ou
 
     trials = [each for each in TRIALS if not names or each.mutant in names]
     trials = [each for each in trials if level in (None, each.level)]
+    if untried := sorted(set(names) - {each.mutant for each in trials}):
+        raise Invalid(
+            f"there is no {f'{level} ' if level else ''}trial for {', '.join(untried)}: "
+            "plant it with `quorate jepsen simulate --mutant`"
+        )
     rows = []
     for row in matrix(trials, times, store):
         rows.append(_columns(row))

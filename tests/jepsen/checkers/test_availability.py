@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from jepsen.checkers.availability import Row, judge
+from jepsen.checkers.availability import WHOLE, Row, judge, written
 from jepsen.histories.operation import NEMESIS, Op
 from tests.jepsen.reports.links import assert_linked
 
@@ -169,3 +169,7 @@ def test_what_is_not_stuck(parts: list[str]) -> None:
 
 def test_a_system_may_be_stuck_by_itself() -> None:
     assert judge(history(tries("info", 30))).valid is False
+
+
+def test_a_write_of_a_users_workload_needs_no_key() -> None:
+    assert (written("write", 3), written("write", [0, 3])) == ([WHOLE], [0])
