@@ -75,7 +75,7 @@ class DataDirectory:
 @click.option(
     "--accept-worse-copy",
     is_flag=True,
-    help="Force this copy although another survivor's has more entries, or although it is not "
+    help="Force this copy although another survivor's is more up to date, or although it is not "
     "a voter.",
 )
 @click.option(

@@ -40,7 +40,7 @@ from cli.shared_options import dry_run_option, output_option
 @click.option(
     "--accept-worse-copy",
     is_flag=True,
-    help="Force this copy although another survivor's has more entries, or although it is not "
+    help="Force this copy although another survivor's is more up to date, or although it is not "
     "a voter.",
 )
 @click.option(
