@@ -105,8 +105,8 @@ class _Connection(SocketConnection):
                 self._close_if_over()
             finally:
                 self._turn.release()
-            if self._closed:
-                self.close()
+        if self._closed:
+            self.close()
         return self._closed
 
     def close(self) -> None:
