@@ -244,7 +244,7 @@ async def a_time_cuts_inside_a_batch(site):
 
 
 @story
-async def a_damaged_object_at_the_time_can_be_skipped(site):
+async def damage_at_the_time_can_be_skipped(site):
     await site.topic("t")
     await site.write("t", b"0")
     await site.backup()
