@@ -27,7 +27,7 @@ ROWS = {
 
 @click.command()
 @click.argument("rows", nargs=-1, type=click.Choice(list(ROWS)), envvar="ROWS")
-@size_option(Sizes, "gb", "The partition in `replica`.")
+@size_option(Sizes, "gb", "The partition in `replica`. It is kept in memory.")
 @size_option(Sizes, "replay_gb", "The topic in `replay`. It is kept in memory.")
 @size_option(Sizes, "segments", "Remote segments in `segments`.")
 @size_option(Sizes, "round_s", "The length of a measurement in `produce` and `replay`.")

@@ -26,7 +26,7 @@ RECORD_BYTES = 10_000
 class Sizes(NamedTuple):
     """The defaults are those for which figures are wanted."""
 
-    gb: float = 10.0
+    gb: float = 4.0
     replay_gb: float = 1.0
     segments: int = 100_000
     round_s: float = 4.0
