@@ -24,7 +24,7 @@ PATIENCE_S = 900.0
 def measure(directory: Path, sizes: Sizes, report: Report) -> None:
     """Broker 1 has the partition. Broker 2 copies all of it, and later broker 3 the local part."""
     size = sizes.gb * GB
-    with running(directory, 3) as (cluster, server):
+    with running(directory, 3) as (cluster, _):
         own = {"retention.ms": "-1", "segment.bytes": str(round(size / SEGMENTS))}
         admin = AdminClient({"bootstrap.servers": cluster.bootstrap()})
         new = NewTopic(TOPIC, 1, replica_assignment=[[1]], config=own)
