@@ -320,7 +320,7 @@ def consume_group(
             try:
                 reader.commit_printed(client, target)
             finally:
-                client.close()
+                clients.close(client)
 
 
 def consume_partitions(
@@ -357,7 +357,7 @@ def consume_partitions(
             told = wanted.ends or count is not None
             return copy(source, count, printer, sys.stdout.buffer, told=told)
         finally:
-            client.close()
+            clients.close(client)
 
 
 def selected(

@@ -19,7 +19,8 @@ from cli.kafka.connecting import ADVERTISED, ADVICE, WHY_SILENT, timeout_advice
 from cli.kafka.error_codes import code_name, type_of
 from cli.kafka.topic_partitions import why_unlisted
 from cli.target import Target
-from cli.terminal.progress import run_in_background, waiting
+from cli.terminal.output import note
+from cli.terminal.progress import run_in_background, started, waiting
 from metadata.input.units import unit_of
 from partitions.client import Client, ClientError, Failure
 from partitions.errors import ErrorCode
@@ -35,6 +36,8 @@ CONSUMER_GROUP = "quorate-cli"
 
 SUSPICIOUS_S = 1.0
 """After this time without an answer, look whether the broker wants TLS or a login."""
+
+CLOSE_S = 10.0
 
 _silent = logging.getLogger("quorate.cli.librdkafka")
 _silent.addHandler(logging.NullHandler())
@@ -120,6 +123,14 @@ def consumer(target: Target, **more: Any) -> Consumer:
         return Consumer(settings(target, **{**defaults, **more}) | group)
     except KafkaException as error:
         refuse_settings(error)
+
+
+def close(client: Consumer) -> None:
+    """Wait for at most CLOSE_S: after a broker's restart, librdkafka may never finish closing."""
+    try:
+        started(client.close).result(CLOSE_S)
+    except TimeoutError:
+        note(f"quorate: the consumer has not closed after {CLOSE_S:g} s; going on without it")
 
 
 def refuse_settings(error: Exception) -> NoReturn:

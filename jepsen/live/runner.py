@@ -31,7 +31,7 @@ from jepsen.workloads.results import Result, results_of
 from jepsen.workloads.workload import Invocation, Workload
 
 INVOKED_S: Final = 20.0
-"""The time limit of an operation, after which its client is abandoned."""
+"""The time limit of an operation and of `close`, after which the client is abandoned."""
 BACK_S: Final = 8.0
 """The maximum time to wait for a system to accept writes before the next fault."""
 WATCH_S: Final = 2.0
@@ -247,27 +247,25 @@ class _InThreads:
         self._open = open_
         self._client: Client | None = None
         self._in_use = Lock()
+        self._abandoned = False
 
     async def invoke(self, f: str, value: Any) -> Any:
         with trio.move_on_after(INVOKED_S):
-            if self._client is None:
-                opened = await trio.to_thread.run_sync(self._open)
-                check_client(opened)
-                self._client, self._in_use = opened, Lock()
-            client, in_use = self._client, self._in_use
             try:
-                return await trio.to_thread.run_sync(
-                    self._invoke, client, in_use, f, value, abandon_on_cancel=True
-                )
+                return await trio.to_thread.run_sync(self._invoke, f, value, abandon_on_cancel=True)
             except trio.Cancelled:
-                self._client = None  # the thread is still using it
-                Thread(target=_close_when_free, args=(client, in_use), daemon=True).start()
+                self._abandoned = True
+                Thread(target=self._close_abandoned, daemon=True).start()
                 raise
         raise Unknown(f"the client did not return within {INVOKED_S:g} s")
 
-    def _invoke(self, client: Client, in_use: Lock, f: str, value: Any) -> Any:
-        with in_use:
-            if client is not self._client:
+    def _invoke(self, f: str, value: Any) -> Any:
+        with self._in_use:
+            if self._client is None and not self._abandoned:
+                opened = self._open()
+                check_client(opened)
+                self._client = opened
+            if (client := self._client) is None or self._abandoned:
                 raise Unknown("the client was abandoned")
             try:
                 result = client.invoke(f, value)
@@ -283,13 +281,19 @@ class _InThreads:
         return f in self._results and self._results[f].request == self._results[f].example
 
     async def close(self) -> None:
-        client, self._client = self._client, None
+        """The wait has a limit: after a broker's restart, librdkafka may never finish closing."""
+        if not self._abandoned:
+            with trio.move_on_after(INVOKED_S) as limit:
+                limit.shield = True
+                await trio.to_thread.run_sync(self._close, abandon_on_cancel=True)
+
+    def _close(self) -> None:
+        with self._in_use:
+            client, self._client = self._client, None
         if client is not None:
-            with trio.CancelScope(shield=True):
-                await trio.to_thread.run_sync(client.close)
+            client.close()
 
-
-def _close_when_free(client: Client, in_use: Lock) -> None:
-    """An abandoned consumer would go on sending heartbeats, so its group could not be deleted."""
-    with in_use, suppress(Exception):  # its system may have been stopped since
-        client.close()
+    def _close_abandoned(self) -> None:
+        """A consumer would go on sending heartbeats, so its group could not be deleted."""
+        with suppress(Exception):  # Its system may have been stopped since.
+            self._close()

@@ -81,7 +81,7 @@ def send_again(queue: str, letters: str, output: str, target: Target) -> None:
         found = reviver.messages(chain.from_iterable(read_ranges(source, ranges, target)))
         send_all(sender(queue, target), queue, -1, [], found, Tally(), SENT_S, output)
     finally:
-        source.close()
+        clients.close(source)
     if copied:
         run(target, _delete_copied, letters, copied)
     if reviver.missing:

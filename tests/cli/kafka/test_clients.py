@@ -6,6 +6,8 @@ import base64
 import json
 import socket
 from collections.abc import Mapping
+from threading import Event
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -14,7 +16,7 @@ from confluent_kafka import KafkaError
 from cli.commands.produce import Tally, send_all
 from cli.errors import Failed
 from cli.exits import ExitCode
-from cli.kafka import topics
+from cli.kafka import clients, topics
 from cli.kafka.clients import told
 from cli.kafka.topic_partitions import Place, Positions
 from cli.records.parsing import Outgoing
@@ -265,3 +267,11 @@ def test_a_leader_that_does_not_answer_is_asked_once(monkeypatch: pytest.MonkeyP
     assert [*map(str, run(topics.add_offsets(anyone, rows)))] == ["t 1: silent"]
     assert asked == [{("t", 0), silent}, {("t", 0)}]
     assert [(row["first_offset"], row["next_offset"]) for row in rows] == [(5, 5), (None, None)]
+
+
+def test_a_consumer_that_never_closes_does_not_hold_up_the_command(monkeypatch, capsys):
+    monkeypatch.setattr(clients, "CLOSE_S", 0.01)
+    may_end = Event()
+    clients.close(SimpleNamespace(close=lambda: may_end.wait(60)))
+    may_end.set()
+    assert "the consumer has not closed" in capsys.readouterr().err

@@ -167,6 +167,27 @@ async def test_an_abandoned_client_is_closed_when_its_operation_ends() -> None:
     assert await trio.to_thread.run_sync(closed.wait, 60)
 
 
+@pytest.mark.parametrize("step", ["open", "close"])
+async def test_a_run_ends_though_a_client_never_opens_or_closes(step, monkeypatch):
+    monkeypatch.setattr(runner, "INVOKED_S", 0.5)
+    first, may_end, ended = Semaphore(1), Event(), Event()
+    name = "__init__" if step == "open" else "close"
+    original = getattr(Odd, name)
+
+    def hang_once(*arguments):
+        if first.acquire(blocking=False):
+            may_end.wait(30)
+            ended.set()
+        original(*arguments)
+
+    monkeypatch.setattr(Odd, name, hang_once)
+    history = await run(OddSystem(times=0))
+    assert not ended.is_set()
+    may_end.set()
+    assert await trio.to_thread.run_sync(ended.wait, 60)
+    assert Register().judge(history).valid
+
+
 class Endless(Register):
     def last(self, process: int) -> Invocation:
         return "read", [0, None]
