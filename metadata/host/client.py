@@ -7,7 +7,7 @@ unanswered requests: writes with the same session and number, watches from the l
 from __future__ import annotations
 
 import socket
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import Any, Final
 
@@ -343,7 +343,7 @@ class RemoteStore(Store):
         status = Status(*await self.ask("status", len(Status._fields)))
         return status._replace(warnings=tuple(status.warnings))
 
-    async def _snapshot(self, stale: bool) -> AsyncIterator[bytes]:
+    async def _snapshot(self, stale: bool) -> AsyncGenerator[bytes, None]:
         self._saving += stale
         try:
             await self.ask("snapshot", stale)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable
 from contextlib import asynccontextmanager
 from types import ModuleType
 from typing import Any
@@ -147,7 +147,7 @@ class LocalStore(Store):
         await self._checkpoint()
         return self.member.status()
 
-    async def _snapshot(self, stale: bool) -> AsyncIterator[bytes]:
+    async def _snapshot(self, stale: bool) -> AsyncGenerator[bytes, None]:
         member = self.member
         if not stale:
             await self._current()

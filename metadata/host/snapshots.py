@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import AsyncIterable, AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterable
+from contextlib import aclosing
 from errno import EEXIST
 from pathlib import Path
 from random import SystemRandom
@@ -46,17 +47,18 @@ NO_DATA = ("lost+found", LOCK_NAME, DRAFT)
 """What an empty directory may have: of a new file system, and of a restore that was interrupted."""
 
 
-async def save_parts(parts: AsyncIterable[bytes], path: Path) -> Saved:
+async def save_parts(parts: AsyncGenerator[bytes, None], path: Path) -> Saved:
     """Write the file of a store's snapshot, as `save` does. A stale one is logged."""
     kinds: list[bool] = []
 
-    async def noted() -> AsyncIterator[bytes]:
+    async def noted() -> AsyncGenerator[bytes, None]:
         async for part in parts:
             if not kinds:
                 kinds.append(part == STALE)
             yield part
 
-    saved = Saved(await save(sealed(noted()), path))
+    async with aclosing(parts), aclosing(noted()) as seen, aclosing(sealed(seen)) as pieces:
+        saved = Saved(await save(pieces, path))
     saved.stale = any(kinds)
     if saved.stale:
         log.warning(WARNING, file=str(path))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from abc import abstractmethod
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from pathlib import Path
 from typing import Any, Final
@@ -399,7 +399,7 @@ class Store(AuthMethods):
         """List leases with ids above `after`, as `Lessor.leases` does."""
 
     @abstractmethod
-    def _snapshot(self, stale: bool) -> AsyncIterator[bytes]:
+    def _snapshot(self, stale: bool) -> AsyncGenerator[bytes, None]:
         """The parts of a snapshot. Unless `stale`, it includes all writes acknowledged before."""
 
 

@@ -11,7 +11,7 @@ that the changes since are not available, and no new write is mistaken for an ol
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterator
+from collections.abc import AsyncGenerator, AsyncIterable, Callable, Iterator
 from operator import itemgetter
 from typing import Final
 
@@ -35,7 +35,7 @@ IDLE_US: Final = 30_000_000
 """A snapshot is dropped when its next part is not requested within this time."""
 
 
-async def sealed(parts: AsyncIterable[bytes]) -> AsyncIterator[bytes]:
+async def sealed(parts: AsyncIterable[bytes]) -> AsyncGenerator[bytes, None]:
     """The content of a file: MAGIC, the parts, and the checksum."""
     crc = crc32c(MAGIC)
     yield MAGIC

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncGenerator, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -69,7 +69,7 @@ def _save_directory(directory: Path, file: Path) -> Saved:
     from raftlog.disk.fs import OsFileSystem
     from raftlog.errors import CannotSave, CorruptLog, Misconfigured
 
-    async def each(parts: Iterator[bytes]) -> AsyncIterator[bytes]:
+    async def each(parts: Iterator[bytes]) -> AsyncGenerator[bytes, None]:
         for part in parts:
             yield part
 

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import AsyncIterator, Collection, Mapping
+from collections.abc import AsyncGenerator, Collection, Mapping
+from contextlib import aclosing
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
@@ -279,11 +280,12 @@ class Restore:
             chosen, missing = cover(await self._repository.segments(folder), span.start, span.end)
             for start, end in missing:
                 self._damaged(SCHEMAS, absent(start, end))
-            async for batches in self._read(SCHEMAS, chosen, span):
-                for _, batch in split_batches(batches):
-                    for record in iter_records(batch, errors="replace"):
-                        is_later = time_ms is not None and record.timestamp > time_ms
-                        history.apply(record, only_adds=is_later and record.offset >= certain)
+            async with aclosing(self._read(SCHEMAS, chosen, span)) as read:
+                async for batches in read:
+                    for _, batch in split_batches(batches):
+                        for record in iter_records(batch, errors="replace"):
+                            is_later = time_ms is not None and record.timestamp > time_ms
+                            history.apply(record, only_adds=is_later and record.offset >= certain)
         return self._histories[folder, span.end]
 
     async def _used(self, topic: Topic, history: schemas.History) -> set[int | bytes]:
@@ -294,11 +296,14 @@ class Restore:
         used: set[int | bytes] = set()
         for place, span in topic.spans():
             assert span is not None
-            async for batches in self._read(topic.name, self.plan.segments[place], span):
-                used |= schemas.named_by(batches) & known
+            async with aclosing(self._read(topic.name, self.plan.segments[place], span)) as read:
+                async for batches in read:
+                    used |= schemas.named_by(batches) & known
         return used
 
-    async def _read(self, name: str, segments: list[Segment], span: Span) -> AsyncIterator[bytes]:
+    async def _read(
+        self, name: str, segments: list[Segment], span: Span
+    ) -> AsyncGenerator[bytes, None]:
         at = span.start
         for some in pages(segments, 4):
             starts = [at, *[each.end for each in some]]

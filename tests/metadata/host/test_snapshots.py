@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import stat
 from pathlib import Path
 
 import pytest
+import trio
 
 from metadata.host.client import connect
 from metadata.host.opening import open_store
@@ -50,6 +52,19 @@ async def test_saving_replaces_files_and_nothing_else(tmp_path: Path) -> None:
     assert stat.S_ISFIFO(os.stat(pipe).st_mode)
     assert stat.S_ISREG(os.lstat(tmp_path / "file").st_mode)
     assert stat.S_ISLNK(os.lstat(tmp_path / "link").st_mode)
+
+
+@pytest.mark.parametrize("remote", [False, True])
+async def test_a_save_to_a_full_disk_leaves_nothing_open(tmp_path, monkeypatch, remote):
+    address, open_file = f"127.0.0.1:{free_ports(1)[0]}", trio.open_file
+    async with open_store(tmp_path / "store", address) as store, connect(address) as client:
+        await store.put("key", bytes(700_000))
+        monkeypatch.setattr(trio, "open_file", lambda _, mode: open_file("/dev/full", mode))
+        with pytest.raises(OSError, match="No space"):
+            await (client if remote else store).save(tmp_path / "file")
+        await store.put("key", "")
+        gc.collect()  # trio warns of any generator that is still open.
+    assert os.listdir(tmp_path) == ["store"]
 
 
 def test_what_cannot_be_restored_leaves_no_directory(tmp_path: Path) -> None:

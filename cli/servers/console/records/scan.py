@@ -12,7 +12,7 @@ that compaction leaves.
 from __future__ import annotations
 
 import heapq
-from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from math import inf
 from typing import Final, NamedTuple
 
@@ -63,6 +63,7 @@ class Scan:
         self._wanted = wanted
         self._stable = stable
         self._fetched: set[int] = set()
+        self._unread = sorted(spans, reverse=True)
         self.spans = dict(spans)
         self.bytes = 0
         self.failures: dict[int, ClientError] = {}
@@ -98,16 +99,20 @@ class Scan:
                 break
         return [each[-1] for each in best]
 
-    async def everything(self) -> AsyncGenerator[list[Found], None]:
-        """All records, one partition after the other. Raises the first failure."""
-        for number in sorted(self.spans):
-            while self.spans[number].size:
-                chunk = await self._advance(number, _RECORDS_AT_ONCE)
-                if number in self.failures:
-                    raise self.failures[number]
-                if chunk.problem:
-                    raise ClientError(f"partition {number}: {chunk.problem}")
-                yield chunk.found
+    async def next_records(self) -> list[Found] | None:
+        """The records of the next fetch, one partition after the other, or None at the end.
+        Raises the first failure."""
+        while self._unread and not self.spans[self._unread[-1]].size:
+            self._unread.pop()
+        if not self._unread:
+            return None
+        number = self._unread[-1]
+        chunk = await self._advance(number, _RECORDS_AT_ONCE)
+        if number in self.failures:
+            raise self.failures[number]
+        if chunk.problem:
+            raise ClientError(f"partition {number}: {chunk.problem}")
+        return chunk.found
 
     def _put_back(self, found: Found) -> None:
         """A later step finds it again. Records come back in the reverse order of the search."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from contextlib import aclosing
 from functools import partial
 from itertools import count
 from typing import Final
@@ -154,19 +153,16 @@ async def replay(visit: Visit, queue: str) -> Done:
     size, turns = len(await partitions_of(visit, queue)), count()
     scan = search.scan(spans, Wanted(Filter(), whole=True))
     sent, missing, deadline = 0, 0, trio.current_time() + REPLAY_S
-    async with aclosing(scan.everything()) as chunks:
-        async for found in chunks:
-            copies = [each for each in found if letters.origin(_headers(each)).has_copy]
-            for number, batch in _batches(copies, size, next(turns)):
-                await sending.send(
-                    visit.client, TopicPartition(queue, number), batch, twice_ok=True
-                )
-            if found:
-                copied = TopicPartition(PREFIX + queue, found[-1].partition)
-                results(await topics.trim(visit.client, {copied: found[-1].offset + 1}))
-            sent, missing = sent + len(copies), missing + len(found) - len(copies)
-            if trio.current_time() > deadline:
-                break
+    while (found := await scan.next_records()) is not None:
+        copies = [each for each in found if letters.origin(_headers(each)).has_copy]
+        for number, batch in _batches(copies, size, next(turns)):
+            await sending.send(visit.client, TopicPartition(queue, number), batch, twice_ok=True)
+        if found:
+            copied = TopicPartition(PREFIX + queue, found[-1].partition)
+            results(await topics.trim(visit.client, {copied: found[-1].offset + 1}))
+        sent, missing = sent + len(copies), missing + len(found) - len(copies)
+        if trio.current_time() > deadline:
+            break
     text = f"{sent:,} dead letter{' is' if sent == 1 else 's are'} in the queue again."
     if missing:
         text += f" {missing:,} had no copy of their message, which stays in the topic {queue}."

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import json
-from collections.abc import AsyncIterator, Iterable, Mapping
+from collections.abc import AsyncGenerator, Iterable, Mapping
+from contextlib import aclosing
 from functools import partial
 from typing import Final, NamedTuple
 from weakref import WeakKeyDictionary
 
 import trio
 from starlette.responses import Response, StreamingResponse
+from starlette.types import Send
 
 from cli.errors import Failed
 from cli.kafka.connecting import told
@@ -386,11 +388,11 @@ async def download(visit: Visit, topic: str) -> Response:
         if not ranges or number in ranges:
             raise error
     wanted = search.wanted._replace(whole=True, backward=False)
-    chunks = search.scan(spans, wanted, visit.account.writer).everything()  # it outlasts elections
+    scan = search.scan(spans, wanted, visit.account.writer)  # it outlasts elections
     decoder = search.decoder if visit.flag("decode") else None
 
     async def next_lines() -> bytes | None:
-        if (found := await anext(chunks, None)) is None:
+        if (found := await scan.next_records()) is None:
             return None
         text = await trio.to_thread.run_sync(_lines, topic, found, decoder)
         if search.decoder.failure is not None:  # Matches may be missing.
@@ -399,13 +401,23 @@ async def download(visit: Visit, topic: str) -> Response:
 
     first = await next_lines()  # a refusal can still be a page
 
-    async def lines() -> AsyncIterator[bytes]:
+    async def lines() -> AsyncGenerator[bytes, None]:
         text = first
         while text is not None:
             yield text
             text = await next_lines()
 
-    return StreamingResponse(lines(), headers=attachment(f"{topic}.jsonl"))
+    return _Download(lines(), headers=attachment(f"{topic}.jsonl"))
+
+
+class _Download(StreamingResponse):
+    """Closes its generator, which Starlette leaves open when the browser disconnects."""
+
+    body_iterator: AsyncGenerator[bytes, None]
+
+    async def stream_response(self, send: Send) -> None:
+        async with aclosing(self.body_iterator):
+            await super().stream_response(send)
 
 
 def _range(text: str) -> tuple[int, Span]:

@@ -174,7 +174,7 @@ async def test_damage_is_skipped_and_named_and_a_failed_partition_keeps_its_plac
     assert "offset 0 cannot be read" in own.skipped[0]
     assert list(own.failures) == [1] and own.spans[1].size == 1
     with pytest.raises(ClientError, match="offset 0 cannot be read"):
-        await anext(logs.scan(Wanted(Filter())).everything())
+        await logs.scan(Wanted(Filter())).next_records()
 
 
 async def test_a_list_keeps_only_the_beginning_of_a_large_record():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import json
 from base64 import b64encode
 from dataclasses import replace
@@ -70,6 +71,8 @@ async def test_a_search_and_a_download_decode(console, registry):
     assert not page["records"] and "only searched as they are stored" in page["undecoded"]
     for query in ("decode=1", "field=to.zip=5"):
         assert (await console.get(f"/topics/t/download?{query}")).status == 503
+    await console.data("/topics")
+    gc.collect()  # trio warns of any generator that the refused downloads have left open.
 
 
 async def test_a_sent_record_gets_the_topics_schema_or_is_refused(console, registry):
