@@ -10,10 +10,10 @@ from cli.kafka import clients
 from cli.kafka.topic_partitions import Place
 from cli.target import Target
 from cli.terminal.output import note
-from cli.terminal.progress import SILENT_S
+from cli.terminal.progress import SILENT_S, waiting
 
 if TYPE_CHECKING:
-    from confluent_kafka import Consumer, Message, TopicPartition
+    from confluent_kafka import Consumer, KafkaError, Message, TopicPartition
 
 POLL_S = 0.2
 COMMIT_S = 1.0
@@ -71,6 +71,7 @@ class GroupReader:
             "enable.auto.commit": False,
             "enable.auto.offset.store": False,
             "enable.partition.eof": True,
+            "on_commit": self._on_commit,
         }
 
     def has_joined(self) -> bool:
@@ -132,7 +133,8 @@ class GroupReader:
             return
         doing = f"the last records were printed; committing them in group {self.group!r}"
         try:
-            results = client.commit(offsets=places, asynchronous=False)
+            with waiting(f"waiting for group {self.group!r} to commit the printed records"):
+                results = client.commit(offsets=places, asynchronous=False)
         except KafkaException as error:
             clients.fail(error.args[0], target, doing)
         for each in results or ():
@@ -147,6 +149,11 @@ class GroupReader:
         if places and self._printed != self._sent:
             self._sent = dict(self._printed)
             client.commit(offsets=places, asynchronous=True)
+
+    def _on_commit(self, error: KafkaError | None, places: list[TopicPartition]) -> None:
+        for each in places if error is None else ():
+            if each.error is None and (each.topic, each.partition) in self._printed:
+                self._committed[each.topic, each.partition] = each.offset
 
     def _places(self) -> list[TopicPartition]:
         """Offsets of printed records that are not known to be committed, for assigned
@@ -195,4 +202,5 @@ class GroupReader:
         for place in places:
             self._yielded.pop((place.topic, place.partition), None)
             self._printed.pop((place.topic, place.partition), None)
+            self._committed.pop((place.topic, place.partition), None)
         self._assigned = None

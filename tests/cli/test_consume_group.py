@@ -134,3 +134,17 @@ def test_a_commit_that_fails_at_the_end_is_a_failure(capsys: pytest.CaptureFixtu
         reader.commit_printed(member, TARGET)  # type: ignore[arg-type]
     member.revoke(member, [TopicPartition("t", 0)])
     assert "read some records again" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("error", "offset", "left"),
+    [(None, 5, []), (None, 4, [{0: 5}]), (KafkaError(KafkaError._TIMED_OUT), 5, [{0: 5}])],
+)
+def test_the_end_needs_no_broker_if_all_commits_were_confirmed(error, offset, left):
+    member = Member([Event(4)])
+    reader, source = reading(member)
+    next(source)
+    next(source)
+    reader.settings()["on_commit"](error, [TopicPartition("t", 0, offset)])
+    reader.commit_printed(member, TARGET)
+    assert member.commits == left
