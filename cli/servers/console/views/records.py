@@ -31,6 +31,9 @@ from partitions.client import Client, ClientError, TopicPartition, records
 from partitions.client.offsets import EARLIEST, LATEST, MAX_TIMESTAMP, Offset, list_offsets
 from partitions.errors import ErrorCode
 from partitions.records import Codec
+from raftlog.logs import get_logger
+
+log = get_logger()
 
 STARTS: Final = ("newest", "oldest", "offset", "time", "live")
 FILTERS: Final = ("q", "key", "value", "header")
@@ -417,7 +420,11 @@ class _Download(StreamingResponse):
 
     async def stream_response(self, send: Send) -> None:
         async with aclosing(self.body_iterator):
-            await super().stream_response(send)
+            try:
+                await super().stream_response(send)
+            except (ClientError, Failed) as error:
+                # The response gets no last chunk, so the browser sees that it is incomplete.
+                log.warning("a download is broken off", reason=str(error))
 
 
 def _range(text: str) -> tuple[int, Span]:

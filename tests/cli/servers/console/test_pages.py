@@ -15,6 +15,7 @@ from cli.records.parsing import _record
 from cli.servers.console import paging
 from cli.servers.console.records import decoding
 from cli.servers.console.records.chunks import Field
+from cli.servers.console.records.scan import Scan
 from cli.servers.console.records.sending import murmur2
 from cli.servers.console.routes import url
 from cli.servers.console.views import lags
@@ -175,6 +176,22 @@ async def test_records_from_every_start(tab):
     for wrong in ("start=time&at=soon", "q=(&regex=1", "partition=2", "view=xml"):
         page = await tab.get(f"{RECORDS}?{wrong}")
         assert page.status == 400 and 'id="query"' in page.text
+
+
+async def test_a_download_that_loses_the_brokers_is_broken_off(tab, monkeypatch):
+    for partition in "01":
+        await done(tab, RECORDS, partition=partition, value="v")
+    assert (await tab.get("/topics/t/download")).is_whole
+    forward = Scan._forward
+
+    async def only_the_first(scan, number, *rest):
+        if number:
+            raise ClientError("no broker responds")
+        return await forward(scan, number, *rest)
+
+    monkeypatch.setattr(Scan, "_forward", only_the_first)
+    reply = await tab.get("/topics/t/download")
+    assert (reply.json()["partition"], reply.is_whole) == (0, False)
 
 
 async def test_a_sent_record_is_downloaded_exactly(tab):

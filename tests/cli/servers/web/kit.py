@@ -110,6 +110,7 @@ class Reply(NamedTuple):
     status: int
     headers: dict[str, str]
     body: bytes
+    is_whole: bool = True
 
     @property
     def text(self) -> str:
@@ -140,4 +141,5 @@ async def call(
 
     await app(scope, receive, send)
     found = {name.decode(): text.decode() for name, text in sent[0]["headers"]}
-    return Reply(sent[0]["status"], found, b"".join(each.get("body", b"") for each in sent[1:]))
+    content = b"".join(each.get("body", b"") for each in sent[1:])
+    return Reply(sent[0]["status"], found, content, not sent[-1].get("more_body"))
