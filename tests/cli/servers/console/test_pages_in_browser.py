@@ -55,8 +55,14 @@ def test_a_topic_is_created_and_a_record_sent_found_and_deleted(dev, browser, cl
     browser.wait_for("customer-7", "#records")
     for number in range(3):
         run(write(client, "orders", *[b"hay"] * 100, partition=number))
+
+    def knows_all_records():
+        with urlopen(f"{dev.url}/topics/orders/records?format=json") as reply:
+            return json.load(reply)["offsets"] == 301
+
+    browser.until(knows_all_records, "the console's cached offsets to expire")
     browser.type("#query [name=q]", f"NEEDLE{ENTER}")
-    browser.wait_for("offsets searched", "#search[data-state=done] #status")
+    browser.wait_for("301 of 301 offsets searched", "#search[data-state=done] #status")
     assert rows(browser) == 1
     browser.click("#records summary")
     browser.wait_for('"needle": true', "#records pre")
