@@ -13,13 +13,13 @@ from typing import NamedTuple
 
 from jepsen.clients.client import Unsuitable
 from jepsen.systems.kafka_jars import CACHE
-from tests.releases import ROOT, check_out, last_release
+from tests.releases import ROOT, check_out, released_code
 
 COMPILED, PLAIN = "compiled", "plain"
 EARLIER = "322b3de"
 """The last commit without a compiled build."""
 RELEASE = "b1acba00"
-"""The code of `tests.releases.last_release`. It is measured in its compiled build."""
+"""This release is measured in its compiled build."""
 PLAIN_RELEASE = f"{RELEASE}-plain"
 VARIABLE = "QUORATE_COMPILED"
 """It chooses the build. Brokers of a commit without a compiler refuse to start if it is set."""
@@ -57,9 +57,11 @@ def build(name: str, directory: Path) -> Build:
             raise Unsuitable("there is no compiled build: `make compiled` says why")
         return Build({**os.environ, **_ONLY_COMPILED}, (sys.executable, "-c", _RUN_COMPILED))
     if name == PLAIN_RELEASE:
-        return Build(neutral | _of(last_release(CACHE / "quorate" / RELEASE)) | {VARIABLE: "0"})
+        return Build(
+            neutral | _of(released_code(RELEASE, CACHE / "quorate" / RELEASE)) | {VARIABLE: "0"}
+        )
     if name == RELEASE:
-        code = last_release(CACHE / "quorate" / RELEASE)  # its build stays there for the next run
+        code = released_code(RELEASE, CACHE / "quorate" / RELEASE)  # Its build stays there.
         if not _compile(code / _COMPILER_PATH):
             raise Unsuitable(f"release {RELEASE} cannot be compiled here")
         return Build(neutral | _of(code) | _ONLY_COMPILED, (sys.executable, "-c", _RUN_COMPILED))

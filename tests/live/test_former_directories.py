@@ -27,16 +27,15 @@ from tests.live.clients import Record
 from tests.live.clients.confluent_client import ConfluentClient, read_to_end
 from tests.live.cluster import running
 from tests.live.waiting import wait_for
-from tests.releases import clients, reading, unpack
+from tests.releases import RELEASES, clients, reading, unpack
 from tests.releases.broker import PATIENCE_S, Broker
-from tests.releases.write_directories import batch
+from tests.releases.write_directories import batch, format_directory
 from tests.soak import first
 
 pytestmark = pytest.mark.live
 
-LEVELS = {"a653724": 1, "4a8d1fa": 2, "b50a729": 3, "322b3de": 4, "d69a4ee": 5, "0aeb623": 6}
-LEVELS |= {"b1acba00": 7}
-RELEASES = ("a653724", "322b3de", "b1acba00")
+LEVELS = {each.commit: each.level for each in RELEASES}
+LEVELS |= {"4a8d1fa": 2, "b50a729": 3, "d69a4ee": 5, "0aeb623": 6}
 
 
 def known_to(former: Any, now: Any) -> Any:
@@ -115,9 +114,7 @@ def test_every_former_level_has_directories() -> None:
     assert set(LEVELS.values()) >= set(range(1, LEVEL_MAX))
 
 
-@pytest.mark.parametrize(
-    "commit", first(3, sorted(LEVELS, key=lambda commit: commit not in RELEASES))
-)
+@pytest.mark.parametrize("commit", first(len(RELEASES), list(LEVELS)))
 def test_a_broker_has_everything_before_and_after_the_upgrade(commit: str, tmp_path: Path) -> None:
     written = unpack(commit, tmp_path)
     broker = Broker(tmp_path / "broker", LEVELS[commit])
@@ -128,12 +125,32 @@ def test_a_broker_has_everything_before_and_after_the_upgrade(commit: str, tmp_p
         said = broker.quorate("cluster", "upgrade")
         assert f"level {LEVEL_MAX} now, before {broker.level}" in said
         process.kill()
-    assert "format.version=5" in (broker.data / "meta.properties").read_text()
+    assert "format.version=6" in (broker.data / "meta.properties").read_text()
     with broker.running(written["time"] + PATIENCE_S):
         check_contents(broker, written)
         continue_work(broker, written)
         if broker.level >= 2:
             compact_again(broker)
+    if broker.level >= 8:
+        with broker.running(written["time"] + 7200):
+            arrived = partial(reading.partition, broker, "reminders", 0)
+            wait_for(lambda: len(arrived()["records"]) > 1, PATIENCE_S, "the record that waited")
+            keys = [ast.literal_eval(each[2])[0] for each in arrived()["records"]]
+            assert keys == [b"delivered", b"waits"]
+
+
+@pytest.mark.parametrize("commit", [commit for commit, level in LEVELS.items() if level >= 8])
+def test_a_backup_is_restored(commit: str, tmp_path: Path) -> None:
+    written, backup = unpack(commit, tmp_path), tmp_path / "backup"
+    broker = Broker(tmp_path / "new", LEVELS[commit])
+    format_directory(broker, broker)
+    topics = ("orders", "imported", "stamped")
+    with broker.running(written["time"]):
+        broker.quorate("backup", "verify", backup, "--passphrase-file", tmp_path / "passphrase")
+        broker.quorate("backup", "restore", backup, *(f"--topic={each}" for each in topics))
+        for topic in topics:
+            former = written["contents"]["topics"][topic]["0"]
+            assert reading.partition(broker, topic, 0)["records"] == former["records"]
 
 
 @pytest.mark.parametrize("commit", [commit for commit, level in LEVELS.items() if level >= 2])

@@ -1,4 +1,4 @@
-"""Today's commands against a broker of the last release, which lacks our own requests."""
+"""Today's commands against a broker of release b1acba00, which lacks our own requests."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ import pytest
 from cli.exits import ExitCode
 from tests.live.conftest import command
 from tests.live.waiting import wait_for
-from tests.releases import LAST_LEVEL, last_release
+from tests.releases import released_code
 from tests.releases.broker import PATIENCE_S, Broker
 from tests.releases.write_directories import format_directory
 
 
 @pytest.mark.guard
 def test_commands_take_the_former_ways_or_say_what_is_lacking(tmp_path):
-    broker = Broker(tmp_path / "data", LAST_LEVEL, last_release(tmp_path / "former"))
+    broker = Broker(tmp_path / "data", 7, released_code("b1acba00", tmp_path / "former"))
     broker.bucket.mkdir()
     broker.settings["remote.log.storage.url"] = f"file://{broker.bucket}"
     format_directory(broker, broker)

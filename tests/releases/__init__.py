@@ -7,15 +7,28 @@ import json
 import subprocess
 import tarfile
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from tests.archives import extract
 
 ROOT = Path(__file__).resolve().parent.parent.parent
 INTERFACES = ROOT / "tests/releases/interfaces"
 PACKAGES = ("cli", "jepsen", "metadata", "partitions", "raftlog")
-LAST_LEVEL = 7
-"""The feature level of `last_release`."""
+
+
+class Release(NamedTuple):
+    version: str
+    commit: str
+    level: int
+
+
+RELEASES = (
+    Release("0.1.0", "a653724", 1),
+    Release("0.1.0", "322b3de", 4),
+    Release("0.3.0", "b1acba00", 7),
+    Release("0.3.0", "857b1237", 8),
+)
+LAST_LEVEL = RELEASES[-1].level
 
 
 def check_out(commit: str, directory: Path) -> Path:
@@ -28,13 +41,17 @@ def check_out(commit: str, directory: Path) -> Path:
 
 
 def last_release(directory: Path) -> Path:
-    """Put what an installation of the last release needs into `directory`, without git. Its
+    return released_code(RELEASES[-1].commit, directory)
+
+
+def released_code(commit: str, directory: Path) -> Path:
+    """Put what an installation of a release needs into `directory`, without git. Its
     dependencies are the same as today's. The archive was made by
 
-        git archive --format=tar b1acba00 cli jepsen metadata partitions raftlog \\
+        git archive --format=tar COMMIT cli jepsen metadata partitions raftlog \\
             packaging docs/examples pyproject.toml README.md Makefile | xz -9e
     """
-    with tarfile.open(ROOT / "tests/releases/last_release.tar.xz") as archive:
+    with tarfile.open(ROOT / f"tests/releases/code/{commit}.tar.xz") as archive:
         extract(archive, directory)
     return directory
 

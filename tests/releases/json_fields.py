@@ -43,6 +43,14 @@ COMMANDS = {
         topic describe tiered; topic restore --list; topic restore tiered --as again --dry-run;
         meta user list -a {store}; meta role list -a {store}; meta auth status -a {store}
     """,
+    8: """
+        broker list; queue list; delay describe reminders; delay list reminders;
+        delay cancel reminders --key waits; delay create stamped; backup list {backup};
+        backup list {backup} --topics; backup verify {backup} --passphrase-file {passphrase};
+        backup restore {backup} --topic sarama=back --dry-run;
+        backup restore {backup} --topic sarama=back;
+        backup create {backup} --passphrase-file {passphrase}; backup prune {backup} --keep 1
+    """,
 }
 """By the first feature level whose release has them."""
 
@@ -60,6 +68,7 @@ def describe(broker: Broker) -> set[str]:
     settings.write_text('"node.id" = 1\n"log.dirs" = "data"\n')
     values = {"data": broker.data, "store": broker.store, "settings": settings}
     values |= {"cluster": CLUSTER_ID, "voter": f"1@127.0.0.1:9093:{'1' * 32}"}
+    values |= {name: broker.data.with_name(name) for name in ("backup", "passphrase")}
     texts = [text for level, text in COMMANDS.items() if level <= broker.level]
     commands = [each.strip() for text in texts for each in text.split(";")]
     printed = broker.python("-c", IN_ONE_PROCESS, *(each.format(**values) for each in commands))

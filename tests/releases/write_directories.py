@@ -275,6 +275,28 @@ def write_share_group(broker: Broker) -> None:
         wait_for(lambda: reading.offset_at(broker, "dlq.jobs", 0, -1), PATIENCE_S, "a dead letter")
 
 
+def write_room(broker: Broker) -> None:
+    """One record is delivered, one is cancelled, and one waits for an hour."""
+    create(broker, "reminders")
+    broker.quorate("delay", "create", "reminders")
+    for key, delay in ((b"waits", b"1h"), (b"cancelled", b"50m"), (b"delivered", b"1s")):
+        record = Record(timestamp=now_ms(), key=key, headers=(("deliver-after", delay),))
+        produce(broker, "delay.reminders", build_batch([record], base_timestamp=record.timestamp))
+    broker.quorate("delay", "cancel", "reminders", "--key", "cancelled")
+    wait_for(lambda: reading.offset_at(broker, "reminders", 0, -1), PATIENCE_S, "the delivery")
+
+
+def write_backup(broker: Broker) -> None:
+    """The backup has two recovery points, and a topic with gaps is restored from the first."""
+    backup, passphrase = broker.data.with_name("backup"), broker.data.with_name("passphrase")
+    passphrase.write_text("correct horse battery staple\n")
+    broker.quorate("backup", "create", backup, "--passphrase-file", passphrase)
+    settings = ("-c", "cleanup.policy=delete")
+    broker.quorate("backup", "restore", backup, "--topic", "table=imported", *settings)
+    produce(broker, "imported", batch(44))
+    broker.quorate("backup", "create", backup, "--passphrase-file", passphrase)
+
+
 def write(broker: Broker) -> dict[str, Any]:
     """Fill the directory; returns what a test needs to continue."""
     level, notes = broker.level, {}
@@ -303,6 +325,9 @@ def write(broker: Broker) -> dict[str, Any]:
             write_streams_group(broker)
         if level >= 7:
             produce(broker, "stamped", batch(4, size=50_000))  # The write-ahead log refers to it.
+        if level >= 8:
+            write_room(broker)
+            write_backup(broker)
         process.kill()
     return notes
 

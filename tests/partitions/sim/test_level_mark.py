@@ -168,9 +168,8 @@ def test_a_mutant_that_marks_later_is_caught(mutant, story, monkeypatch):
 
 
 def test_every_level_has_a_version_that_this_release_reads():
-    assert [directory_version(level) for level in range(1, LEVEL_MAX + 1)] == [0] * 4 + [4] * 3 + [
-        5
-    ]
+    found = [directory_version(level) for level in range(1, LEVEL_MAX + 1)]
+    assert found == [0, 0, 0, 0, 4, 4, 4, 5, 6]
     assert directory_version(LEVEL_MAX) == VERSION_MAX
 
 

@@ -1,0 +1,20 @@
+from __future__ import annotations
+
+import raftlog
+from metadata.cluster.feature_levels import LEVEL_MAX
+from tests.releases import INTERFACES, RELEASES, ROOT
+
+
+def numbers(version):
+    return tuple(map(int, version.split(".")))
+
+
+def test_pip_takes_this_tree_for_newer_than_every_recorded_release():
+    assert {each.commit for each in RELEASES} == {path.stem for path in INTERFACES.iterdir()}
+    assert numbers(raftlog.__version__) > max(numbers(each.version) for each in RELEASES)
+
+
+def test_the_page_on_upgrading_lists_every_release():
+    page = (ROOT / "docs/operate/upgrade.md").read_text()
+    for version, commit, level in (*RELEASES, (raftlog.__version__, "this one", LEVEL_MAX)):
+        assert f"| {version} | {commit} | {level} |" in page
