@@ -160,6 +160,7 @@ class VirtualProcess:
         "_blocked_until",
         "_busy_until",
         "_drift_ppm",
+        "_hung",
         "_offset_us",
         "_paused_until",
         "_reactor",
@@ -202,6 +203,8 @@ class VirtualProcess:
         """How far its wall clock is ahead."""
         self._paused_until = self._blocked_until = 0
         self._busy_until = [0, 0]
+        self._hung: list[Callback] | None = None
+        """The storage jobs that wait for a disk that hangs."""
 
     def now_us(self) -> int:
         """This process's monotonic clock, microseconds."""
@@ -248,7 +251,29 @@ class VirtualProcess:
         start = max(self._reactor._now, self._busy_until[lane])
         finish = start + self.latency(self.random, background)
         self._busy_until[lane] = finish
-        self._post(finish, partial(complete, partial(self._run_job, job), done))
+        end = partial(complete, partial(self._run_job, job), done)
+        self._post(finish, partial(self._unless_hung, end))
+
+    def _unless_hung(self, end: Callback) -> None:
+        if self._hung is None:
+            end()
+        else:
+            self._hung.append(end)
+
+    def hang_disk(self) -> None:
+        """No job of `offload` ends before `release_disk`. The event loop runs on."""
+        if self._hung is None:
+            self._hung = []
+
+    def release_disk(self) -> None:
+        """The jobs that hung end soon, in their order."""
+        self.call_soon(self._end_hung)
+
+    def _end_hung(self) -> None:
+        hung, self._hung = self._hung or [], None
+        for end in hung:
+            if self.alive:
+                end()
 
     def offload_read(
         self, job: Callable[[], object], done: Callable[[BaseException | None], None]

@@ -155,3 +155,17 @@ def test_a_callback_that_blocks_sees_the_time_pass_and_delays_the_others() -> No
     process.call_at(200, lambda: seen.append(reactor.now_us()))
     reactor.run_until(10_000)
     assert seen == [600, 600, 650]
+
+
+def test_jobs_of_a_hung_disk_end_in_order_after_its_release() -> None:
+    reactor, seen = VirtualReactor(1), list[int]()
+    process = reactor.process("one")
+    process.hang_disk()
+    process.offload(lambda: seen.append(1), lambda error: seen.append(2))
+    process.offload(lambda: seen.append(3), lambda error: None)
+    process.call_at(500_000, lambda: seen.append(0))
+    reactor.run_until(1_000_000)
+    assert seen == [0]
+    process.release_disk()
+    reactor.run_until(2_000_000)
+    assert seen == [0, 1, 2, 3]
