@@ -6,6 +6,7 @@ import os
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
+from pathlib import Path
 
 import trio
 
@@ -25,7 +26,6 @@ from metadata.store.state.members import Listed
 from metadata.store.tls import Tls
 from raftlog.addresses import is_loopback, split
 from raftlog.boundary import Duty
-from raftlog.disk.fs import OsFileSystem
 from raftlog.engine import Engine, MachineReplica
 from raftlog.errors import CorruptLog, Misconfigured
 from raftlog.host import Complaints, RaftHost
@@ -143,7 +143,7 @@ async def open_store(
     `moved` has the new addresses by the old ones, for a start after a majority has moved.
     `objects` are for `metadata.syncobj`.
     """
-    directory = arguments.path("directory", directory)
+    directory = Path(arguments.path("directory", directory)).absolute()  # noqa: ASYNC240
     peers = arguments.listed("peers", peers, str, "addresses")
     for each in (address, *peers):
         check_address(each)
@@ -166,7 +166,7 @@ async def open_store(
         tls=peer_tls,
         alternate_secret=protection.alternate_peer_secret,
     )
-    others = Peers(OsFileSystem(directory), host, address, moved)
+    others = Peers(host.fs, host, address, moved)
     opened = _Opened(host, others, limits, protection, objects, is_loopback(where[0]))
 
     async def begin(nursery: trio.Nursery) -> None:

@@ -10,6 +10,8 @@ import os
 import socket
 import ssl
 from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
 from typing import NoReturn
 
 from trio.lowlevel import wait_readable
@@ -64,6 +66,7 @@ class Protection:
         """Raises Misconfigured."""
         made = cls(_checked(secret, tls))
         peer_secret = arguments.text_option("peer_secret", peer_secret)
+        tls = None if tls is None else _absolute(tls)
         made.peer_secret, made.is_member, made.tls = peer_secret or secret, True, tls
         if tls is not None:
             others = ssl.CERT_OPTIONAL if tls.trusted_ca_file else ssl.CERT_NONE
@@ -192,7 +195,15 @@ def _accepting(tls: Tls, others: ssl.VerifyMode, alpn: Sequence[str] = ()) -> Tl
     return TlsContext(_options(tls), verification, alpn=alpn)
 
 
+def _absolute(tls: Tls) -> Tls:
+    """The files are read again later, when the program may have another working directory."""
+    files = tls.cert_file, tls.key_file, tls.trusted_ca_file
+    cert, key, trusted = [Path(file).absolute() if file else "" for file in files]
+    return replace(tls, cert_file=cert, key_file=key, trusted_ca_file=trusted)
+
+
 def _options(tls: Tls) -> TlsOptions:
+    tls = _absolute(tls)
     files = {"cert_file": tls.cert_file, "key_file": tls.key_file}
     own = tuple([Pem(name, os.fspath(file)) for name, file in files.items() if file])
     trusted = Pem("trusted_ca_file", os.fspath(tls.trusted_ca_file or ""))

@@ -71,10 +71,10 @@ async def save(pieces: AsyncIterable[bytes], path: Path) -> int:
     It replaces an existing file. FileExistsError for anything else of that name, such as a device.
     """
     path = _replaceable(path)
-    draft = path.with_name(f".{path.name}.{os.getpid()}")
+    draft = path.with_name(f".{path.name}.{uuid4().hex[:8]}")
     size = 0
     try:
-        async with await trio.open_file(draft, "wb") as file:
+        async with await trio.open_file(draft, "xb", opener=_for_owner) as file:
             async for piece in pieces:
                 size += await file.write(piece)
             await file.flush()
@@ -84,6 +84,11 @@ async def save(pieces: AsyncIterable[bytes], path: Path) -> int:
         draft.unlink(missing_ok=True)
     await trio.to_thread.run_sync(OsFileSystem(path.parent).sync_directory, "")
     return size
+
+
+def _for_owner(path: str, flags: int) -> int:
+    """A snapshot has all values, and the hashes of passwords."""
+    return os.open(path, flags, 0o600)
 
 
 def _replaceable(path: Path) -> Path:

@@ -15,6 +15,7 @@ import trio
 
 from metadata.host.background import closed_by
 from metadata.host.events import Events
+from metadata.host.green_threads import refuse_green_threads
 from metadata.host.signals import on_termination
 from metadata.host.store import Store
 from metadata.store.errors import Closed
@@ -30,6 +31,7 @@ class StoreThread:
 
     def __init__(self, opener: Opener) -> None:
         """Begins to open the store: wait for `opened`, within `opening`."""
+        refuse_green_threads()
         self._opener = opener
         self._process = os.getpid()
         self.opened: Future[None] = _running()

@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple
 import trio
 from pysyncobj.config import FAIL_REASON, SyncObjConf
 
+from metadata.host.green_threads import refuse_green_threads
 from metadata.host.member import LocalStore
 from metadata.host.opening import open_store
 from metadata.store.errors import Closed, Refused, StoreError, TooLarge
@@ -123,6 +124,7 @@ class Host:
         self.failure: BaseException | None = None
         """Why it accepts no further calls."""
         self.state = _STATES[Role.FOLLOWER]
+        refuse_green_threads()
         self._on_tick = on_tick
         self._lock = threading.Lock()
         """Protects the queue and its size."""

@@ -14,8 +14,9 @@ from __future__ import annotations
 import os
 import shutil
 import socket
+import time
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 
@@ -35,6 +36,7 @@ from raftlog.disk.properties import (
     read_properties,
     write_properties,
 )
+from raftlog.disk.reserve import Reserve, ReserveFileSystem
 from raftlog.engine import (
     Engine,
     Group,
@@ -48,6 +50,7 @@ from raftlog.engine.state_machine import COMMAND_BYTES_MAX, SNAPSHOT_BYTES, SNAP
 from raftlog.engine.wal_sync import INLINE_BELOW_US
 from raftlog.errors import (
     CorruptLog,
+    DiskFailed,
     Misconfigured,
     NotLeader,
     OutcomeUnknown,
@@ -60,12 +63,20 @@ from raftlog.host.limited_log import Complaints
 from raftlog.host.mesh import Mesh, PeerAddress, PeerTls
 from raftlog.host.peer_listener import make_mesh
 from raftlog.host.reactor import TrioReactor
+from raftlog.logs import WARNING_US, get_logger
 from raftlog.ready import SoftState
 from raftlog.types import METADATA_GROUP, Configuration, ReplicaId, Role
+from raftlog.wal.synced_rounds import NAME as WITNESS
 from raftlog.wal.wal import Recovered, Wal
+
+log = get_logger()
 
 WAL_PART_BYTES = 16 * 1024 * 1024
 """Size of a part of the write-ahead log; two parts are allocated at the start."""
+RESERVE = 16
+"""Spare descriptors, for a time in which the program around the node has used up all others."""
+CHECK_S = 0.25
+"""The reserve is completed, and the directory is looked for, this often."""
 _OLD_COPY_CURE = "Replace this member by one with an empty directory"
 
 R = TypeVar("R")
@@ -225,7 +236,9 @@ class RaftHost:
                 "`format_directory`. If its files are gone, give it a new directory id: the "
                 "votes of the old one are lost"
             )
-        self._fs = OsFileSystem(directory, sync=sync)
+        self._reserve = Reserve(RESERVE, self._on_shortage, for_loop=RESERVE // 2)
+        self._quiet_until = 0.0
+        self._fs = ReserveFileSystem(Path(directory).absolute(), self._reserve, sync=sync)
         self.properties = read_properties(self._fs)
         self._timing = (timing or Timing(eager_commit=True)).validated()
         self._listen = listen
@@ -246,6 +259,11 @@ class RaftHost:
         self._failure: Exception | None = None
         self._scope = trio.CancelScope()
         self.me = self.properties.replica
+
+    @property
+    def fs(self) -> OsFileSystem:
+        """The node's directory, for the application's own files."""
+        return self._fs
 
     def add(
         self,
@@ -293,7 +311,12 @@ class RaftHost:
         time, and so does CorruptLog if a peer shows the directory to be an old copy. The process
         should then end. No promise was sent that is not on the disk.
         """
-        with keep_from_children(DirectoryLock(self._fs.root)), await self._bind() as listener:
+        with (
+            keep_from_children(DirectoryLock(self._fs.root)),
+            await self._bind() as listener,
+            closing(self._reserve),
+        ):
+            self._reserve.refill()
             reactor = TrioReactor()
             self.mesh = self._make_mesh(reactor, listener)
             clean = True
@@ -304,6 +327,7 @@ class RaftHost:
                         await self._open(reactor, self.mesh)
                         await trio.lowlevel.checkpoint_if_cancelled()
                         nursery.start_soon(self.mesh.run)
+                        nursery.start_soon(self._check_files, self._witness())
                         task_status.started()
             except Exception:
                 clean = False
@@ -312,6 +336,29 @@ class RaftHost:
                 self._close(clean and self._failure is None)
         if self._failure is not None:
             raise self._failure
+
+    def _witness(self) -> os.stat_result:
+        """A file that the write-ahead log keeps open, so that no other one gets its inode."""
+        return os.stat(self._fs.root / "wal" / WITNESS)
+
+    async def _check_files(self, witness: os.stat_result) -> None:
+        """Writes to open files succeed after their deletion, but no restart would find them."""
+        while not self._is_deleted(witness):
+            self._reserve.refill()
+            await trio.sleep(CHECK_S)
+        self._fail(DiskFailed(f"the files in {self._fs.root} were deleted, moved or replaced"))
+
+    def _is_deleted(self, witness: os.stat_result) -> bool:
+        try:
+            return not (os.path.samestat(witness, self._witness()) and self._fs.exists(FILE_NAME))
+        except OSError as error:
+            return isinstance(error, FileNotFoundError | NotADirectoryError)
+
+    def _on_shortage(self, limit: str) -> None:
+        if time.monotonic() >= self._quiet_until:
+            self._quiet_until = time.monotonic() + WARNING_US / 1e6
+            with suppress(OSError):  # The program's log may need a descriptor too.
+                log.error("no file descriptors are left", limit=limit, action="Raise the limit")
 
     async def _bind(self) -> socket.socket:
         address = self._listen or self._peers.get(self.me.node)

@@ -36,7 +36,7 @@ from partitions.ops.sources import ConnectionStatistics, Sources
 from partitions.server.host.admin import AdminPort
 from partitions.server.host.compaction import CompactionProcesses
 from partitions.server.host.connections import ConnectionLimits, Connections
-from partitions.server.host.descriptors import Descriptors, ReserveFileSystem
+from partitions.server.host.descriptors import Descriptors
 from partitions.server.host.key_sets import fetch_keys
 from partitions.server.host.listener import Listener, Pump, Shared
 from partitions.server.host.login_threads import run_checks
@@ -59,6 +59,7 @@ from raftlog.addresses import split
 from raftlog.boundary import Boundary
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import DirectoryLock, Properties, read_properties
+from raftlog.disk.reserve import ReserveFileSystem
 from raftlog.engine.references import PARALLEL_SYNCS
 from raftlog.errors import Misconfigured
 from raftlog.host import Complaints, Mesh, PeerAddress, TrioReactor, poller
@@ -107,7 +108,9 @@ def run_broker(settings: BrokerSettings) -> None:
         DirectoryLock(root),
         structlog.contextvars.bound_contextvars(node=properties.node_id),
     ):
-        fs = ReserveFileSystem(root, descriptors, sync=not settings.switch("unsafe.no.fsync"))
+        fs = ReserveFileSystem(
+            root, descriptors.reserve, sync=not settings.switch("unsafe.no.fsync")
+        )
         _note_peer_protection(settings, fs)
         process = _Process(settings, fs, descriptors, files)
         try:

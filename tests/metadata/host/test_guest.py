@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
+import shutil
 import signal
 import socket
 import subprocess
@@ -245,3 +246,75 @@ def test_uvicorn_exits_on_sigterm_while_a_peer_is_missing(tmp_path, addresses):
             assert "has received SIGTERM" in server.communicate(timeout=PATIENCE_S)[1]
         finally:
             server.kill()
+
+
+def python(program, *arguments):
+    command = [sys.executable, "-c", program, *arguments]
+    return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
+
+
+def test_a_member_stays_where_it_was_opened(tmp_path, addresses, monkeypatch):
+    (tmp_path / "elsewhere").mkdir()
+    monkeypatch.chdir(tmp_path)
+    with blocking.open("data", addresses[0], timeout=PATIENCE_S) as store:
+        monkeypatch.chdir("elsewhere")
+        for _ in range(40):
+            store.put("a", bytes(1_000_000))
+    assert not list((tmp_path / "elsewhere").iterdir())
+
+
+GREEDY = """
+import contextlib, resource, socket, sys, trio, metadata
+async def main():
+    async with metadata.open(*sys.argv[1:], timeout=2, sync=False) as store:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (128, 128))
+        busy = metadata.Unavailable, metadata.OutcomeUnknown
+        with contextlib.ExitStack() as sockets, contextlib.suppress(*busy):
+            for _ in range(150):
+                with contextlib.suppress(OSError):
+                    while True:
+                        sockets.enter_context(socket.socket())
+                await store.put("a", bytes(1_000_000))
+        while True:
+            with contextlib.suppress(*busy):
+                return await store.put("a", "1")
+trio.run(main)
+"""
+
+
+def test_a_member_outlasts_a_program_that_takes_every_free_descriptor(tmp_path, addresses):
+    done = python(GREEDY, tmp_path, addresses[0])
+    assert done.returncode == 0, done.stderr
+    assert "no file descriptors are left" in done.stderr
+
+
+def replaced_by_a_copy(path):
+    shutil.copytree(path.rename(path.with_name("old")), path)
+
+
+@pytest.mark.parametrize("remove", [shutil.rmtree, replaced_by_a_copy])
+@pytest.mark.parametrize("what", ["data", "data/wal"])
+def test_a_member_without_its_files_ends(tmp_path, addresses, remove, what):
+    with blocking.open(tmp_path / "data", addresses[0]) as store:
+        store.put("a", "1")
+        remove(tmp_path / what)
+        store.thread.ended.result(PATIENCE_S)
+        with pytest.raises(Closed, match=str(tmp_path / "data")):
+            store.put("a", "2")
+
+
+def test_only_its_owner_can_read_a_snapshot(tmp_path, member):
+    (tmp_path / "saved").touch(0o644)
+    with blocking.connect(member) as store:
+        store.save(tmp_path / "saved")
+    assert (tmp_path / "saved").stat().st_mode & 0o777 == 0o600
+
+
+@pytest.mark.parametrize("first", ["pass", "import metadata.blocking"])
+@pytest.mark.parametrize(
+    "patch",
+    ["import gevent.monkey; gevent.monkey.patch_all()", "import eventlet; eventlet.monkey_patch()"],
+)
+def test_green_threads_are_told_what_to_do(addresses, first, patch):
+    done = python(f"{first}; {patch}; import metadata; metadata.blocking.connect({addresses[0]!r})")
+    assert "Misconfigured" in done.stderr and "--worker-class gthread" in done.stderr

@@ -59,7 +59,7 @@ async def test_a_save_to_a_full_disk_leaves_nothing_open(tmp_path, monkeypatch, 
     address, open_file = f"127.0.0.1:{free_ports(1)[0]}", trio.open_file
     async with open_store(tmp_path / "store", address) as store, connect(address) as client:
         await store.put("key", bytes(700_000))
-        monkeypatch.setattr(trio, "open_file", lambda _, mode: open_file("/dev/full", mode))
+        monkeypatch.setattr(trio, "open_file", lambda _, mode, opener: open_file("/dev/full", "wb"))
         with pytest.raises(OSError, match="No space"):
             await (client if remote else store).save(tmp_path / "file")
         await store.put("key", "")

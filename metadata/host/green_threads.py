@@ -1,0 +1,26 @@
+"""Refuses a process that gevent or eventlet has patched, in which trio would crash or hang."""
+
+from __future__ import annotations
+
+import sys
+from typing import Final
+
+from raftlog.errors import Misconfigured
+
+_PATCHERS: Final = (
+    ("gevent.monkey", "is_module_patched", ("select", "threading", "queue")),
+    ("eventlet.patcher", "is_monkey_patched", ("select", "thread")),
+)
+
+
+def refuse_green_threads() -> None:
+    """Raises Misconfigured. It imports neither these libraries nor trio."""
+    for module, question, parts in _PATCHERS:
+        is_patched = getattr(sys.modules.get(module), question, None)
+        if is_patched is not None and any(map(is_patched, parts)):
+            raise Misconfigured(
+                f"{module.partition('.')[0]} has patched this process, and the store needs real "
+                "threads and the real `select`. Use threads (gunicorn: --worker-class gthread), "
+                "or run `quorate meta serve --etcd HOST:PORT` and use a client of etcd's HTTP "
+                "API, such as etcd3gw (tooz: etcd3+http://HOST:PORT)"
+            )

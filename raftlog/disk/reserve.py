@@ -1,0 +1,106 @@
+"""Spare file descriptors, so that a node's files still open when its process has none left."""
+
+from __future__ import annotations
+
+import errno
+import os
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from typing import TypeVar
+
+from raftlog import system
+from raftlog.disk.fs import OsFile, OsFileSystem
+
+T = TypeVar("T")
+
+RETRY_S = 0.01
+RETRIES_MAX = 30_000
+"""An open waits for five minutes if the reserve does not help. After that it is a failed write."""
+_NAMES = {errno.EMFILE: "ulimit -n", errno.ENFILE: "fs.file-max"}
+
+
+class Reserve:
+    """It is empty until the event loop calls `refill`. `retry` may be called on any thread."""
+
+    def __init__(self, size: int, on_shortage: Callable[[str], None], for_loop: int = 0) -> None:
+        """`on_shortage` gets the name of the limit. Other threads wait rather than take the last
+        `for_loop` descriptors: the shortage may only pass if the loop goes on."""
+        self._size = size
+        self._on_shortage = on_shortage
+        self._for_loop = for_loop
+        self._loop = 0
+        self._spare: list[int] = []
+        self._refilled = threading.Event()
+
+    def refill(self) -> str | None:
+        """Complete the reserve; returns the name of the limit that prevents that."""
+        self._loop = threading.get_ident()
+        try:
+            while len(self._spare) < self._size:
+                self._spare.append(system.spare_descriptor())
+                self._refilled.set()
+        except OSError as error:
+            return _NAMES.get(error.errno or 0, str(error))
+        return None
+
+    def retry(self, call: Callable[[], T]) -> T:
+        """The result of `call`, which is repeated while it fails for lack of a descriptor."""
+        for _ in range(RETRIES_MAX):
+            try:
+                return call()
+            except OSError as error:
+                if error.errno not in _NAMES or not self._loop:
+                    raise
+                self._make_room(_NAMES[error.errno])
+        return call()
+
+    def retry_briefly(self, call: Callable[[], T]) -> T:
+        """The same for a call that may fail: it does not wait, and leaves half of the reserve."""
+        while len(self._spare) > self._size // 2:
+            try:
+                return call()
+            except OSError as error:
+                if error.errno not in _NAMES:
+                    raise
+                self._make_room(_NAMES[error.errno])
+        return call()
+
+    def _make_room(self, limit: str) -> None:
+        self._on_shortage(limit)
+        if len(self._spare) > self._for_loop or threading.get_ident() == self._loop:
+            with suppress(IndexError):
+                os.close(self._spare.pop())
+                return
+        self._refilled.clear()
+        self._refilled.wait(RETRY_S)  # Nothing tells when somebody else frees one.
+
+    def close(self) -> None:
+        """Release the reserve."""
+        while self._spare:
+            os.close(self._spare.pop())
+
+
+class ReserveFileSystem(OsFileSystem):
+    """A file system whose calls use the reserve if they get no descriptor."""
+
+    def __init__(self, root: str | os.PathLike[str], reserve: Reserve, *, sync: bool) -> None:
+        super().__init__(root, sync=sync)
+        self._retry = reserve.retry
+        self._retry_briefly = reserve.retry_briefly
+
+    def open(self, path: str, *, create: bool = False) -> OsFile:
+        return self._retry(partial(super().open, path, create=create))
+
+    def try_open(self, path: str) -> OsFile:
+        return self._retry_briefly(partial(super().try_open, path))
+
+    def listdir(self, path: str) -> list[str]:
+        return self._retry(partial(super().listdir, path))
+
+    def rmtree(self, path: str) -> None:
+        self._retry(partial(super().rmtree, path))
+
+    def sync_directory(self, path: str) -> None:
+        self._retry(partial(super().sync_directory, path))
