@@ -198,6 +198,9 @@ def end(
 ) -> Transaction:
     """EndTxn. The same object if the transaction ended before: the client repeats its request."""
     if known is not None and _is_repeated(known, producer, version):
+        if commits and not known.commits and version >= BUMPS_EPOCH:
+            # A client repeats only what it sent, so it was the coordinator that aborted.
+            raise _fenced(known, producer)
         if known.commits is not commits:
             text = f"the transaction has ended: the state is {known.status.label}"
             raise KafkaError(ErrorCode.INVALID_TXN_STATE, text)

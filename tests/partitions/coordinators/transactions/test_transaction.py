@@ -138,7 +138,8 @@ def test_a_transaction_that_timed_out_cannot_be_committed() -> None:
     done = finish(fence(ONGOING, 20), 30)
     assert (done.status, done.epoch) == (Status.COMPLETE_ABORT, 4)
     assert refused(partial(end, done, ME, True, 0, -1, 40)) is ErrorCode.PRODUCER_FENCED
-    assert refused(partial(end, done, ME, True, BUMPS_EPOCH, -1, 40)) is ErrorCode.INVALID_TXN_STATE
+    assert refused(partial(end, done, ME, True, BUMPS_EPOCH, -1, 40)) is ErrorCode.PRODUCER_FENCED
+    assert end(done, ME, False, BUMPS_EPOCH, -1, 40) is done
 
 
 @pytest.mark.parametrize("version", [0, BUMPS_EPOCH])
