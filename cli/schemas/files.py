@@ -22,7 +22,8 @@ _KEYWORDS: Final = {"$schema", "$id", "$ref", "properties", "oneOf", "anyOf", "a
 
 def read_schema(path: Path, given_type: str | None) -> tuple[str, str]:
     """The type and the text. Raises InvalidFile, also if the type is not clear."""
-    text = files.read_text(path, SCHEMAS)
+    is_proto = (given_type or _EXTENSIONS.get(files.extension(path))) == "PROTOBUF"
+    text = read_proto(path) if is_proto else files.read_text(path, SCHEMAS)
     if not text.strip():
         raise InvalidFile(path, "it is empty")
     bare = without_comments(text)
@@ -38,6 +39,18 @@ def read_schema(path: Path, given_type: str | None) -> tuple[str, str]:
     if kind is None:
         raise InvalidFile(path, "it may be Avro or JSON Schema: give --type")
     return kind, bare
+
+
+def read_proto(path: Path) -> str:
+    """As for protoc, comments need not be UTF-8. Raises InvalidFile."""
+    try:
+        return files.read_text(path, SCHEMAS)
+    except InvalidFile:
+        if path.is_file():
+            text = files.read_text(path, SCHEMAS, latin1=True)
+            if without_comments(text).isascii():
+                return text
+        raise
 
 
 def _is_schema(text: object) -> bool:

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections import deque
+from collections.abc import Iterator, Sequence
 from graphlib import CycleError, TopologicalSorter
 from pathlib import Path, PurePosixPath
 from typing import NamedTuple
 
 from cli.errors import Invalid, PreconditionFailed
-from cli.schemas.files import SCHEMAS
-from metadata.input import files
+from cli.schemas.files import read_proto
 from metadata.input.files import InvalidFile
 from partitions.registry import formats
 
@@ -58,18 +58,14 @@ def _files(root: Path, import_paths: Sequence[Path]) -> dict[str, ProtoFile]:
     from partitions.registry.formats.protobuf import is_built_in
     from partitions.registry.formats.protoc import Source
 
-    own = {path.relative_to(root).as_posix(): path for path in root.rglob("*.proto")}
-    waiting = [
-        (name, path)
-        for name, path in own.items()
-        if path.is_file() and not is_built_in(name) and "/." not in f"/{name}"
-    ]
+    own = {path.relative_to(root).as_posix(): path for path in _below(root)}
+    waiting = [(name, path) for name, path in own.items() if not is_built_in(name)]
     found: dict[str, ProtoFile] = {}
     while waiting:
         name, path = waiting.pop()
         if name in found:
             continue
-        text = files.read_text(path, SCHEMAS)
+        text = read_proto(path)
         try:
             imports = [
                 each for each in dict.fromkeys(Source(text).imports) if not is_built_in(each)
@@ -79,6 +75,25 @@ def _files(root: Path, import_paths: Sequence[Path]) -> dict[str, ProtoFile]:
         found[name] = ProtoFile(name, path, text, imports)
         waiting += [(each, _located(each, path, [root, *import_paths])) for each in imports]
     return found
+
+
+def _below(root: Path) -> Iterator[Path]:
+    """The .proto files that are not hidden. Links are followed last, and to each folder once."""
+    waiting, seen = deque([root]), set(root.resolve().parents)
+    while waiting:
+        folder = waiting.pop()
+        if folder.resolve() in seen:
+            continue
+        seen.add(folder.resolve())
+        try:
+            paths = sorted(each for each in folder.iterdir() if not each.name.startswith("."))
+        except OSError as error:
+            raise InvalidFile(folder, str(error.strerror).lower()) from None
+        for path in paths:
+            if path.is_dir():
+                (waiting.appendleft if path.is_symlink() else waiting.append)(path)
+            elif path.suffix == ".proto":
+                yield path
 
 
 def _located(name: str, importer: Path, folders: Sequence[Path]) -> Path:

@@ -13,6 +13,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from importlib.util import find_spec
 from pathlib import Path
@@ -29,6 +30,7 @@ from google.protobuf.descriptor_pb2 import (
 from partitions.registry.formats import limits
 from partitions.registry.formats.errors import InvalidSchema, brief
 from partitions.registry.formats.json_text import STRING, without_comments
+from partitions.registry.formats.protobuf_text import json_name
 
 META: Final = "confluent/meta.proto"
 _INPUT: Final = "schema.proto"
@@ -48,6 +50,14 @@ _DEFAULT: Final = re.compile(
 )
 _WORD: Final = re.compile(r"[-+\w.]+")
 _CONFLUENT_OPTION: Final = re.compile(r"\(\s*\.?confluent\.\w+_meta\s*\)")
+# In a package such as io.confluent.examples, protoc would look for these in io.confluent.
+_RELATIVE: Final = re.compile(
+    rf"{STRING}|(?<![\w.])(confluent\.(?:\w+_meta|type\.Decimal|type\.Variant))\b"
+)
+# Kafka Connect takes the names of columns as they are, and protoc forbids two with one name in
+# JSON, such as user_id and userId. They get a numbered suffix while it runs.
+_FIELD: Final = re.compile(rf"{STRING}|(?<=\w)(?<!\boption)\s++(?P<name>\w++)(?=\s*+=\s*+\d)")
+_SUFFIX: Final = "_quorate_field"
 _BRACKET: Final = re.compile(rf"{STRING}|([{{<])|([}}>])")
 _MEMORY_BYTES_MAX: Final = 2 << 30
 _STALLED_SECONDS: Final = 120
@@ -95,6 +105,7 @@ class Source:
         seen: set[str] = set()
         for name, file in zip(files, dependencies.file, strict=True):
             _rename(file, aliases[name], aliases)
+            _rename_namesakes(file)
 
         def aliased(found: re.Match[str]) -> str:
             if not found["name"]:
@@ -109,7 +120,7 @@ class Source:
         text = _MAP_ENTRY.sub(lambda one: f'reserved "{_MAP_MARK}";' if one[1] else one[0], text)
         if is_proto3 := bool(_PROTO3.match(text)):
             text = _DEFAULT.sub(_hidden_default, text)
-        file = _run(text, dependencies, names, budget)
+        file = _run_leniently(text, dependencies, names, budget)
         _rename(file, "", names)
         for message in _all_messages(file.message_type):
             # Confluent's clients count only the messages that the text shows.
@@ -123,7 +134,8 @@ class Source:
 
 
 def for_libraries(file: FileDescriptorProto) -> FileDescriptorProto:
-    """Without the defaults of proto3, which change no value, and which Protobuf refuses."""
+    """Without what Protobuf's libraries refuse in proto3: defaults, which change no value, and
+    fields with the same name in JSON."""
     if file.syntax != "proto3":
         return file
     copy = FileDescriptorProto()
@@ -131,7 +143,56 @@ def for_libraries(file: FileDescriptorProto) -> FileDescriptorProto:
     for message in _all_messages(copy.message_type):
         for field in message.field:
             field.ClearField("default_value")
+    for field in _json_namesakes(copy):
+        if field.json_name in ("", json_name(field.name)):
+            field.json_name = field.name
     return copy
+
+
+def _json_namesakes(file: FileDescriptorProto) -> Iterator[FieldDescriptorProto]:
+    """The fields that by default share their name in JSON with another one of their message."""
+    for message in _all_messages(file.message_type if file.syntax == "proto3" else ()):
+        counts = Counter(json_name(field.name) for field in message.field)
+        yield from [field for field in message.field if counts[json_name(field.name)] > 1]
+
+
+def _rename_namesakes(dependency: FileDescriptorProto) -> None:
+    for field in _json_namesakes(dependency):
+        if not field.type_name.endswith("Entry"):  # A map's type is named after its field.
+            field.name = field.json_name = f"{field.name}{_SUFFIX}{field.number}"
+
+
+def _run_leniently(
+    text: str, dependencies: FileDescriptorSet, names: Mapping[str, str], budget: limits.Budget
+) -> FileDescriptorProto:
+    """A text that protoc accepts keeps its meaning. Only a refused one is read as Confluent's
+    registry reads it."""
+    try:
+        return _run(text, dependencies, names, budget)
+    except InvalidSchema:
+        lenient = _RELATIVE.sub(lambda one: f".{one[1]}" if one[1] else one[0], text)
+        lenient = _with_suffixes(lenient) if _PROTO3.match(text) else lenient
+        if lenient == text:
+            raise
+    file = _run(lenient, dependencies, names, budget)
+    fields = list(file.extension)
+    for message in _all_messages(file.message_type):
+        fields += [*message.field, *message.extension]
+        for oneof in message.oneof_decl:
+            oneof.name = oneof.name.partition(_SUFFIX)[0]
+    for field in fields:
+        name = field.name.partition(_SUFFIX)[0]
+        if field.json_name == json_name(field.name):
+            field.json_name = json_name(name)
+        field.name = name
+    return file
+
+
+def _with_suffixes(text: str) -> str:
+    declared = sorted(set(re.findall(r"\b(\w++)\s*+=", text)))
+    counts = Counter(map(json_name, declared))
+    suffixes = {x: f"{_SUFFIX}{n}" for n, x in enumerate(declared) if counts[json_name(x)] > 1}
+    return _FIELD.sub(lambda one: one[0] + suffixes.get(one["name"], ""), text)
 
 
 def _hidden_default(found: re.Match[str]) -> str:
@@ -214,7 +275,7 @@ def _run(
 
 def _complaint(output: str, names: Mapping[str, str]) -> str:
     output = re.sub(r"quorate-import-\d+\.proto", lambda one: names.get(one[0], one[0]), output)
-    output = output.replace(f"source/{_INPUT}", _INPUT)
+    output = re.sub(rf"{_SUFFIX}\d+", "", output.replace(f"source/{_INPUT}", _INPUT))
     lines = [
         re.sub(rf"^{_INPUT}:(\d+):(\d+):", r"Line \1, column \2:", line).removeprefix(f"{_INPUT}: ")
         for line in output.splitlines()

@@ -322,3 +322,29 @@ def test_a_record_without_indexes_is_the_only_message() -> None:
     for text, payload in [(only + "message N {}", b"\x0a\x03tea"), (only, b"\x02\x02")]:
         with pytest.raises(formats.InvalidData):
             proto(text).decode(payload)
+
+
+def test_confluents_names_are_found_from_a_package_below_io_confluent():
+    schema = proto(
+        P3 + 'package io.confluent.examples; import "confluent/type/decimal.proto"; message Row {'
+        'confluent.type.Decimal a = 1 [(confluent.field_meta) = {doc: "confluent.field_meta"}]; }'
+    )
+    assert descriptor(schema).message_type[0].field[0].type_name == ".confluent.type.Decimal"
+    assert '"confluent.field_meta"' in schema.canonical
+    assert proto(schema.canonical + " ").canonical == schema.canonical
+
+
+@pytest.mark.parametrize(
+    ("kind", "value"), [("int32", 1), ("optional int32", 1), ("map<string, int32>", {"a": 1})]
+)
+def test_columns_with_one_name_in_json_stay_apart(kind, value):
+    text = P3 + f"message Row {{ {kind} user_id = 1; int32 userId = 2; }}"
+    schema, row = proto(text), {"user_id": value, "userId": 2}
+    assert "user_id = 1;" in schema.canonical and "userId = 2;" in schema.canonical
+    for each in (schema, proto(schema.formatted("serialized"))):
+        assert each.decode(schema.encode(json.dumps(row).encode(), None)).value == row
+    outer = proto(P3 + 'import "row"; message Change { Row after = 1; }', {"row": text})
+    change = {"after": row}
+    assert outer.decode(outer.encode(json.dumps(change).encode(), None)).value == change
+    with pytest.raises(formats.InvalidSchema, match='"userId" is already defined'):
+        proto(text.replace("= 2;", "= 2; int32 userId = 3;"))
