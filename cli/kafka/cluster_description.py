@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from cli.errors import Failed
-from metadata.cluster.feature_levels import LEVEL_FEATURE
+from cli.errors import Failed, Unavailable
+from cli.kafka.connecting import ask_each, silent
+from metadata.cluster.feature_levels import LEVEL_FEATURE, LEVEL_MAX
 from partitions import wire
 from partitions.client import ANY, CONTROLLER, Address, Client, Destination
 from partitions.errors import ErrorCode
@@ -68,14 +69,29 @@ async def levels(client: Client, to: Destination = ANY) -> Levels | None:
     return Levels(present[LEVEL_FEATURE], highest[LEVEL_FEATURE])
 
 
-async def raise_level(client: Client, *, validate_only: bool) -> Levels:
-    """Raise the level to the highest one of the broker that responds; the levels before that."""
+async def _highest_of_all(client: Client) -> Levels:
+    """Fails if a broker that does not respond may support more than the others."""
     found = await levels(client)
     if found is None:
         raise Failed(
             f"{await client.locate(ANY)}: this broker runs an earlier release: upgrade all brokers "
             "first"
         )
+    addresses = await brokers(client)
+    answers = await ask_each(client, addresses, client.timeout_s, levels)
+    known = [found, *(each for each in answers.values() if isinstance(each, Levels))]
+    found = Levels(max(each.present for each in known), max(each.highest for each in known))
+    if found.present == found.highest < LEVEL_MAX and (unknown := silent(addresses, answers)):
+        raise Unavailable(
+            f"the brokers that respond support no feature level above the cluster's, "
+            f"{found.present}, but the release of another one is unknown: {unknown[0].reason}"
+        )
+    return found
+
+
+async def raise_level(client: Client, *, validate_only: bool) -> Levels:
+    """Raise the level to the highest one that any broker supports; the levels before that."""
+    found = await _highest_of_all(client)
     update = wire.update_features.FeatureUpdateKey(
         feature=LEVEL_FEATURE, max_version_level=found.highest
     )

@@ -119,8 +119,9 @@ def test_a_cluster_is_upgraded_under_load_and_goes_back_before_that_is_final(
         assert read_properties(OsFileSystem(data)).format_version == directory_version(LAST_LEVEL)
 
         operator.replace(3, former)
-        early = quorate("cluster", "upgrade")
-        assert early.code != 0 and "not supported by these brokers" in early.err
+        for asked in cluster.bootstrap.split(","):
+            early = quorate("cluster", "upgrade", "--bootstrap", asked)
+            assert early.code != 0 and "not supported by these brokers" in early.err
 
         operator.replace(3)
         said = quorate.succeeds("cluster", "upgrade")
