@@ -16,6 +16,7 @@ from cli.input import destination
 from cli.input.addresses import DEFAULT_BOOTSTRAP, DEFAULT_META, AddressList, AddressText
 from cli.input.encoding import not_text
 from cli.input.former_spellings import also_spelled
+from cli.input.param_type import ParamType
 from cli.input.paths import UserPath
 from cli.input.values import Seconds
 from cli.meta_credentials import Credentials, credential_options
@@ -44,7 +45,7 @@ class Number(click.FloatRange):
         return number
 
 
-class Setting(click.ParamType[tuple[str, str]]):
+class Setting(ParamType[tuple[str, str]]):
     """`key=value`."""
 
     name = "key=value"

@@ -15,6 +15,7 @@ from click.shell_completion import CompletionItem
 from cli.errors import Failed, Invalid, TimedOut
 from cli.input.completion import complete_groups, complete_topics
 from cli.input.names import name_argument
+from cli.input.param_type import ParamType
 from cli.input.values import Amount, Moment, as_given
 from cli.kafka import clients
 from cli.kafka.group_reader import GroupReader, Wants, arrived
@@ -59,7 +60,7 @@ FETCHING = {"fetch.queue.backoff.ms": 10}
 _STARTS = {"earliest": "earliest", "beginning": "earliest", "latest": "latest", "end": "latest"}
 
 
-class StartOffset(click.ParamType[str | int]):
+class StartOffset(ParamType[str | int]):
     """`earliest`, `latest`, an offset, or a negative distance from the end."""
 
     name = "earliest|latest|N|-N"

@@ -10,6 +10,7 @@ import click
 
 from cli.errors import Failed, PreconditionFailed
 from cli.exits import ExitCode, exit_code
+from cli.input.param_type import ParamType
 from cli.input.paths import InputFile, UserPath
 from cli.input.values import Mebibytes
 from cli.shared_options import Address, Target, output_option, target_options
@@ -23,7 +24,7 @@ DEFAULT_LIMIT_MIB = 64
 MISSING_SHOWN = 20
 
 
-class AdminUrl(click.ParamType[Address]):
+class AdminUrl(ParamType[Address]):
     """`http://host:port`, or `host:port`."""
 
     name = "url"

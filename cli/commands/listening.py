@@ -9,6 +9,7 @@ from typing import Any, Final
 import click
 
 from cli.input.addresses import parse_address
+from cli.input.param_type import ParamType
 from cli.input.paths import InputFile
 from cli.servers.web.listener import Listener
 from cli.shared_options import Command, passed_as
@@ -17,7 +18,7 @@ from raftlog.addresses import Address, InvalidAddress, split
 LOOPBACK: Final = "127.0.0.1"
 
 
-class _ListenAddress(click.ParamType[Address]):
+class _ListenAddress(ParamType[Address]):
     """`host:port`, or one of the two."""
 
     name = "host:port"

@@ -12,6 +12,7 @@ import click
 import msgspec
 
 from cli.errors import Failed, Invalid, PreconditionFailed
+from cli.input.param_type import ParamType
 from cli.input.paths import InputFile, UserPath
 from cli.kafka import connecting
 from cli.schemas.client import (
@@ -50,7 +51,7 @@ _FOLDER: Final = UserPath(exists=True, file_okay=False)
 _NUMBER: Final = click.IntRange(1, 2**31 - 1)
 
 
-class Subject(click.ParamType[str]):
+class Subject(ParamType[str]):
     """A subject's name."""
 
     name = "subject"
@@ -62,7 +63,7 @@ class Subject(click.ParamType[str]):
         return str(value)
 
 
-class Version(click.ParamType[int | None]):
+class Version(ParamType[int | None]):
     """A version's number, or `latest`, which becomes 0."""
 
     name = "N|latest"

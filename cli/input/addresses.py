@@ -8,6 +8,7 @@ from typing import Any, Final
 
 import click
 
+from cli.input.param_type import ParamType
 from raftlog.addresses import Address, InvalidAddress, split
 
 KAFKA_PORT: Final = 9092
@@ -45,7 +46,7 @@ def _parts(text: str) -> list[str]:
     return text.replace(",", " ").split()
 
 
-class AddressText(click.ParamType[Address]):
+class AddressText(ParamType[Address]):
     """`host:port`, an IPv6 host in brackets."""
 
     name = "host:port"
@@ -66,7 +67,7 @@ class AddressText(click.ParamType[Address]):
             self.fail(f"{error} (for example {DEFAULT_META})", param, ctx)
 
 
-class AddressList(click.ParamType[tuple[Address, ...]]):
+class AddressList(ParamType[tuple[Address, ...]]):
     """`host:port[,host:port...]` of a store's members."""
 
     name = "host:port,..."

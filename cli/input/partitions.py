@@ -6,10 +6,11 @@ from typing import Any
 
 import click
 
+from cli.input.param_type import ParamType
 from cli.kafka.topic_partitions import PartitionSelection
 
 
-class PartitionSelectionType(click.ParamType[PartitionSelection]):
+class PartitionSelectionType(ParamType[PartitionSelection]):
     """`topic` or `topic:0,1,2`."""
 
     name = "topic[:partition,...]"

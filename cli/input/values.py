@@ -13,13 +13,14 @@ from typing import Any, TypeVar
 
 import click
 
+from cli.input.param_type import ParamType
 from metadata.input import units
 
 T = TypeVar("T")
 
 
 def _read(
-    kind: click.ParamType[Any],
+    kind: ParamType[Any],
     reader: Callable[[str], T],
     value: Any,
     param: click.Parameter | None,
@@ -87,7 +88,7 @@ class Mebibytes(click.FloatRange):
         return mebibytes
 
 
-class Duration(click.ParamType[int]):
+class Duration(ParamType[int]):
     """A duration that must have a unit, as milliseconds."""
 
     name = "duration"
@@ -99,7 +100,7 @@ class Duration(click.ParamType[int]):
         return int(_read(self, units.duration_ms, value, param, ctx))
 
 
-class Moment(click.ParamType[int]):
+class Moment(ParamType[int]):
     """A point in time, as milliseconds since 1970."""
 
     name = "time"
@@ -119,7 +120,7 @@ def as_given(argument: str) -> str:
     return os.fsencode(argument).decode(errors="surrogateescape")
 
 
-class Separator(click.ParamType[bytes]):
+class Separator(ParamType[bytes]):
     """Text with escapes such as `\\t`, as bytes."""
 
     name = "separator"

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 
 from cli.commands.jepsen.suite import CODES, choice, mutant_option, store_option, tell_no_effect
+from cli.input.param_type import ParamType
 from cli.shared_options import output_option
 from cli.terminal.output import emit_rows, note
 
@@ -34,7 +35,7 @@ COLUMNS: Final = {
 }
 
 
-class Numbers(click.ParamType[tuple[int, ...]]):
+class Numbers(ParamType[tuple[int, ...]]):
     """For `--only`: numbers with commas between them, or `none`."""
 
     name = "numbers"
@@ -46,7 +47,7 @@ class Numbers(click.ParamType[tuple[int, ...]]):
             self.fail(f"{value!r} is not a list of numbers", param, ctx)
 
 
-class Faults(click.ParamType[tuple[str, ...]]):
+class Faults(ParamType[tuple[str, ...]]):
     """Names with commas between them."""
 
     name = "faults"

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 
 from cli.errors import Failed
+from cli.input.param_type import ParamType
 from cli.input.paths import UserPath
 from cli.terminal.output import emit_record, emit_rows, note
 
@@ -60,10 +61,10 @@ class Suite(click.Group):
             ctx.exit(CRASH)
 
 
-def choice(table: str) -> click.ParamType[str]:
+def choice(table: str) -> ParamType[str]:
     """A parameter type that accepts the names of a table."""
 
-    class Name(click.ParamType[str]):
+    class Name(ParamType[str]):
         name = "name"
 
         def get_metavar(self, param: click.Parameter, ctx: click.Context) -> str | None:
