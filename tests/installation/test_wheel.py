@@ -14,7 +14,7 @@ import pytest
 from hatchling.builders.sdist import SdistBuilder
 from hatchling.builders.wheel import WheelBuilder
 
-from raftlog import launcher
+from raftlog import __version__, launcher
 from tests.installation import project
 from tests.installation.project import LIBRARIES, OURS, STANDARD
 from tests.live.cluster import ROOT
@@ -97,8 +97,10 @@ def python(request, tmp_path_factory):
 def test_the_wheel_has_no_file_that_could_be_a_users(wheel):
     with zipfile.ZipFile(wheel) as archive:
         files = [name for name in archive.namelist() if ".dist-info/" not in name]
+    files = [name for name in files if not name.startswith("quorate/")]
     assert {"/".join(name.split("/")[:2]) for name in files} == {
         "quorate.pth",
+        "quorate.start",
         *(f"_quorate/{name}" for name in ("__init__.py", *OURS)),
     }
 
@@ -157,3 +159,42 @@ def test_the_plugin_may_also_be_named(installed, tmp_path):
     (tmp_path / "conftest.py").write_text('pytest_plugins = ["partitions.pytest_plugin"]')
     markers = run(installed / "bin/python", "-m", "pytest", "--markers", cwd=tmp_path)
     assert markers.count("mark.bad_day") == 1
+
+
+def test_the_users_generated_modules_and_resources_are_not_hidden(python, tmp_path):
+    for file in ("cli/commands/v1/orders_pb2.py", "metadata/a.json", "metadata/more/b.json"):
+        (tmp_path / file).parent.mkdir(parents=True)
+        (tmp_path / file).write_text("{}")
+    program = """
+import cli.commands.v1.orders_pb2
+from importlib.resources import files
+print((files("metadata") / "a.json").read_text(), (files("metadata.more") / "b.json").read_text())
+"""
+    assert run(python, "-c", program, cwd=tmp_path) == "{} {}\n"
+
+
+def test_import_quorate_leads_lazily_to_the_same_objects(installed):
+    program = f"""
+import sys, quorate
+assert not set({OURS + LIBRARIES}) & set(sys.modules)
+from quorate.store.blocking import connect
+import jepsen.adapter, metadata, partitions.testbroker, raftlog
+assert quorate.store is metadata and connect.__module__ == "metadata.blocking"
+assert quorate.suite is jepsen.adapter and quorate.__version__ == raftlog.__version__
+assert quorate.kafka_broker is quorate.testbroker.kafka_broker is partitions.testbroker.kafka_broker
+"""
+    run(installed / "bin/python", "-Werror", "-c", program)
+
+
+def test_import_quorate_beside_the_users_modules_works_or_names_the_file(installed, tmp_path):
+    program = """
+import quorate
+print(quorate.__version__, quorate.kafka_broker.__name__)
+try:
+    from quorate import store
+except ImportError as error:
+    print(error)
+"""
+    said = run(installed / "bin/python", "-c", program, cwd=project.write(tmp_path, OURS))
+    assert said.startswith(f"{__version__} kafka_broker")
+    assert f"your {tmp_path}/metadata/__init__.py hides: rename" in said

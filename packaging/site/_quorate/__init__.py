@@ -1,4 +1,4 @@
-"""The only name that an installed quorate claims; its packages are installed inside this one.
+"""The folder in which quorate's packages are installed. Users import `quorate`.
 
 So pip neither overwrites nor removes a user's `cli` or `metadata`, and the entry points do not
 depend on those names. `quorate.pth` puts this folder on the search path, where type checkers find
@@ -15,8 +15,11 @@ import sys
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from importlib.machinery import ModuleSpec
+    from importlib.readers import FileReader
 
 PACKAGES = ("cli", "jepsen", "metadata", "partitions", "raftlog")
+FOLDERS_MAX = 1000
+"""An import looks into so many of the user's folders for code."""
 ROOT = os.path.dirname(__file__)
 """The folder with the packages."""
 if not os.path.isdir(os.path.join(ROOT, "raftlog")):  # an editable installation
@@ -49,24 +52,47 @@ class UsersFirst:
         from importlib.machinery import PathFinder
 
         others = [each for each in sys.path if each != ROOT and not str(each).endswith(__name__)]
+        data: ModuleSpec | None = None
         for finder in sys.meta_path[sys.meta_path.index(cls) + 1 :]:
             if hasattr(finder, "find_spec"):
                 spec = finder.find_spec(name, others if finder is PathFinder else None)
                 if spec is not None and _has_code(spec):
                     return spec
-        return None
+                data = data or spec
+        return None if data is None else _with_resources(data)
 
 
 def _has_code(spec: ModuleSpec) -> bool:
     """Python takes any folder for a namespace package, also `metadata/` with data."""
     if spec.origin is not None:
         return True
-    from glob import escape, iglob
+    folders = list(spec.submodule_search_locations or ())
+    for folder in folders:
+        _, below, files = next(os.walk(folder), ("", [], []))
+        if any(each.endswith(".py") for each in files):
+            return True
+        importable = [os.path.join(folder, each) for each in below if each.isidentifier()]
+        folders += importable[: max(0, FOLDERS_MAX - len(folders))]
+    return False
 
-    return any(
-        any(iglob(os.path.join(escape(folder), pattern)))
-        for folder in spec.submodule_search_locations or ()
-        for pattern in ("*.py", "*/*.py")
+
+def _with_resources(data: ModuleSpec) -> ModuleSpec | None:
+    """Our package, with the user's folders as its resources. Nothing tells whether a program wants
+    the store, which keeps its data in `metadata/`, or its own files there: so it gets both."""
+    from importlib.machinery import SourceFileLoader
+    from importlib.util import spec_from_file_location
+
+    folders = list(data.submodule_search_locations or ())
+
+    class Loader(SourceFileLoader):
+        def get_resource_reader(self, name: str | None = None) -> FileReader:
+            users = SourceFileLoader(data.name, os.path.join(folders[0], "__init__.py"))
+            return users.get_resource_reader(name)
+
+    own = os.path.join(ROOT, data.name)
+    file = os.path.join(own, "__init__.py")
+    return spec_from_file_location(
+        data.name, file, loader=Loader(data.name, file), submodule_search_locations=[*folders, own]
     )
 
 

@@ -1,0 +1,27 @@
+"""quorate's libraries under one name. Each is imported when it is first used.
+
+| Name | What it is | The same module as |
+|---|---|---|
+| `quorate.store` | the replicated key-value store | `metadata` |
+| `quorate.testbroker` | brokers for tests | `partitions.testbroker` |
+| `quorate.suite` | what a system under `quorate jepsen` needs | `jepsen.adapter` |
+
+PYTEST_DONT_REWRITE: it may be imported before pytest.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from quorate import _aliases
+
+__all__ = ["__version__", "bad_day", "kafka_broker", "store", "suite", "testbroker"]
+
+if TYPE_CHECKING:
+    from partitions.testbroker import bad_day, kafka_broker
+    from quorate import store, suite, testbroker
+    from raftlog import __version__
+else:
+    __getattr__ = _aliases.attribute
+    __dir__ = __all__.copy
+    _aliases.install()

@@ -1,0 +1,1 @@
+from metadata import *  # noqa: F403

@@ -1,0 +1,1 @@
+from jepsen.adapter import *  # noqa: F403

@@ -1,0 +1,1 @@
+from partitions.testbroker import *  # noqa: F403
