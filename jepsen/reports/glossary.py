@@ -111,8 +111,27 @@ MEANINGS: Final = {
     "CorruptLog": "a broker rejected its own log",
     "PeerFault": "a broker rejected the message of another one",
     "Refused": "a batch was refused without a reason",
-    "Violation": "replicas differ, or a broker continued after an error that must end it",
+    "Violation": "an invariant of the simulation does not hold",
     "WatermarkWentBack": "a client received a lower high watermark than before",
+    # simulations, which look inside the brokers
+    "blocked-loop": "a broker's event loop waited for a read from the disk",
+    "divergent-replicas": "the replicas of a partition differ",
+    "failed-rejoin": "a member that joined its group again was refused, or got no partitions",
+    "hidden-leader": "clients were not told of a leader that serves",
+    "ignored-sync-error": "a broker continued after a failed sync",
+    "leftover-object": "an object of a deleted topic stayed in the object store",
+    "lost-object": "an object that is still needed was removed or replaced",
+    "nonlinearizable-store": "no order of the operations explains the answers of the store",
+    "offline-replica": "a replica is offline although nothing has damaged it",
+    "refused-command": "an operator's valid request was refused",
+    "slow-recovery": "the cluster did not serve soon after a partition had healed",
+    "stranded-store": "the store did not follow the voters of the metadata quorum",
+    "unreadable-replica": "a replica returned nothing below its high watermark",
+    "unsettled": "replication or a move did not finish after the last fault",
+    "unsettled-tier": "the object store did not come to hold exactly what the logs name",
+    "wrong-directories": "a broker holds other replicas than those assigned to it",
+    "wrong-health": "health disagreed with the state of the replicas",
+    "wrong-index": "an index in the object store does not describe its segment",
 }
 
 

@@ -127,7 +127,9 @@ class DiskError(BrokerFault):
         if not broker.running:
             broker.disk.crash()
         elif happened and broker.starts == starts:
-            raise Violation(f"broker {broker.node} continued after a failed sync")
+            raise Violation(
+                "ignored-sync-error", f"broker {broker.node} continued after a failed sync"
+            )
 
 
 class DiskFull(BrokerFault):

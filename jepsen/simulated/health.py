@@ -81,9 +81,11 @@ class HealthCheck:
         """For the end of a run, when the replicas are equal. Raises Violation if one has counted
         too early, or does not count now."""
         if self._first_error:
-            raise Violation(f"health is wrong: {self._first_error}")
+            raise Violation("wrong-health", f"health is wrong: {self._first_error}")
         give_up_us = self._cluster.reactor.now_us() + SETTLE_US
         while alarms := self._false_alarms():
             if self._cluster.reactor.now_us() > give_up_us:
-                raise Violation(f"health is wrong: {alarms[0]} never counts as in sync again")
+                raise Violation(
+                    "wrong-health", f"health is wrong: {alarms[0]} never counts as in sync again"
+                )
             await self._cluster.sleep(LOOK_US)

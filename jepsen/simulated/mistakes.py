@@ -133,7 +133,9 @@ class Mistake(Fault):
             if not broker.has_given_up:
                 broker.start()
             await self._cluster.sleep(2 * US)
-        raise Violation(f"the cluster cannot do without a directory of broker {broker.node}")
+        raise Violation(
+            "unsettled", f"the cluster cannot do without a directory of broker {broker.node}"
+        )
 
     def _format(self, broker: SimBroker) -> None:
         """`quorate storage format --directory-id new`, on an empty disk."""

@@ -204,7 +204,7 @@ class _Operators:
                 has_acted = await operation(client)
             except ClientError as error:
                 if not error.retriable and error.code not in (*refusals, *GONE):
-                    raise Violation(f"{name} was refused: {error}") from error
+                    raise Violation("refused-command", f"{name} was refused: {error}") from error
                 has_acted = False
             if has_acted:
                 self._count(name)
@@ -496,7 +496,7 @@ class _Operators:
         due_us = cluster.reactor.now_us() + TIDY_US
         while await self._reassign(client, self._refills()) or self._moving():
             if cluster.reactor.now_us() > due_us:
-                raise Violation(f"moves do not end: {self._moving()}")
+                raise Violation("unsettled", f"moves do not end: {self._moving()}")
             await self._context.pause(0.2)
 
     def _are_registered(self) -> bool:
@@ -516,14 +516,16 @@ class _Operators:
     async def _require(self, what: str, condition: Callable[[], bool]) -> None:
         holds = await until(self._cluster, lambda: self._check_processes() or condition(), TIDY_US)
         if not holds:
-            raise Violation(f"long after the last fault, it is not true that {what}")
+            raise Violation("unsettled", f"long after the last fault, it is not true that {what}")
 
     def _check_processes(self) -> bool:
         """Raises Violation if a broker has ended itself, unless `file-modes` may excuse it."""
         for address, reason in self._cluster.world.endings:
             broker = self._cluster.brokers.get(address)
             if broker is None or not broker.disk.forbidden:
-                raise Violation(f"the broker at address {address} has ended itself: {reason}")
+                raise Violation(
+                    "ended", f"the broker at address {address} has ended itself: {reason}"
+                )
         return False
 
     async def check(self) -> None:
@@ -533,7 +535,9 @@ class _Operators:
         await self._require("the store has the same voters", lambda: store.follows(cluster))
         for broker in cluster.brokers.values():
             for offline in broker.broker.manager.offline.values():
-                raise Violation(f"broker {broker.node} has an offline replica: {offline}")
+                raise Violation(
+                    "offline-replica", f"broker {broker.node} has an offline replica: {offline}"
+                )
         for place in _partitions(self._image):
             if place.topic in OWN_TOPICS:
                 await client.produce(place.topic, place.partition, self._batch(1))
@@ -544,6 +548,8 @@ class _Operators:
             due_us = cluster.reactor.now_us() + TIDY_US
             while (state := await delays.describe(client, ROOM, 0)).overdue:
                 if cluster.reactor.now_us() > due_us:
-                    raise Violation(f"{state.overdue} records stay overdue: {state.problem}")
+                    raise Violation(
+                        "unsettled", f"{state.overdue} records stay overdue: {state.problem}"
+                    )
                 await self._context.pause(0.2)
         self._check_processes()

@@ -57,7 +57,10 @@ async def _stay(context: SimulatedContext, kind: str, random: Random) -> None:
         if member.partitions == set(range(PARTITIONS)):
             return
         await context.pause(PAUSE_S)
-    raise Violation(f"the only member of a {kind} group has partitions {sorted(member.partitions)}")
+    raise Violation(
+        "failed-rejoin",
+        f"the only member of a {kind} group has partitions {sorted(member.partitions)}",
+    )
 
 
 class _Member:
@@ -83,7 +86,9 @@ class _Member:
         if response.error_code in JOIN_AGAIN:
             if epoch == 0:
                 error = ErrorCode(response.error_code).name
-                raise Violation(f"a member of a {self._kind} group joins, and gets {error}")
+                raise Violation(
+                    "failed-rejoin", f"a member of a {self._kind} group joins, and gets {error}"
+                )
             self.epoch = 0
         elif not response.error_code:
             self.epoch = response.member_epoch

@@ -31,7 +31,13 @@ from jepsen.workers import Worker
 from jepsen.workloads import WORKLOADS, judging
 from jepsen.workloads.queue import Queue
 from partitions.testing.cluster import SimCluster
-from partitions.testing.copies import check_copies, check_directories, check_loops, settle
+from partitions.testing.copies import (
+    anomaly_of,
+    check_copies,
+    check_directories,
+    check_loops,
+    settle,
+)
 from partitions.testing.logs import quiet_logs
 from partitions.testing.network import US
 from raftlog.boundary import watching
@@ -102,7 +108,7 @@ def simulate(plan: Plan) -> Outcome:
             run.run()
         except Exception as error:  # every exception in a simulation is an anomaly
             found, said = traceback.format_exc(), _when(error, run.context.history)
-            inside = Verdict(valid=False, anomalies={type(error).__name__: [said]})
+            inside = Verdict(valid=False, anomalies={anomaly_of(error): [said]})
     if run.tiers is not None:
         inside.figures[TIERING] = run.tiers.figures()
     cluster, history = run.cluster, run.context.history
@@ -238,6 +244,8 @@ class Run:
         """Inject all faults, and wait until all brokers are up."""
         for fault in [self.cluster.spawn(self._fault(*step)) for step in self._plan.steps()]:
             await fault
+        if self._scenario.script is not None:
+            await self._scenario.script(self.context)
         self.cluster.start()
         await self.context.pause(max(self._scenario.calm_s, self.context.pool.calm_s))
         if self.context.resting:

@@ -47,6 +47,8 @@ class Scenario(NamedTuple):
     """Are the clients few and slow, to leave the processor's time to the background task?"""
     prepare: Callable[[SimulatedContext], Awaitable[None]] | None = None
     """Runs before the topic is created."""
+    script: Callable[[SimulatedContext], Awaitable[None]] | None = None
+    """Builds a rare situation step by step, after the scheduled faults and while clients work."""
 
 
 def _to_each(faults: Sequence[str], random: Random) -> list[str]:

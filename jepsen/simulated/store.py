@@ -43,13 +43,17 @@ async def use_store(cluster: SimCluster, random: Random, is_over: Callable[[], b
     unread = sorted({op.value[0] for op in clients.history} or range(KEYS))
     while unread or not follows(cluster):
         if cluster.reactor.now_us() > due_us:
-            raise Violation("the store does not serve with the voters of the metadata quorum")
+            raise Violation(
+                "stranded-store", "the store does not serve with the voters of the metadata quorum"
+            )
         await cluster.sleep(PAUSE_US)
         if unread and follows(cluster) and await clients.invoke("read", [unread[-1], None]):
             unread.pop()
     verdict = clients.workload.judge(clients.history)
     if not verdict.valid:
-        raise Violation(f"the store is not linearizable: {verdict.anomalies}")
+        raise Violation(
+            "nonlinearizable-store", f"the store is not linearizable: {verdict.anomalies}"
+        )
 
 
 def follows(cluster: SimCluster) -> bool:

@@ -18,7 +18,16 @@ _POLL_US = 20_000
 
 
 class Violation(AssertionError):
-    """An invariant does not hold."""
+    """An invariant does not hold. With a `detail`, `name` is the anomaly that a verdict reports."""
+
+    def __init__(self, name: str, detail: str = "") -> None:
+        super().__init__(detail or name)
+        self.name = name if detail else type(self).__name__
+
+
+def anomaly_of(error: Exception) -> str:
+    """The name under which a verdict reports the exception that has ended a run."""
+    return error.name if isinstance(error, Violation) else type(error).__name__
 
 
 def entries(replica: PartitionReplica, index: int) -> Iterator[bytes]:
@@ -42,7 +51,10 @@ def fingerprint(replica: PartitionReplica, index: int, offset: int) -> tuple[int
     while offset < replica.high_watermark:
         data = bytes(replica.read(offset, _READ_BYTES, at_least_one=True))
         if not data:
-            raise Violation(f"{replica.topic}-{replica.partition}: nothing to read at {offset}")
+            raise Violation(
+                "unreadable-replica",
+                f"{replica.topic}-{replica.partition}: nothing to read at {offset}",
+            )
         # How an empty batch is shown depends on where this replica's files end.
         for header, batch in split_batches(data):
             digest.update(batch if header.records_count else b"")
@@ -63,7 +75,8 @@ async def settle(cluster: SimCluster, topic: str, partitions: int) -> None:
         if cluster.reactor.now_us() > give_up:
             partition = waiting[0]
             raise Violation(
-                f"{topic}-{partition} does not settle: {_describe(cluster, topic, partition)}"
+                "unsettled",
+                f"{topic}-{partition} does not settle: {_describe(cluster, topic, partition)}",
             )
         await cluster.sleep(_POLL_US)
 
@@ -108,20 +121,22 @@ def check_copies(cluster: SimCluster, topic: str, partitions: int) -> None:
         replicas = cluster.replicas(topic, partition)
         damaged = {node for node in cluster.brokers if (node, topic, partition) in cluster.damaged}
         if not cluster.offline(topic, partition) <= damaged:
-            raise Violation(f"{topic}-{partition}: an undamaged copy is offline")
+            raise Violation("offline-replica", f"{topic}-{partition}: an undamaged copy is offline")
         replicas = {node: copy for node, copy in replicas.items() if node not in damaged}
         first = 1 + max(r.log.snapshot().position.index for r in replicas.values())
         offset = max(max(r.log.compacted.end, r.local_start_offset) for r in replicas.values())
         prints = {node: fingerprint(replica, first, offset) for node, replica in replicas.items()}
         if len(set(prints.values())) != 1:
-            raise Violation(f"{topic}-{partition}: copies differ: {prints}")
+            raise Violation("divergent-replicas", f"{topic}-{partition}: copies differ: {prints}")
 
 
 def check_loops(cluster: SimCluster) -> None:
     """Check that no broker's event loop has waited for a read from the disk."""
     for broker in cluster.brokers.values():
         if broker.waits_for_disk:
-            raise Violation(f"n{broker.node} has waited for {broker.waits_for_disk[0]}")
+            raise Violation(
+                "blocked-loop", f"n{broker.node} has waited for {broker.waits_for_disk[0]}"
+            )
 
 
 async def check_directories(cluster: SimCluster) -> None:
@@ -143,7 +158,8 @@ async def check_directories(cluster: SimCluster) -> None:
                 break
             if cluster.reactor.now_us() > give_up:
                 raise Violation(
+                    "wrong-directories",
                     f"n{broker.node}: groups {wanted} are assigned, there are directories of "
-                    f"{held}, and {served} run"
+                    f"{held}, and {served} run",
                 )
             await cluster.sleep(_POLL_US)

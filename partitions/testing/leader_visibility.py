@@ -25,8 +25,9 @@ async def check_leaders(cluster: SimCluster, topic: str, partitions: int) -> Non
             if leader is None or told.get(partition) != leader.node:
                 wanted = None if leader is None else leader.node
                 raise Violation(
+                    "hidden-leader",
                     f"{topic}-{partition}: broker {broker.node} names {told.get(partition)}, "
-                    f"and {wanted} serves"
+                    f"and {wanted} serves",
                 )
 
 
@@ -46,7 +47,7 @@ async def check_healed(cluster: SimCluster, topic: str, partitions: int) -> None
     give_up = cluster.reactor.now_us() + HEALED_US
     while (missed := await _missed(cluster, topic, partitions)) is not None:
         if cluster.reactor.now_us() > give_up:
-            raise Violation(f"{HEALED_US / 1e6:g} s after the cut: {missed}")
+            raise Violation("slow-recovery", f"{HEALED_US / 1e6:g} s after the cut: {missed}")
         await cluster.sleep(_POLL_US)
 
 

@@ -64,7 +64,7 @@ class BucketWatch:
         if data is not None:
             self.uploads += name.suffix == "log"
             if self._bucket.objects.get(key, data) != data:
-                raise Violation(f"{key} is replaced by other bytes")
+                raise Violation("lost-object", f"{key} is replaced by other bytes")
             if key not in self._written and self.loses():
                 self._bucket.vanished.add(key)
                 reactor = self._cluster.reactor
@@ -75,9 +75,9 @@ class BucketWatch:
         self.note_log_start(key)
         is_needed = name.end > self._starts[name.prefix]
         if is_needed and any(r.log.tier.segments.names(key) for r in self._replicas(name.prefix)):
-            raise Violation(f"{key} is removed, and the log names it")
+            raise Violation("lost-object", f"{key} is removed, and the log names it")
         if any(key in (each.data_key, each.index_key) for each in self._listed(name.prefix)):
-            raise Violation(f"{key} is removed, and the manifest names it")
+            raise Violation("lost-object", f"{key} is removed, and the manifest names it")
 
     def _lose(self, key: str) -> None:
         self._bucket.objects.pop(key, None)
@@ -117,7 +117,7 @@ async def check_objects(cluster: SimCluster, topic: str, partitions: int) -> Non
     for partition in range(partitions):
         while fault := await _fault_of(cluster, topic, partition):
             if cluster.reactor.now_us() > give_up:
-                raise Violation(f"{topic}-{partition}: {fault}")
+                raise Violation("unsettled-tier", f"{topic}-{partition}: {fault}")
             await cluster.sleep(_POLL_US)
 
 
@@ -154,14 +154,16 @@ def _fault_of_named(bucket: MemoryBucket, replica: PartitionReplica, stored: set
     for each in segments:
         if missing := {each.data_key, each.index_key} - stored:
             if missing - bucket.vanished or replica.local_start_offset > max(each.base, log_start):
-                raise Violation(f"the log names {min(missing)}, which does not exist")
+                raise Violation(
+                    "lost-object", f"the log names {min(missing)}, which does not exist"
+                )
             if each.base >= replica.log.files_start:
                 return f"{min(missing)} is not uploaded again"
             continue  # its first records are deleted, and the others stay on the disks
         try:
             RemoteIndex(each, bucket.objects[each.index_key])
         except ValueError as error:
-            raise Violation(f"{each.index_key}: {error}") from None
+            raise Violation("wrong-index", f"{each.index_key}: {error}") from None
     return ""
 
 
@@ -185,16 +187,16 @@ async def check_deleted(cluster: SimCluster) -> None:
     folders = {topic_prefix(CLUSTER_ID, topic_id) for topic_id in images[0].image.topics}
     bucket = cluster.world.bucket
     if removed := bucket.foreign - bucket.objects.keys():
-        raise Violation(f"{min(removed)} is removed, and no broker has written it")
+        raise Violation("lost-object", f"{min(removed)} is removed, and no broker has written it")
     for key in sorted(bucket.objects.keys() - bucket.foreign):
         parts = key.split("/")
         if len(parts) > 3 and "/".join(parts[:2]) not in folders:
-            raise Violation(f"{key} is left over, and its topic is deleted")
+            raise Violation("leftover-object", f"{key} is left over, and its topic is deleted")
 
 
 async def _until(cluster: SimCluster, is_done: Callable[[], bool], otherwise: str) -> None:
     give_up = cluster.reactor.now_us() + SETTLE_US
     while not is_done():
         if cluster.reactor.now_us() > give_up:
-            raise Violation(otherwise)
+            raise Violation("unsettled-tier", otherwise)
         await cluster.sleep(_POLL_US)
