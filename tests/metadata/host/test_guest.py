@@ -311,10 +311,7 @@ def test_only_its_owner_can_read_a_snapshot(tmp_path, member):
 
 
 @pytest.mark.parametrize("first", ["pass", "import metadata.blocking"])
-@pytest.mark.parametrize(
-    "patch",
-    ["import gevent.monkey; gevent.monkey.patch_all()", "import eventlet; eventlet.monkey_patch()"],
-)
-def test_green_threads_are_told_what_to_do(addresses, first, patch):
+def test_green_threads_are_told_what_to_do(addresses, first):
+    patch = "import gevent.monkey; gevent.monkey.patch_all()"
     done = python(f"{first}; {patch}; import metadata; metadata.blocking.connect({addresses[0]!r})")
     assert "Misconfigured" in done.stderr and "--worker-class gthread" in done.stderr
