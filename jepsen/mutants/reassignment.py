@@ -9,10 +9,10 @@ from jepsen.mutants.table import Patch, mutant
 from partitions.broker.store_members import FollowedVoters
 from partitions.replicas import preferred_leaders
 from partitions.replicas.manager import ReplicaManager
-from raftlog.core import replication
+from raftlog.core import Node, changes, replication
 from raftlog.core.progress import ProgressState
 from raftlog.core.replica import Replica
-from raftlog.engine import Group
+from raftlog.engine import Group, reconfiguration
 
 
 @mutant()
@@ -84,3 +84,37 @@ def prefer_replicas_that_do_not_vote(patch: Patch) -> None:
 def leave_the_store_behind(patch: Patch) -> None:
     """The brokers' store keeps its first voters when those of the metadata quorum change."""
     patch.setattr(FollowedVoters, "_update", lambda self: None)
+
+
+@mutant()
+def drop_voters_for_silent_successors(patch: Patch) -> None:
+    """An old voter only waits for a successor that is heard at this moment."""
+    right = reconfiguration._exchanged
+
+    def exchanged(node: Any, wanted: Any, arriving: Any, ready: Any) -> Any:
+        return right(node, wanted, [each for each in arriving if node.hears(each)], ready)
+
+    patch.setattr(reconfiguration, "_exchanged", exchanged)
+
+
+@mutant()
+def promote_with_entries_on_their_way(patch: Patch) -> None:
+    """A learner takes a voter's place when the rest of the log has been sent to it."""
+
+    def caught_up(self: Node, learner: Any) -> bool:
+        progress = self.progress.get(learner)
+        return progress is not None and changes.caught_up(self._replica, progress)
+
+    patch.setattr(Node, "caught_up", caught_up)
+
+
+@mutant()
+def want_the_voters_of_a_replayed_log(patch: Patch) -> None:
+    """A leader changes the voters of a quorum by a state that it has not brought up to date."""
+    right = reconfiguration.Reconfiguration.resume
+
+    def resume(self: reconfiguration.Reconfiguration) -> None:
+        self._is_current = lambda: True
+        right(self)
+
+    patch.setattr(reconfiguration.Reconfiguration, "resume", resume)

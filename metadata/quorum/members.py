@@ -38,7 +38,9 @@ class QuorumMembers:
         self._reactor = reactor
         self._replica = replica
         self._proposals = proposals
-        self._reconfiguration = Reconfiguration(reactor, lambda: replica.group)
+        self._reconfiguration = Reconfiguration(
+            reactor, lambda: replica.group, is_current=lambda: replica.state.confirmed
+        )
         self._waiting: list[_Wait] = []
         self._first: tuple[int, ...] = ()
         """The voters when this broker became the controller, for images that do not have them."""

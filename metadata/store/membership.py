@@ -74,7 +74,9 @@ class Membership:
         self._hears = hears
         self._fixed = fixed
         self._random = reactor.random
-        self._reconfiguration = Reconfiguration(reactor, lambda: replica.group)
+        self._reconfiguration = Reconfiguration(
+            reactor, lambda: replica.group, is_current=lambda: replica.state.confirmed
+        )
         self._seen: tuple[tuple[Listed, ...], Configuration, bool] = ((), EMPTY, False)
         self._voters: tuple[ReplicaId, ...] = ()
         """The voters after the last complete change; a pending one may need all of them."""

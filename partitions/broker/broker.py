@@ -191,6 +191,7 @@ class Broker:
             metadata=metadata,
             client=control.client,
             address_of=peers.address_of,
+            is_current=control.has_caught_up,
         )
         manager = self.manager = ReplicaManager(
             engine=engine,

@@ -68,6 +68,7 @@ class BrokerStore:
         metadata: MetadataReplica,
         client: ControllerClient,
         address_of: Callable[[int], str],
+        is_current: Callable[[], bool],
     ) -> None:
         """`address_of(node)` is the address of a broker's peer listener."""
         self._settings = settings
@@ -77,6 +78,7 @@ class BrokerStore:
         self._rpc = rpc
         self._metadata = metadata
         self._client = client
+        self._is_current = is_current
         self._address_of = address_of
         self._listens = (settings.store_listener, settings.store_etcd_listener) != (None, None)
         self._has_copy = self._is_asking = False
@@ -132,7 +134,7 @@ class BrokerStore:
         parts = self._engine, self._rpc, replica, self._properties, limits
         member = self.member = member_of(*parts, fixed=FIXED, survey=survey)
         member.membership.address_of = self._address_of
-        FollowedVoters(self._engine.reactor, self._rpc, replica, self._metadata)
+        FollowedVoters(self._engine.reactor, self._rpc, replica, self._metadata, self._is_current)
         return member
 
     # --- getting a copy

@@ -13,6 +13,7 @@ log starts with; none if it starts with a snapshot, which has them.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 from typing import Final
 
@@ -45,13 +46,21 @@ class FollowedVoters:
     """Reconfigures the store while this broker leads it."""
 
     def __init__(
-        self, reactor: Reactor, rpc: Rpc, replica: MachineReplica[None], metadata: MetadataReplica
+        self,
+        reactor: Reactor,
+        rpc: Rpc,
+        replica: MachineReplica[None],
+        metadata: MetadataReplica,
+        is_current: Callable[[], bool],
     ) -> None:
+        """`is_current()`: does the image have everything from before this process began?"""
         self._reactor = reactor
         self._rpc = rpc
         self._replica = replica
         self._metadata = metadata
-        self._reconfiguration = Reconfiguration(reactor, lambda: replica.group)
+        self._reconfiguration = Reconfiguration(
+            reactor, lambda: replica.group, is_current=is_current
+        )
         self._answers: dict[_Invitation, bool | None] = {}
         """Whether each broker takes part; None while it is being asked."""
         replica.watch_leadership(lambda state: self._update())

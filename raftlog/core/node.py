@@ -647,10 +647,13 @@ class Node:
         return leader.lease_until_us if type(leader) is Leader else 0
 
     def caught_up(self, learner: ReplicaId) -> bool:
-        """Leader: `learner` has enough of the log to become a voter."""
+        """Leader: `learner` has enough of the log to take a voter's place. That includes the last
+        change of the members: what is only on its way may never fit on the learner's disk."""
         replica = self._replica
         progress = self.progress.get(learner)
-        return progress is not None and changes.caught_up(replica, progress)
+        if progress is None or progress.match < replica.membership.index:
+            return False
+        return changes.caught_up(replica, progress)
 
     def hears(self, member: ReplicaId) -> bool:
         """Leader: `member` was heard from lately, or this leader is too new to tell."""

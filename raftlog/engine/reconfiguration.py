@@ -4,9 +4,10 @@ The leader makes one change at a time (`next_step`), and the next one when that 
 
 - A new voter starts as a learner and becomes a voter when it has caught up. One that is unreachable
   stays a learner and does not delay the others.
-- An unwanted voter is removed at once, unless it is still needed: one stays for each new member
-  that is catching up, and as many as the wanted voters need for a majority.
-- No change is made that would leave the group without a reachable majority of its voters.
+- While a new voter is missing, an unwanted one only leaves in the step in which a new one enters.
+  Silence does not change that, because whoever is silent now may be back in a moment. The exception
+  is a former directory of a new voter's node: a node holds one replica of a group.
+- No change is made unless a majority of the resulting voters is reachable and has caught up.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ def next_step(
     voters = active.voters
     if all(member in active.learners for member in _learners(arriving, voters)):
         for target in (_exchanged(node, wanted, arriving, ready), [*active.voters, *ready]):
-            if 2 * sum(_answers(node, member) for member in target) > len(target):
+            if 2 * sum(_is_in_sync(node, member) for member in target) > len(target):
                 voters = tuple(target)
                 break
     learners = _learners([*arriving, *observers], voters)
@@ -71,18 +72,17 @@ def _exchanged(
     voters that are still needed."""
     voters = node.configuration.voters
     staying = [*[voter for voter in voters if voter in wanted], *ready]
-    coming = [member for member in arriving if member not in ready and node.hears(member)]
-    lacking = max(len(coming), len(wanted) // 2 + 1 - len(staying))
+    missing = len(arriving) - len(ready)
+    if not missing:
+        return staying
     taken = {member.node for member in wanted}
-    leaving = [voter for voter in voters if voter not in wanted and voter.node not in taken]
-    standing_in = [voter for voter in leaving if _answers(node, voter)]
-    return staying + standing_in[: max(0, lacking)]
+    leaving = [voter for voter in voters if voter.node not in taken]
+    leaving.sort(key=lambda voter: not _is_in_sync(node, voter))
+    return staying + leaving[: max(missing, len(leaving) - len(ready))]
 
 
-def _answers(node: Node, member: ReplicaId) -> bool:
-    """True if `member` has acknowledged entries. `hears` alone does not prove that, because a new
-    leader counts every member as heard at first."""
-    return member == node.me or (node.hears(member) and node.progress[member].match > 0)
+def _is_in_sync(node: Node, member: ReplicaId) -> bool:
+    return member == node.me or node.caught_up(member)
 
 
 class Reconfiguration:
@@ -93,9 +93,13 @@ class Reconfiguration:
         reactor: Reactor,
         group: Callable[[], Group],
         on_done: Callable[[], None] = lambda: None,
+        *,
+        is_current: Callable[[], bool] = lambda: True,
     ) -> None:
         """`group()` may raise GroupOffline. `on_done` is called when the voters are the wanted
-        ones."""
+        ones. No step is made unless `is_current()`: a node that replays a log wants, one after the
+        other, all members that the group ever had."""
+        self._is_current = is_current
         self._reactor = reactor
         self._group = group
         self._on_done = on_done
@@ -131,7 +135,7 @@ class Reconfiguration:
             self._on_done()
             return
         step = next_step(node, sorted(self._wanted), sorted(self._observers))
-        if step is not None and step != self._impossible:
+        if step is not None and step != self._impossible and self._is_current():
             self._pause_us = PAUSE_MIN_US
             refusal = group.try_change(step.voters, step.learners)
             if isinstance(refusal, Misconfigured):  # other refusals pass with time

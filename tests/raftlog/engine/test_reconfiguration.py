@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import combinations, product
 from types import SimpleNamespace
 from typing import Any, cast
 
@@ -50,14 +51,20 @@ def leader(voters: str, learners: str = "", *, away: str = "", behind: str = "")
         # one that is away holds up nobody
         (leader("123", "4", away="4"), "1234", None),
         (leader("123", "45", away="4"), "12345", ("1235", "4")),
-        (leader("123", "4", away="4"), "124", ("12", "4")),
         # who is to go stands in for those who are to come
         (leader("123", "456", behind="456"), "456", None),
         (leader("123", "456", behind="56"), "456", ("412", "56")),
-        (leader("123", "456", away="56"), "456", ("41", "56")),
+        (leader("123", "456", away="56"), "456", ("412", "56")),
+        (leader("123", "4", away="4"), "124", None),
+        (leader("123", "4", away="3", behind="4"), "124", None),
+        (leader("123", "4", behind="4"), "4", None),
+        (leader("123", "4"), "4", ("4", "")),
+        (leader("123", "4", away="3"), "124", ("124", "")),
+        (leader("123", "45", behind="25"), "145", ("143", "5")),
         (leader("123", "456"), "456", ("456", "")),
         # never without a majority that answers
         (leader("123", away="3"), "13", None),
+        (leader("123", behind="3"), "13", None),
         (leader("123", away="3"), "12", ("12", "")),
         (leader("123", "4", away="3"), "134", ("134", "")),
         # an old directory of the same node goes first
@@ -99,3 +106,14 @@ def test_one_change_at_a_time() -> None:
     joint = leader("12")
     cast(Any, joint).configuration = Configuration(replicas("12"), replicas("1"))
     assert next_step(joint, replicas("1")) is None
+
+
+def test_no_more_voters_leave_than_enter_before_the_last_step_whoever_is_silent() -> None:
+    def subsets(text: str) -> list[str]:
+        return ["".join(some) for size in range(5) for some in combinations(text, size)]
+
+    for wanted, away, behind in product(subsets("12345")[1:], subsets("2345"), subsets("2345")):
+        new = "".join(sorted(set(wanted) - set("123")))
+        step = next_step(leader("123", new, away=away, behind=behind), replicas(wanted))
+        if step is not None and set(step.voters) != set(replicas(wanted)):
+            assert len(step.voters) >= 3, (wanted, away, behind)
