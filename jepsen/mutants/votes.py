@@ -8,6 +8,8 @@ from jepsen.mutants.table import Patch, mutant
 from raftlog.core import election
 from raftlog.core.node import Node
 from raftlog.core.replica import Replica
+from raftlog.engine.network.identities import Identities
+from raftlog.engine.reachability import Reachability
 from raftlog.types import HardState
 from raftlog.wal.wal import Wal
 
@@ -41,3 +43,27 @@ def forget_term_and_vote(patch: Patch) -> None:
 def vote_for_shorter_logs(patch: Patch) -> None:
     """The vote ignores whether the candidate's log is up to date (Raft paper, section 5.4.1)."""
     patch.setattr(election, "_up_to_date", lambda replica, request: True)
+
+
+@mutant()
+def believe_any_accuser(patch: Patch) -> None:
+    """A node takes itself for an old copy on the word of a peer that it would refuse."""
+    right = Identities.check
+
+    def check(self: Identities, mine: Any, theirs: Any, address: str) -> None:
+        if not self._given_up:
+            self._check_own(mine, theirs)
+        right(self, mine, theirs, address)
+
+    patch.setattr(Identities, "check", check)
+
+
+@mutant()
+def count_on_silent_voters(patch: Patch) -> None:
+    """Campaigns that need the vote of a frozen broker take the room of those that can be won."""
+
+    def reaches_majority(self: Reachability, group: Any) -> bool:
+        voters = group.node.configuration.voters
+        return 2 * sum(map(self.is_up, voters)) > len(voters)
+
+    patch.setattr(Reachability, "reaches_majority", reaches_majority)

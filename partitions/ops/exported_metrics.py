@@ -609,7 +609,7 @@ CLUSTER = Section(
             _G,
             ("cause",),
             "The warnings of `quorate cluster status` that this broker finds: certificate_expires, "
-            "former_address, old_copy, duplicate_node_id and waiting_room_stuck. "
+            "former_address, old_copy, duplicate_node_id, disk_hangs and waiting_room_stuck. "
             "majority_in_one_rack counts partitions and the metadata quorum, on the controller.",
         ),
         Metric("quorate_ready", _G, (), "1 while /readyz returns 200."),

@@ -23,6 +23,7 @@ class Cause(Enum):
     FORMER_ADDRESS = "former_address"
     OLD_COPY = "old_copy"
     TWIN = "duplicate_node_id"
+    DISK = "disk_hangs"
     ROOM = "waiting_room_stuck"
 
 
@@ -59,6 +60,13 @@ def of_addresses(node: int, former: Mapping[int, str]) -> Iterator[HealthWarning
         )
 
 
+def of_disk(node: int, *, hangs: bool) -> Iterator[HealthWarning]:
+    """For a disk whose syncs do not return."""
+    if hangs:
+        text = f"broker {node}: its disk hangs, so it stores nothing; check the volume of log.dirs"
+        yield HealthWarning(Cause.DISK, text)
+
+
 def of_rooms(problems: Iterable[tuple[str, str]]) -> Iterator[HealthWarning]:
     """For the waiting rooms that cannot deliver, by name, with the reasons."""
     for topic, problem in sorted(set(problems))[:ROOMS_MAX]:
@@ -73,6 +81,12 @@ def of_refusals(refusals: Iterable[tuple[int, Refusal]]) -> Iterator[HealthWarni
                 Cause.OLD_COPY,
                 f"broker {node} was started on an old copy of its directory, which counts as a "
                 f"lost disk; format a new one, and run `quorate broker refill {node:d}`",
+            )
+        elif refusal is Refusal.ACCUSER:
+            yield HealthWarning(
+                Cause.OLD_COPY,
+                f"a twin or an old copy of broker {node} was refused in the last minute, which has "
+                "run with copies of other brokers; stop that process, and format nothing",
             )
         else:
             yield HealthWarning(

@@ -14,6 +14,9 @@ A peer that has restarted remembers nothing, so an old copy is not always found.
 
 Of two processes with one node id, the connected one stays while it answers. Both are told.
 
+Copies of several nodes that have run together take the originals for old copies. So a node checks
+its accuser first, and does not believe a process that it refuses. Then neither side marks itself.
+
 Only authenticated hellos may be checked here, because one can end the process.
 """
 
@@ -46,6 +49,8 @@ class Refusal(Enum):
 
     OLD_COPY = "old_copy"
     TWIN = "twin"
+    ACCUSER = "accuser"
+    """It is a twin or an old copy, and takes this node for an old copy."""
 
 
 def is_old_copy(hello: Hello, known: Process | None) -> bool:
@@ -80,6 +85,8 @@ class Identities:
         self._old_copies: set[int] = set()
         self._twins: dict[int, tuple[int, int]] = {}
         """By node: the incarnation of its second process, and the time of its last attempt."""
+        self._accusers: dict[int, tuple[int, int]] = {}
+        """The same for a refused process that has called this one an old copy."""
 
     def attach(
         self, engine: Engine, fs: FileSystem, *, cure: str, end: Callable[[str], None]
@@ -98,19 +105,34 @@ class Identities:
         """Raise PeerFault unless both processes may speak for their nodes."""
         if self._given_up:
             raise PeerFault(self._given_up)
+        self._check_peer(theirs, address, accuses=is_old_copy(mine, theirs.knows))
         self._check_own(mine, theirs)
+
+    def _check_peer(self, theirs: Hello, address: str, *, accuses: bool) -> None:
         node = theirs.replica.node
         known = self._known(node)
         if known is not None and known.directory != theirs.replica.directory:
             known = known._replace(answers=self._is_connected(node))  # no restart looks like this
-        if is_twin(theirs, known):
+        is_second, is_old = is_twin(theirs, known), is_old_copy(theirs, known)
+        if is_second:
             self._tell_first(theirs, address)
+        # A twin does not become credible when the first process stops.
+        was_refused = node in self._accusers and self._accusers[node][0] == theirs.incarnation
+        if accuses and (is_second or is_old or was_refused):
+            assert self._engine is not None
+            self._accusers[node] = theirs.incarnation, self._engine.reactor.now_us()
+            raise PeerFault(
+                f"a process of node {node} takes this directory for an old copy, but is not the "
+                f"node {node} that is known here: a copy of the cluster has run beside the "
+                "original. Stop the copy, and keep the directories of the original"
+            )
+        if is_second:
             raise PeerFault(
                 f"node {node} is connected and answers, and now another process comes as node "
                 f"{node}, with {_which_directory(theirs, known)}: two brokers have the same "
                 "node.id. The first one stays"
             )
-        if is_old_copy(theirs, known):
+        if is_old:
             self._old_copies.add(node)
             raise PeerFault(
                 f"node {node} comes with an old copy of its directory, which lacks what it has "
@@ -135,8 +157,8 @@ class Identities:
         found = [(node, Refusal.OLD_COPY) for node in sorted(self._old_copies)]
         if self._engine is not None:
             since_us = self._engine.reactor.now_us() - TWIN_SHOWN_US
-            twins = [node for node, (_, at_us) in self._twins.items() if at_us > since_us]
-            found += [(node, Refusal.TWIN) for node in sorted(twins)]
+            for refusal, last in (Refusal.TWIN, self._twins), (Refusal.ACCUSER, self._accusers):
+                found += [(node, refusal) for node in sorted(last) if last[node][1] > since_us]
         return found
 
     def _known(self, node: int | None) -> Process | None:

@@ -7,6 +7,7 @@ from random import Random
 import pytest
 from structlog.testing import capture_logs
 
+from jepsen.mutants import MUTANTS
 from jepsen.simulated.mistakes import until
 from partitions.testing import SimCluster
 from raftlog.disk import old_copy
@@ -167,3 +168,43 @@ def test_a_broker_that_no_longer_answers_gives_way_to_its_directory_on_another_m
     moved.find_disk(first.disk)
     moved.start()
     assert cluster.run(until(cluster, lambda: moved.mesh.connected() == [2, 3], 10 * US))
+
+
+def meet(one, other):
+    """A handshake between brokers of two simulations. Returns whether either accepts it."""
+    mine, theirs = one.mesh._hello(0, other.replica), other.mesh._hello(0, one.replica)
+    return any([one.mesh._is_peer(mine, theirs, None), other.mesh._is_peer(theirs, mine, None)])
+
+
+@pytest.mark.parametrize("leftover", ["twin", "old copy"])
+def test_what_is_left_of_a_copy_of_the_cluster_condemns_nobody(leftover):
+    cluster, client, _ = with_topic()
+    drill = SimCluster(2)
+    for node, copy in drill.brokers.items():
+        copy.starts = 100
+        copy.find_disk(cluster.brokers[node].disk.copy(Random(node)))
+    drill.start()
+    wait(drill, 5 * US)
+    real = cluster.brokers[2]
+    if leftover == "twin":
+        assert not meet(real, drill.brokers[1])
+    else:
+        for _ in range(5):
+            cluster.run(client.produce("t", 0, batch(-1, -1)))
+        wait(cluster, US)
+    cluster.brokers[1].kill()
+    wait(cluster, US // 10)
+    assert not meet(real, drill.brokers[1])
+    wait(cluster, US)
+    assert real.running and not real.disk.exists(old_copy.FILE_NAME), "condemned"
+    texts = " ".join(each.text for each in real.broker.warnings())
+    assert "old copy of broker 1 was refused" in texts and "refill" not in texts
+    cluster.start()
+    wait(cluster, 3 * US)
+    assert real.mesh.connected() == [1, 3]
+
+
+def test_a_mutant_that_believes_any_accuser_is_caught(monkeypatch):
+    MUTANTS["believe-any-accuser"].patch(monkeypatch)
+    with pytest.raises(AssertionError, match="condemned"):
+        test_what_is_left_of_a_copy_of_the_cluster_condemns_nobody("twin")
