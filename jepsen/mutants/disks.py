@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import nullcontext, suppress
+from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
 from partitions.broker.watchdog import Watchdog
-from partitions.replicas import manager
+from partitions.replicas import compaction, manager, sweep
+from partitions.replicas.full_disk import DiskGuard
+from partitions.replicas.slow_disk import SlowDisk
 from partitions.storage import reading, segment
 from partitions.storage.readers.pool import ReadPool
 from partitions.storage.syncing import PinnedSegment
 from raftlog.engine.callbacks import GuardedReactor
+from raftlog.engine.network.frames import has_data
 from raftlog.engine.offline import OfflineGroups
 from raftlog.wal import scan
 from raftlog.wal.wal import Wal
@@ -75,3 +79,39 @@ def let_engines_stand(patch: Patch) -> None:
     patch.setattr(GuardedReactor, "guard", swallow)
     patch.setattr(manager, "lacks_room", lambda error: False)
     patch.setattr(Watchdog, "start", lambda self: None)
+
+
+@mutant()
+def count_only_finished_syncs(patch: Patch) -> None:
+    """A sync that never returns is not noticed."""
+    patch.setattr(SlowDisk, "_waiting_us", lambda self, now_us: 0)
+
+
+@mutant()
+def ignore_the_disks_of_others(patch: Patch) -> None:
+    """A broker with a slow disk hands over to brokers whose disks are as slow."""
+    patch.setattr(SlowDisk, "_is_suspect", lambda self, node: False)
+
+
+@mutant()
+def check_followers_once_a_second(patch: Patch) -> None:
+    """What followers and new replicas write does not count until the next look at the disk."""
+
+    def takes_message(self: DiskGuard, message: Any, size: int, *, is_new: bool) -> bool:
+        return not (self.full and has_data(message))
+
+    patch.setattr(DiskGuard, "takes_message", takes_message)
+    patch.setattr(DiskGuard, "takes_replicated", lambda self, size: not self.full)
+
+
+@mutant()
+def keep_the_reserve_from_compactions(patch: Patch) -> None:
+    """A disk that a compacted topic has filled stays full."""
+    patch.setattr(DiskGuard, "is_tight", False)
+
+
+@mutant()
+def end_the_broker_for_one_partition(patch: Patch) -> None:
+    """A duty that meets a fault of one partition's files does not take the replica offline."""
+    for module in compaction, sweep:
+        patch.setattr(module, "offline_if_damaged", nullcontext)

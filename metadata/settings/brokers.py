@@ -491,7 +491,8 @@ LIMITS: tuple[ConfigDef, ...] = (
         Whole(1, INT32),
         "If syncs of the write-ahead log take longer than this on average, for ten seconds, the "
         "broker transfers its leaderships, until they took less than half of it for a minute. If "
-        "more than half of the brokers are slow, none does this.",
+        "more than half of the brokers are slow, none does this. A sync that has not returned "
+        "counts from its start.",
         dynamic=True,
         kafka=False,
     ),

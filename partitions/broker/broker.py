@@ -53,6 +53,7 @@ from partitions.ops.warnings import (
     HealthWarning,
     of_addresses,
     of_certificates,
+    of_disk,
     of_refusals,
     of_rooms,
 )
@@ -168,7 +169,7 @@ class Broker:
         )
         notices = self.leader_notices = LeaderNotices(reactor, rpc, me, image)
         self.slow_disk = SlowDisk(reactor, rpc, engine, self._sync_limit_us, self._drain_if_wanted)
-        self.draining = Draining(reactor, rpc, engine, me)
+        self.draining = Draining(reactor, rpc, engine, me, self.slow_disk.stalls)
         control = self.control = ControlPlane(
             settings=settings,
             properties=properties,
@@ -377,6 +378,7 @@ class Broker:
         node, now_s = self.me.node, self.engine.reactor.wall_ms() / 1000
         return [
             *of_refusals(self.identities.refusals()),
+            *of_disk(node, hangs=self.slow_disk.hangs),
             *of_certificates(node, self.certificates(), now_s),
             *of_addresses(node, self.peers.outdated()),
             *of_rooms(self.rooms.problems()),

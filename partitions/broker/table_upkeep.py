@@ -12,6 +12,7 @@ from functools import partial
 import structlog
 
 from partitions.replicas.manager import ReplicaManager
+from partitions.replicas.offline import offline_if_damaged
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.tables.repair import Repair, repair_of
 from raftlog.boundary import Duty, boundary_of
@@ -85,7 +86,7 @@ class TableUpkeep:
         if error is not None and not isinstance(error, OSError | CorruptLog):
             raise error
         if self._manager.is_steady(replica) and repair.is_current:
-            try:
+            with offline_if_damaged(replica.group_handle):
                 if error is None:
                     repair.apply()
                     self._manager.checkpoint(replica)
@@ -95,7 +96,5 @@ class TableUpkeep:
                     raise error
                 else:
                     log.warning("a damaged index is not rebuilt yet", path=path, reason=str(error))
-            except CorruptLog as damage:
-                replica.group_handle.take_offline(str(damage))
         del self._damaged[path]
         self._repair_next()

@@ -16,11 +16,12 @@ import structlog
 from metadata.input.text import hint
 from metadata.settings import TopicConfig
 from partitions.replicas.manager import ReplicaManager
+from partitions.replicas.offline import offline_if_damaged
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.compaction.adoption import Compactable
 from partitions.storage.compaction.job import Compacted, CompactionJob, Failure
 from raftlog.boundary import boundary_of
-from raftlog.errors import CorruptLog, ReadFailed, WouldBlock
+from raftlog.errors import ReadFailed, WouldBlock
 from raftlog.seams import Reactor
 
 log = structlog.get_logger()
@@ -90,15 +91,16 @@ class CompactedPartition:
         """Share of the bytes that could be compacted which never were."""
         return self.found.dirty_bytes / max(1, self.found.dirty_bytes + self.found.clean_bytes)
 
-    def look(self, now_ms: int) -> None:
+    def look(self, now_ms: int, *, may_roll: bool = True) -> None:
         """Find out what can be compacted, and whether it should be."""
         replica, config = self.replica, self.replica.config
-        if self._wanted_ms < config.compaction_requested_ms <= now_ms:
+        if may_roll and self._wanted_ms < config.compaction_requested_ms <= now_ms:
             self._wanted_ms = config.compaction_requested_ms
             self.failure, self.retry_us, self._is_rewritten = "", 0, False
             replica.log.roll()
             self._wanted_end = replica.log.end
-        replica.log.roll_after(replica.log.config.segment_ms, now_ms)
+        if may_roll:
+            replica.log.roll_after(replica.log.config.segment_ms, now_ms)
         lag_ms = config.min_compaction_lag_ms
         self.found = replica.compactable(now_ms - lag_ms if lag_ms else _ANY_TIME)
         self.is_due = is_wanted(self.found, self.dirty_ratio, config, now_ms)
@@ -148,8 +150,6 @@ class Compactions:
         self.partitions: dict[int, CompactedPartition] = {}
         """Those of compacted topics, by group."""
         self._reactor = reactor
-        self._run = partial(boundary_of(reactor).run, "duty compaction")
-        """Runs the work on one partition. If that fails, the next check tries again."""
         self._compactor = compactor
         self._manager = manager
         self._unseen: list[PartitionReplica] = []
@@ -170,12 +170,24 @@ class Compactions:
         if not is_looking:
             self._look()
 
+    def _run(self, replica: PartitionReplica, step: Callable[..., None], *args: object) -> bool:
+        """Work on one partition. False if that failed: the next check tries again."""
+
+        def work() -> None:
+            with offline_if_damaged(replica.group_handle):
+                step(*args)
+
+        return boundary_of(self._reactor).run("duty compaction", work)
+
+    def _may_roll(self, replica: PartitionReplica) -> bool:
+        return self._manager.is_steady(replica) and self._manager.disk.has_room_to_roll()
+
     def _look(self) -> None:
         """Look at some partitions, and soon at the next ones: thousands would delay clients."""
         now_ms = self._reactor.wall_ms()
         for replica in self._unseen[-LOOK_AT:]:
             if replica.config.compacts and self._is_running(replica):
-                self._run(self._look_at, replica, now_ms)
+                self._run(replica, self._look_at, replica, now_ms)
         del self._unseen[-LOOK_AT:]
         if self._unseen:
             self._reactor.call_at(self._reactor.now_us() + PAUSE_US, self._look)
@@ -189,18 +201,22 @@ class Compactions:
         each = self.partitions.get(replica.group)
         if each is None or each.replica is not replica:
             each = CompactedPartition(replica)
-        each.look(now_ms)
+        each.look(now_ms, may_roll=self._may_roll(replica))
         self._seen[replica.group] = each
 
     def _start(self) -> None:
         while self._due and len(self._at_work) < self.settings.jobs_max:
             each = self._due.pop()
             is_free = self._is_running(each.replica) and each.replica.group not in self._at_work
-            if is_free and each.replica.config.compacts and not self._run(self._begin, each):
+            if (
+                is_free
+                and each.replica.config.compacts
+                and not self._run(each.replica, self._begin, each)
+            ):
                 self._at_work.discard(each.replica.group)
 
     def _begin(self, each: CompactedPartition) -> None:
-        each.look(self._reactor.wall_ms())
+        each.look(self._reactor.wall_ms(), may_roll=self._may_roll(each.replica))
         if each.is_due and each.retry_us <= self._reactor.now_us():
             self._compact(each)
 
@@ -218,9 +234,6 @@ class Compactions:
             self._at_work.add(replica.group)
             error.wait(partial(self._has_read, each))
             return
-        except CorruptLog as error:
-            replica.group_handle.take_offline(str(error))
-            return
         job = CompactionJob(
             directory=replica.log.path,
             sources=sources,
@@ -232,7 +245,7 @@ class Compactions:
             segment_bytes=replica.config.segment_bytes,
             key_map_bytes=settings.key_map_bytes // settings.jobs_max,
             bytes_per_second=settings.bytes_per_second / settings.jobs_max,
-            free_bytes_min=settings.free_bytes_min,
+            free_bytes_min=settings.free_bytes_min // (4 if self._manager.disk.is_tight else 1),
         )
         self._at_work.add(replica.group)
         self._compactor.start(job, partial(self._done, each, job, self._reactor.now_us()))
@@ -256,9 +269,9 @@ class Compactions:
         if not self._is_running(each.replica):
             self._manager.remove_again(each.replica)
         elif isinstance(result, Failure):
-            self._run(self._failed, each, job, result)
+            self._run(each.replica, self._failed, each, job, result)
         else:
-            self._run(self._adopt, each, job, result)
+            self._run(each.replica, self._adopt, each, job, result)
         self._start()
 
     def _adopt(self, each: CompactedPartition, job: CompactionJob, result: Compacted) -> None:

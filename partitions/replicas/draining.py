@@ -14,7 +14,7 @@ partition accepts no writes during its transfer.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 import structlog
 
@@ -48,7 +48,16 @@ over would otherwise do nothing but search."""
 class Draining:
     """The draining state of this broker and of its peers."""
 
-    def __init__(self, reactor: Reactor, rpc: Rpc, engine: Engine, me: ReplicaId) -> None:
+    def __init__(
+        self,
+        reactor: Reactor,
+        rpc: Rpc,
+        engine: Engine,
+        me: ReplicaId,
+        stalls: Callable[[int], bool] = lambda node: False,
+    ) -> None:
+        """`stalls(node)` is true for a broker whose disk would not store a vote in time."""
+        self._stalls = stalls
         self._reactor = reactor
         self._rpc = rpc
         self._engine = engine
@@ -190,12 +199,22 @@ class Draining:
                 load[leader] = load.get(leader, 0) + 1
         return load
 
+    def _electors(self, group: Group) -> Sequence[ReplicaId]:
+        """The voters whose disks work. None if they could not elect one of them: a transfer would
+        only depose a leader that still serves reads."""
+        voters = group.node.configuration.voters
+        working = [voter for voter in voters if not self._stalls(voter.node)]
+        if len(working) == len(voters):
+            return voters
+        serving = [voter for voter in working if self._engine.reachability.serves(voter, group.id)]
+        return serving if 2 * len(serving) > len(voters) else ()
+
     def _successor(self, group: Group) -> ReplicaId | None:
         """The replica to hand over to: among those that can lead, the one that clients reconnect to
         first, then the one with the fewest leaderships, then the first in the assignment."""
         able = [
             voter
-            for voter in group.node.configuration.voters
+            for voter in self._electors(group)
             if voter != self._me and obstacle(self._engine, group, voter, LAG_ENTRIES_MAX) is None
         ]
         now = self._reactor.now_us()

@@ -1,30 +1,44 @@
-"""Refuses writes of clients before the disk is full.
+"""Refuses writes before the disk is full.
 
-A failed write on a full disk ends the process, because it may be partly written. So Produce
-requests are refused below a minimum of free space, and accepted again when there is clearly more.
-Leaders on other brokers do not know about this disk: their appends are accepted down to half of the
-minimum. Below that their groups continue with the other replicas, and this one catches up when
-there is space.
+A failed write on a full disk ends the process, because it may be partly written. So each writer
+stops at its part of a minimum of free space:
 
-Free space is checked every second and every CHECK_BYTES. In between, the size of produced batches
-is subtracted, so that a fast producer cannot exceed the limit unnoticed.
+- at the minimum: clients, imports, and the copying of new replicas;
+- at half of it: followers, and the creation of replicas. Their groups continue with the others;
+- at a quarter: compactions and short snapshots, which free more than they take.
+
+Votes, the metadata and trims are small, and are never refused.
+
+Free space is read every second, and when half of the room that was seen has been taken: an entry
+may grow both the write-ahead log and a segment. Bytes that are not durable yet count as written.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import NamedTuple
 
 import structlog
 
 from partitions.errors import ErrorCode, KafkaError
 from raftlog.boundary import boundary_of
+from raftlog.engine import Engine
+from raftlog.engine.network.frames import has_data
+from raftlog.engine.pacing.write_back import Backlog
+from raftlog.messages import Message, SnapshotChunk
 from raftlog.seams import FileSystem, Reactor
 
 log = structlog.get_logger()
 
 CHECK_US = 1_000_000
 CHECK_BYTES = 32 * 1024 * 1024
+REPLICA_BYTES = 32 * 1024
+"""Enough for the directory and the files of an empty replica, or of a new segment."""
+_TRIM_BYTES_MAX = 4096
+"""An append without records is never refused up to this size."""
+_STEPS = 32
+"""Writes on their way to the disk are counted in steps of this part of the minimum."""
 _CLEARLY_MORE = 8
 """Writes are accepted again at the minimum plus this part of it (hysteresis)."""
 
@@ -59,8 +73,13 @@ class DiskGuard:
         self._free_bytes_min = free_bytes_min
         self._stop_replication = stop_replication
         self._fail = fail
-        self._room_bytes = self._unseen_bytes = 0
-        """Free bytes above the minimum, and bytes until the next check."""
+        self._free_bytes = self._taken_bytes = 0
+        """Free bytes at the last check, and the bytes that were allowed since."""
+        self._pending_bytes = self._step_bytes = 0
+        """Allowed bytes that are not durable yet, and those that do not fill a step."""
+        self._after_durable: Callable[[Callable[[], None]], None] = lambda callback: callback()
+        self._backlog = Backlog()
+        self._checks = 0
         self.full = False
         """Less than half of the minimum is free: entries of other leaders are refused as well."""
         self.low = False
@@ -70,6 +89,10 @@ class DiskGuard:
         self.on_low: Callable[[], None] = lambda: None
         """Called when `low` changed."""
         self.check()
+
+    def attach(self, engine: Engine) -> None:
+        """Take into account what this engine has not written yet."""
+        self._after_durable, self._backlog = engine.after_durable, engine.write_back.backlog
 
     def start(self) -> None:
         """Start to check every second."""
@@ -89,16 +112,67 @@ class DiskGuard:
     def take(self, size: int) -> None:
         """Account for a client's write of `size` bytes; raises KAFKA_STORAGE_ERROR if it must be
         refused."""
-        if size > self._unseen_bytes and not self.low:
-            self.check()
-        if self.low or size > self._room_bytes:
+        if self._backlog.is_stuck and self._backlog.is_behind:
+            raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, f"the disk of {self._directory} hangs")
+        if self.low or not self._allows(size, self._free_bytes_min):
             raise KafkaError(
                 ErrorCode.KAFKA_STORAGE_ERROR,
                 f"the disk of {self._directory} is nearly full: less than "
                 f"{self._free_bytes_min} bytes (log.dirs.free.bytes.min) would stay free",
             )
-        self._room_bytes -= size
-        self._unseen_bytes -= size
+
+    def takes_message(self, message: Message, size: int, *, is_new: bool) -> bool:
+        """Account for a leader's append or chunk; False if it must be dropped. `is_new`: it is for
+        a replica that is being copied to this broker."""
+        half = self._free_bytes_min // 2
+        if not (self.low or is_new) and self._allows(size, half):
+            return True
+        is_whole = type(message) is SnapshotChunk and message.done and not message.cursor
+        if not has_data(message):
+            return size <= _TRIM_BYTES_MAX or self._allows(size, half // 2)
+        if is_new:
+            # The last one passes the minimum, so that the broker reports why the copy stands.
+            return not self.low and self._allows(size, max(half, self._free_bytes_min - size))
+        return self._allows(size, half // 2) if is_whole else self.takes_replicated(size)
+
+    def takes_replicated(self, size: int) -> bool:
+        """Account for a follower's entries, or the files of a replica; False if they must wait."""
+        if not self.full and self._allows(size, self._free_bytes_min // 2):
+            return True
+        if self.low and not self._pending_bytes:
+            self._set_full(True)
+        return False
+
+    def has_room_to_roll(self) -> bool:
+        """May a duty begin a new segment, so that the last one can be compacted or deleted?"""
+        if self.low:
+            self.check()
+        return self._free_bytes - self._taken_bytes >= self._free_bytes_min // 4 + REPLICA_BYTES
+
+    @property
+    def is_tight(self) -> bool:
+        """Is the disk at its minimum, or so close that nothing can be compacted above it?"""
+        return self._free_bytes < self._free_bytes_min + self._free_bytes_min // _CLEARLY_MORE
+
+    def _allows(self, size: int, floor: int) -> bool:
+        """Take `size` bytes, if `floor` bytes stay free."""
+        unseen = self._taken_bytes + size
+        if unseen > CHECK_BYTES or 2 * (unseen + self._pending_bytes) > self._free_bytes - floor:
+            self.check()
+            if size + 2 * self._pending_bytes > self._free_bytes - floor:
+                return False
+        self._taken_bytes += size
+        self._step_bytes += size
+        if self._step_bytes * _STEPS >= self._free_bytes_min:
+            step, self._step_bytes = self._step_bytes, 0
+            self._pending_bytes += step
+            self._after_durable(partial(self._is_durable, step, self._checks))
+        return True
+
+    def _is_durable(self, size: int, checks: int) -> None:
+        self._pending_bytes -= size
+        if checks != self._checks:
+            self._taken_bytes += size  # The last check may have come before the write.
 
     def check(self) -> None:
         """Read the free space from the file system."""
@@ -111,15 +185,17 @@ class DiskGuard:
                 "removed or moved away, or its disk unmounted?"
             )
             return
-        self._room_bytes = free - self._free_bytes_min
-        self._unseen_bytes = min(self._room_bytes, CHECK_BYTES)
+        self._free_bytes, self._taken_bytes = free, 0
+        self._checks += 1
         margin = self._free_bytes_min // _CLEARLY_MORE if self.low else 0
-        low = self._room_bytes < margin
+        low = free < self._free_bytes_min + margin
         if low is not self.low:
             self.low = low
             self._tell(free)
             self.on_low()
-        full = free < (self._free_bytes_min if self.full else self._free_bytes_min // 2)
+        self._set_full(free < (self._free_bytes_min if self.full else self._free_bytes_min // 2))
+
+    def _set_full(self, full: bool) -> None:
         if full is not self.full:
             self.full = full
             self._stop_replication(full)

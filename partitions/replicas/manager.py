@@ -8,6 +8,7 @@ remove replicas.
 
 from __future__ import annotations
 
+import errno
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
@@ -34,7 +35,7 @@ from partitions.replicas.creation import (
 )
 from partitions.replicas.directories import orphans, sync_files
 from partitions.replicas.disk_usage import disk_usage, segments_bytes
-from partitions.replicas.full_disk import DiskGuard, DiskSpace
+from partitions.replicas.full_disk import REPLICA_BYTES, DiskGuard, DiskSpace
 from partitions.replicas.interface import DiskUsage
 from partitions.replicas.min_insync import InsyncGate, with_reachable_minimum
 from partitions.replicas.offline import OfflineReplica, report
@@ -52,12 +53,14 @@ from raftlog.core import members_of
 from raftlog.engine import Engine, Group
 from raftlog.engine.opening import Known
 from raftlog.errors import CorruptLog
+from raftlog.messages import Message
 from raftlog.seams import FileSystem
 from raftlog.types import NO_HARD_STATE, Entry, HardState, ReplicaId
 from raftlog.wal.wal import RecoveredGroup
 
 log = structlog.get_logger()
 
+_NEARLY_FULL = "the disk is nearly full (log.dirs.free.bytes.min)"
 LOG_CONFIGS_KEPT = 256
 """Partitions with the same settings share one object."""
 
@@ -118,8 +121,10 @@ class ReplicaManager:
         self._insync = InsyncGate(reactor, engine.reachability.serves)
         self._settings = settings
         self._guard = DiskGuard(
-            fs, reactor, settings.directory, settings.free_bytes_min, engine.refuse_entries, fail
+            fs, reactor, settings.directory, settings.free_bytes_min, _log_replication, fail
         )
+        self._guard.attach(engine)
+        engine.has_room = self._has_room
         self.preferred = PreferredLeaders(
             engine,
             reactor,
@@ -222,6 +227,16 @@ class ReplicaManager:
     def disk_nearly_full(self) -> bool:
         """Are writes of clients refused because the disk is nearly full?"""
         return self._guard.low
+
+    @property
+    def disk(self) -> DiskGuard:
+        """The guard of the free space."""
+        return self._guard
+
+    def _has_room(self, group: Group, message: Message, size: int) -> bool:
+        replica = self.replicas.get(group.id)
+        has_joined = replica is not None and replica.creation.joined_after is not None
+        return self._guard.takes_message(message, size, is_new=has_joined and group.node.is_learner)
 
     @property
     def files(self) -> FileCache:
@@ -337,6 +352,10 @@ class ReplicaManager:
     def _open(
         self, group: int, creation: Creation, recovered: RecoveredGroup, config: TopicConfig
     ) -> PartitionReplica:
+        if self._guard.low and was_never_written(recovered):
+            self._guard.check()
+            if self._guard.full:
+                raise OSError(errno.ENOSPC, _NEARLY_FULL)
         log_config = self._starting_log_config(creation.topic, config)
         partition_log = creation.open_log(self._fs, group, recovered, log_config, self._files)
         return self._add(creation, partition_log, config)
@@ -443,8 +462,8 @@ class ReplicaManager:
             # log was lost or is new.
             wal.write_round()
             wal.sync_job()()
-        if self._guard.full or self.postponed:  # postponed replicas come first
-            self._postpone(group, wanted, "the disk is nearly full (log.dirs.free.bytes.min)")
+        if self.postponed:  # they come first
+            self._postpone(group, wanted, _NEARLY_FULL)
         else:
             self._create(group, wanted)
 
@@ -477,6 +496,9 @@ class ReplicaManager:
         """Create the replica's files, and start it when its creation is durable; False if there is
         no disk space."""
         creation, config, hard_state = wanted
+        if not self._guard.takes_replicated(REPLICA_BYTES):
+            self._postpone(group, wanted, _NEARLY_FULL)
+            return False
         try:
             partition_log = creation.open_log(
                 self._fs, group, None, self._log_config(config), self._files
@@ -685,6 +707,10 @@ class ReplicaManager:
         replica.release_snapshot()
         if replica.log.has_garbage:
             self._engine.checkpoint(replica.group_handle)
+
+
+def _log_replication(is_stopped: bool) -> None:
+    log.warning("disk too full to replicate" if is_stopped else "disk has room to replicate again")
 
 
 @lru_cache(maxsize=LOG_CONFIGS_KEPT)

@@ -6,12 +6,15 @@ files are kept unchanged; clients get KAFKA_STORAGE_ERROR and find the next lead
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import NamedTuple
 
 import structlog
 
 from partitions.errors import ErrorCode, KafkaError
-from raftlog.errors import ReadFailed
+from raftlog.engine import Group
+from raftlog.errors import CorruptLog, ReadFailed
 
 log = structlog.get_logger()
 
@@ -28,6 +31,16 @@ class OfflineReplica(NamedTuple):
     size_bytes: int
     """Size of its segment files when it went offline."""
     reason: str
+
+
+@contextmanager
+def offline_if_damaged(group: Group) -> Iterator[None]:
+    """Encloses a duty's work on one replica. A fault of its files ends the block, and takes the
+    replica offline. Failed writes and syncs pass, and end the process."""
+    try:
+        yield
+    except CorruptLog as error:
+        group.take_offline(str(error))
 
 
 def report(replica: OfflineReplica, data_directory: str) -> None:

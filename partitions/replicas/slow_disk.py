@@ -5,7 +5,13 @@ because a majority is enough. Every second, the average of the last syncs is com
 (`log.dirs.sync.ms.max`). At most half of the brokers hand over for this reason: if most disks are
 slow, nobody gains.
 
-    notice "slow_disk": null, every second while this broker's disk is slow
+A sync that has not returned counts from its start. After some seconds the disk *stalls*, and its
+broker is not counted on for elections. After ten it *hangs*: the broker drains, until a sync is
+quick again. An idle broker makes a sync for each check while its disk or another one is suspect.
+
+    notice "slow_disk": whether the disk stalls; every second, from the first slow sync on
+
+So when all disks become slow together, each broker knows that before any of them hands over.
 """
 
 from __future__ import annotations
@@ -29,6 +35,9 @@ CHECK_US = 1_000_000
 SLOW_AFTER_US = 10_000_000
 FAST_AFTER_US = 60_000_000
 """How long syncs must be above the limit, and below half of it, until the state changes."""
+STALLS_AFTER_US = SLOW_AFTER_US // 2
+SEGMENTS_GRACE_US = 20_000_000
+"""A sync of segments may have hundreds of megabytes. It counts when writes have waited so long."""
 HEARD_US = 3 * CHECK_US
 """A notice of another broker counts for this long."""
 
@@ -37,19 +46,29 @@ class SyncWatch:
     """Decides whether syncs are slow for long enough to act on it."""
 
     def __init__(self) -> None:
-        self.is_slow = False
+        self.is_slow = self.is_suspect = self.stalls = self.hangs = False
         self.average_us = 0
+        self._overdue_us = 0
+        """The age of the running sync at the last check, if that was above the limit."""
         self._since_us: int | None = None
         """Since when syncs contradict `is_slow`."""
         self._seen = HistogramCounts()
 
-    def check(self, now_us: int, syncs: HistogramCounts, limit_us: int) -> bool:
-        """Look at the syncs since the last call. Without any, nothing changes."""
+    def check(
+        self, now_us: int, syncs: HistogramCounts, limit_us: int, waiting_us: int = 0
+    ) -> bool:
+        """Look at the syncs since the last call, and at the age of the one that is running."""
         number, total = syncs.number - self._seen.number, syncs.total - self._seen.total
         self._seen = syncs
-        if number:
-            self.average_us = total // number
+        is_same_sync = self._overdue_us > 0 and waiting_us >= self._overdue_us + CHECK_US // 2
+        if number and not is_same_sync:
+            self.average_us = max(total // number, self._overdue_us)
             self._judge(now_us, limit_us)
+        self._overdue_us = waiting_us if waiting_us > limit_us else 0
+        worst_us = max(self.average_us, waiting_us)
+        self.is_suspect = self.is_slow or worst_us > limit_us
+        self.stalls = worst_us > max(limit_us, STALLS_AFTER_US)
+        self.hangs = self.stalls and (self.hangs or waiting_us >= SLOW_AFTER_US)
         return self.is_slow
 
     def _judge(self, now_us: int, limit_us: int) -> None:
@@ -91,13 +110,31 @@ class SlowDisk:
         self._watch = SyncWatch()
         self._heard_us: dict[int, int] = {}
         """When other brokers last said that their disk is slow."""
+        self._stalling: dict[int, bool] = {}
+        self._synced_bytes, self._progress_us = 0, reactor.now_us()
+        """The synced bytes of segments, and when they last grew or nobody waited for that."""
         self.hands_over = False
         """Should other brokers lead?"""
         self._duty = Duty(reactor, "slow disk", self._turn)
         rpc.listen(TOPIC, ANYTHING, self._heard)
 
-    def _heard(self, sender: ReplicaId, _: object) -> None:
+    def _heard(self, sender: ReplicaId, stalls: object) -> None:
         self._heard_us[sender.node] = self._reactor.now_us()
+        self._stalling[sender.node] = stalls is True
+
+    def _is_suspect(self, node: int) -> bool:
+        return self._reactor.now_us() - self._heard_us.get(node, -HEARD_US) < HEARD_US
+
+    @property
+    def hangs(self) -> bool:
+        """Has a sync not returned for ten seconds, and none been quick since?"""
+        return self._watch.hangs
+
+    def stalls(self, node: int) -> bool:
+        """Is the disk of this broker, or of a peer, too slow to store a vote?"""
+        if node == self._engine.me.node:
+            return self._watch.stalls
+        return self._stalling.get(node, False) and self._is_suspect(node)
 
     def start(self) -> None:
         """Check now, and then every second."""
@@ -109,16 +146,29 @@ class SlowDisk:
 
     def _check(self) -> None:
         now, connected = self._reactor.now_us(), self._engine.reachability.connected_nodes()
-        is_slow = self._watch.check(now, self._engine.sync_us, self._limit_us())
-        others = sum(now - self._heard_us.get(node, -HEARD_US) < HEARD_US for node in connected)
-        if is_slow:
+        watch, hung, waiting_us = self._watch, self.hangs, self._waiting_us(now)
+        is_slow = watch.check(now, self._engine.sync_us, self._limit_us(), waiting_us)
+        others = sum(map(self._is_suspect, connected))
+        if watch.is_suspect:
             for node in connected:
-                self._rpc.notify(node, TOPIC, None)
-        hands_over = is_slow and may_hand_over(others + 1, len(connected) + 1)
+                self._rpc.notify(node, TOPIC, watch.stalls)
+        if (watch.is_suspect or others) and not waiting_us:
+            self._engine.probe_disk()
+        if watch.hangs is not hung:
+            self._engine.write_back.backlog.set_stuck(watch.hangs)
+            if watch.hangs:
+                log.error("disk hangs", sync_ms=waiting_us // 1000)
+        hands_over = watch.hangs or (is_slow and may_hand_over(others + 1, len(connected) + 1))
         if hands_over is not self.hands_over:
             self.hands_over = hands_over
             event = "disk slow, others should lead" if hands_over else "disk no longer too slow"
-            log.warning(
-                event, sync_ms=self._watch.average_us // 1000, slow_brokers=others + is_slow
-            )
+            sync_ms = max(watch.average_us, waiting_us) // 1000
+            log.warning(event, sync_ms=sync_ms, slow_brokers=others + watch.is_suspect)
             self._changed()
+
+    def _waiting_us(self, now_us: int) -> int:
+        """The segments may be on another disk than the write-ahead log."""
+        write_back = self._engine.write_back
+        if not write_back.backlog.is_behind or write_back.synced_bytes != self._synced_bytes:
+            self._synced_bytes, self._progress_us = write_back.synced_bytes, now_us
+        return max(self._engine.sync_waiting_us, now_us - self._progress_us - SEGMENTS_GRACE_US)

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterable
 
+from partitions.replicas.offline import offline_if_damaged
 from partitions.replicas.replica import PartitionReplica
 from raftlog.boundary import Duty, boundary_of
 from raftlog.seams import Reactor
@@ -44,9 +45,13 @@ class Sweep:
             self._waiting.extend(replicas)
             self._turn()
 
+    def _visit_one(self, replica: PartitionReplica) -> None:
+        with offline_if_damaged(replica.group_handle):
+            self._visit(replica)
+
     def _turn(self) -> None:
         for _ in range(min(REPLICAS_PER_TURN, len(self._waiting))):
-            self._boundary.run(self._place, self._visit, self._waiting.popleft())
+            self._boundary.run(self._place, self._visit_one, self._waiting.popleft())
         if self._waiting:
             self._duty.after(PAUSE_US)
         else:

@@ -9,13 +9,13 @@ first, because retention waits for them.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from functools import partial
 
 import structlog
 
 from partitions.replicas.manager import ReplicaManager
+from partitions.replicas.offline import offline_if_damaged
 from partitions.replicas.replica import PartitionReplica
 from partitions.replicas.sweep import Sweep
 from partitions.storage.segment import BatchFile, Segment
@@ -29,14 +29,6 @@ log = structlog.get_logger()
 PLACE = "duty timestamps"
 PAUSE_US = 1_000
 """Between two steps of a check."""
-
-
-@contextmanager
-def _offline_if_corrupt(replica: PartitionReplica) -> Iterator[None]:
-    try:
-        yield
-    except CorruptLog as error:
-        replica.group_handle.take_offline(str(error))
 
 
 class Times:
@@ -66,7 +58,7 @@ class Times:
         if self._manager.has_leader_clock and replica.is_leader:
             replica.expire_producers(now_ms)
         if replica.log.begins_without_time and replica.group_handle.pause.is_running:
-            with _offline_if_corrupt(replica):
+            if self._manager.disk.has_room_to_roll():
                 replica.log.roll_after(replica.log.config.segment_ms, now_ms)
 
     def _begin(self) -> None:
@@ -113,7 +105,7 @@ class Times:
                 return
             else:
                 assert isinstance(file, Segment)
-                with _offline_if_corrupt(replica):
+                with offline_if_damaged(replica.group_handle):
                     replica.log.save_times(file)
                     self._manager.checkpoint(replica)
                 self._later(self._next)
@@ -142,7 +134,7 @@ class Times:
             if self._next_file(replica) is not check.file:
                 self._later(self._next)
                 return
-            with _offline_if_corrupt(replica), replica.log.files.nowait():
+            with offline_if_damaged(replica.group_handle), replica.log.files.nowait():
                 check.apply()
         except WouldBlock as blocked:
             blocked.wait(partial(self._go_on, self._apply, check))

@@ -267,7 +267,9 @@ class Session:
         if self._bare and self._slots and have:
             self._delayed = True  # the pending answer decides whether a token or a request follows
             return 0, 0
-        is_behind = self._backlog.is_behind and not (self._granted or self._bare or self._abandoned)
+        is_behind = self._backlog.is_behind and not (
+            self._granted or self._bare or self._abandoned or self._backlog.is_stuck
+        )
         head = SIZE_BYTES + HEADER_BYTES_MIN if self._slots or is_behind else SIZE_BYTES
         if have < head:
             return 0, head

@@ -321,6 +321,13 @@ class SimBroker:
         if self.process is not None:
             self.process.latency = latency
 
+    def hang_disk(self) -> None:
+        """No sync ends before `process.release_disk`. The first one is on the storage thread, and
+        the others queue behind it. One that hangs on the loop is like `process.pause`."""
+        assert self.process is not None
+        self.process.hang_disk()
+        self.broker.engine.probe_disk()
+
     def _end(self, how: str) -> VirtualProcess:
         process = self.process
         assert process is not None and process.alive, f"broker {self.node} does not run"

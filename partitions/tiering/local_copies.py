@@ -6,13 +6,13 @@ from itertools import islice, takewhile
 from typing import Final
 
 from partitions.replicas.manager import ReplicaManager
+from partitions.replicas.offline import offline_if_damaged
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.tiering.leader import TierLeader
 from partitions.tiering.scheduler import Job
 from partitions.tiering.scrub import fault_of
 from partitions.tiering.surroundings import Surroundings
-from raftlog.errors import CorruptLog
 
 SEGMENTS_PER_TURN: Final = 256
 
@@ -75,7 +75,5 @@ class LocalCopies:
     def _remove_below(self, offset: int) -> None:
         self.replica.trim_local(offset)
         if self._manager.disk_nearly_full:
-            try:
+            with offline_if_damaged(self.replica.group_handle):
                 self.replica.trim_local_here(offset)
-            except CorruptLog as error:
-                self.replica.group_handle.take_offline(str(error))

@@ -11,6 +11,7 @@ from metadata.cluster.image import MetadataImage, Topic
 from metadata.input.text import hint
 from metadata.settings import TopicConfig
 from partitions.replicas.manager import ReplicaManager
+from partitions.replicas.offline import offline_if_damaged
 from partitions.replicas.replica import PartitionReplica
 from partitions.replicas.tier_state import PartitionTiers
 from partitions.storage.remote.folders import partition_of, partition_prefix, topic_prefix
@@ -22,7 +23,6 @@ from partitions.tiering.local_copies import LocalCopies
 from partitions.tiering.scheduler import Job
 from partitions.tiering.surroundings import Surroundings
 from raftlog.boundary import boundary_of
-from raftlog.errors import CorruptLog
 
 REPLICAS_PER_PASS: Final = 100
 ROLL_BYTES: Final = 8 * 1024 * 1024
@@ -116,17 +116,14 @@ class Tiering:
         if local is None or local.replica is not replica:
             local = self._local[replica.group] = LocalCopies(replica, self._manager, self._around)
         local.leader = self._leader_of(replica, facts) if replica.is_leader else None
-        try:
+        with offline_if_damaged(replica.group_handle):
             self._close_segment(replica)
             local.look()
-        except CorruptLog as error:
-            replica.group_handle.take_offline(str(error))
-            return
-        if local.leader is not None:
-            local.leader.look()
-        replica.release_snapshot()
-        if replica.log.has_garbage:
-            self._manager.checkpoint(replica)
+            if local.leader is not None:
+                local.leader.look()
+            replica.release_snapshot()
+            if replica.log.has_garbage:
+                self._manager.checkpoint(replica)
 
     def _leader_of(self, replica: PartitionReplica, facts: TopicFacts) -> TierLeader:
         leader = self.leaders.get(replica.group)

@@ -9,8 +9,9 @@ The queue begins with the groups in which this replica is to campaign first (`Gr
 latest written at the front. So clients do not wait for the elections of idle partitions. The other
 groups follow as they came: if all replicas took them in the same order, they would split the votes.
 
-Without connections to a majority, a campaign cannot be won. A few such groups campaign anyway; the
-others wait for a connection. Otherwise they would all keep asking, and be answered at once.
+A campaign cannot be won while most voters are disconnected, silent or offline. It then takes no
+room. A few such groups campaign anyway; the others wait until a voter is back. Otherwise they would
+all keep asking, and be answered at once.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from raftlog.types import METADATA_GROUP, Role
 ROOM_MIN, ROOM, ROOM_MAX = 16, 32, 512
 """The limit's lowest, first and highest value."""
 HOPELESS_MAX = 16
-"""Groups that campaign although no majority is connected."""
+"""Groups that campaign although no majority answers."""
 _LAST = 1 - NEVER_US
 
 
@@ -42,6 +43,7 @@ class Campaigns:
         self._begin = begin
         self._reaches_majority = reaches_majority
         self._quick_us = (timing.election_min_us + timing.election_max_us) // 2
+        self._answer_us = timing.heartbeat_us
         self._timeout_us = 2 * timing.election_max_us
         """After this time a campaign no longer counts towards the limit."""
         self.under_way: dict[int, int] = {}
@@ -89,7 +91,7 @@ class Campaigns:
         return False
 
     def reconnected(self) -> list[Group]:
-        """A peer has connected. Returns the groups that waited for that: they have to ask again."""
+        """A voter is back. Returns the groups that waited for that: they have to ask again."""
         self._hopeless.clear()
         groups, self._cut_off = list(self._cut_off.values()), {}
         return groups
@@ -97,8 +99,12 @@ class Campaigns:
     def update(self, group: Group, now_us: int) -> None:
         """A campaigning group's state changed: release its slot if the campaign has ended."""
         node, took_us = group.node, now_us - self.under_way[group.id]
-        if node.role is not Role.FOLLOWER and not node.confirmed and took_us < self._timeout_us:
-            return
+        if node.role is not Role.FOLLOWER and not node.confirmed:
+            if took_us >= self._answer_us and not self._reaches_majority(group):
+                self._release(group, now_us)  # its duration says nothing about the load
+                return
+            if took_us < self._timeout_us:
+                return
         if took_us < self._quick_us:
             self._room = min(self._room + 1, ROOM_MAX)
         elif now_us - self._shrunk_us > self._quick_us:

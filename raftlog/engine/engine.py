@@ -71,6 +71,9 @@ class Engine:
         self.on_leadership: Callable[[Group], None] = lambda group: None
         """Called when a group's role, term or leader changes on this node."""
         self.on_peer_lost: Callable[[ReplicaId], None] = lambda peer: None
+        self.has_room: Callable[[Group, Message, int], bool] | None = None
+        """Decides whether a leader's append or chunk of so many bytes may be written. If not, it
+        is dropped, and sent again. It is not asked for the metadata group."""
         self._fail = fail
         self._failed = self._refusing = False
         self._failure: BaseException | None = None
@@ -129,6 +132,7 @@ class Engine:
             touch=Group.mark_dirty,
             request_flush=self.request_flush,
         )
+        self.links.on_voters_back = self._schedule.peer_connected
         self._offline = OfflineGroups(
             wal=wal,
             reactor=reactor,
@@ -262,6 +266,11 @@ class Engine:
             group.pause.queues_writes or self._snapshot_transfer.must_wait(group, message)
         ):
             return
+        has_room = self.has_room
+        if has_room is not None and group_id != METADATA_GROUP:
+            writes = type(message) is AppendRequest or type(message) is SnapshotChunk
+            if writes and not has_room(group, message, len(frame)):
+                return
         try:
             group.node.receive(self.reactor.now_us(), replica, message)
         except CorruptLog as error:
@@ -571,6 +580,17 @@ class Engine:
     def sync_us(self) -> HistogramCounts:
         """Durations of the write-ahead log's syncs, in microseconds."""
         return self._sync.took_us.statistics()
+
+    @property
+    def sync_waiting_us(self) -> int:
+        """The age of the write-ahead log's sync that has not returned; 0 if there is none."""
+        return self._sync.waiting_us
+
+    def probe_disk(self) -> None:
+        """Write and sync the write-ahead log off the loop, although nothing may need that."""
+        self._sync.distrust()
+        self.after_durable(lambda: None)
+        self.wal.stage_empty_round()
 
     def statistics(self) -> EngineStatistics:
         """Counters as of now."""

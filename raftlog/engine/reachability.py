@@ -121,13 +121,18 @@ class Reachability:
         return 0 if peer is None or peer.replica != replica else peer.proven_us
 
     def reaches_majority(self, group: Group) -> bool:
-        """True if enough of the group's voters are connected to elect a leader."""
+        """True if enough of the group's voters answer, and are in service, to elect a leader."""
         configuration = group.node.configuration
-        return all(
-            2 * sum(map(self.is_up, voters)) > len(voters)
-            for voters in (configuration.voters, configuration.outgoing)
-            if voters
-        )
+        for voters in (configuration.voters, configuration.outgoing):
+            votes = 0
+            for voter in voters:
+                if voter == self._me or (
+                    self.answers(voter) and not self.is_offline(voter, group.id)
+                ):
+                    votes += 1
+            if voters and 2 * votes <= len(voters):
+                return False
+        return True
 
     def best_successor(self, group: Group) -> ReplicaId | None:
         """The connected voter that matches most of the group's log; None if there is none."""

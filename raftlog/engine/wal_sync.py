@@ -57,10 +57,21 @@ class WalSync:
         self._inline = False
         self._written: list[Round] = []
         self._syncing: list[Round] = []
+        self._began_us: int | None = None
         self.rounds = 0
         self.inline = 0
         self.took_us = Histogram()
         """Durations of successful syncs. One sync runs at a time, so there is one writer."""
+
+    @property
+    def waiting_us(self) -> int:
+        """The age of the sync that has not returned; 0 if there is none."""
+        began_us = self._began_us
+        return 0 if began_us is None else self._reactor.now_us() - began_us
+
+    def distrust(self) -> None:
+        """Leave syncs to the thread, until some have been quick again."""
+        self._average_us = max(self._average_us, 2 * self._inline_below_us)
 
     def write(self, readies: list[tuple[Group, int]], callbacks: list[Callable[[], None]]) -> None:
         """Write what is staged. `begin` or `finish` must follow in the same pass."""
@@ -83,6 +94,7 @@ class WalSync:
         """Start the thread's sync of what was written, unless one is running."""
         if self._written and not self._syncing and not self._inline:
             self._take()
+            self._began_us = self._reactor.now_us()
             self._reactor.offload(partial(self._timed, self._wal.sync_job()), self._done)
 
     def finish(self) -> None:
@@ -105,6 +117,7 @@ class WalSync:
     def _timed(self, job: Callable[[], None]) -> None:
         begin = self._reactor.now_us()
         job()
+        self._began_us = None
         took_us = self._reactor.now_us() - begin
         self._average_us = (7 * self._average_us + took_us) // 8
         self.took_us.add(took_us)

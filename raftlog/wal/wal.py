@@ -228,6 +228,10 @@ class Wal:
         state.hard_state = hard_state
         self._stage_hard_state(state)
 
+    def stage_empty_round(self) -> None:
+        """Write the next round even without records, so that its sync shows the disk's speed."""
+        self._owed = True
+
     def stage_truncate(self, group: int, first_index: int) -> None:
         """Truncate the group's log at `first_index`, which is removed too.
 

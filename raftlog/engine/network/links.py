@@ -96,6 +96,8 @@ class Links:
         """By node id, the `durable_round` that it has last reported."""
         self._told_rounds: dict[int, int] = {}
         self.on_twin: Callable[[ReplicaId, bytes], None] = lambda sender, address: None
+        self.on_voters_back: Callable[[], None] = lambda: None
+        """Called when a connected peer answers again, or may have fewer offline groups."""
         self._beat_us = reactor.now_us() + timing.heartbeat_us
         reactor.call_at(self._beat_us, self._beat)
 
@@ -234,7 +236,10 @@ class Links:
             if not peer.up:
                 continue
             was_heard = peer.unheard <= self._reach.unheard_max
+            is_back = spoke and peer.unheard > 0 and not self._reach.answers(peer.replica)
             peer.unheard = 0 if spoke else peer.unheard + 1
+            if is_back:
+                self.on_voters_back()
             self._reach.version += was_heard != (peer.unheard <= self._reach.unheard_max)
             if peer.unheard > self._reach.unheard_max and self._is_cut_off(peer):
                 silent.append(peer.replica.node)
@@ -302,10 +307,13 @@ class Links:
 
     def _peer_offline(self, peer: Peer, body: memoryview) -> None:
         begins, groups = decode_offline(body)
+        has_fewer = begins and not peer.offline.issubset(groups)
         if begins:
             peer.offline.clear()
         peer.offline.update(groups)
         self._reach.version += 1
+        if has_fewer:
+            self.on_voters_back()
 
     # --- groups
 

@@ -38,6 +38,8 @@ class Backlog:
 
     def __init__(self) -> None:
         self.is_behind = False
+        self.is_stuck = False
+        """The disk hangs. While it is also behind, writes are refused instead of waiting."""
         self._watchers: dict[object, Callable[[], None]] = {}
 
     def watch(self, callback: Callable[[], None]) -> Callable[[], object]:
@@ -49,6 +51,15 @@ class Backlog:
     def caught_up(self) -> None:
         """Writes may go on."""
         self.is_behind = False
+        self._wake()
+
+    def set_stuck(self, is_stuck: bool) -> None:
+        """Clients that wait for a disk that hangs would not find their next leader."""
+        self.is_stuck = is_stuck
+        if is_stuck:
+            self._wake()
+
+    def _wake(self) -> None:
         for key in list(self._watchers):
             if (callback := self._watchers.pop(key, None)) is not None:
                 callback()
@@ -85,6 +96,11 @@ class WriteBack:
     def unsynced_bytes(self) -> int:
         """Bytes in the groups' own files that are not synced."""
         return self._written - self._forgotten - self._synced
+
+    @property
+    def synced_bytes(self) -> int:
+        """Bytes in the groups' own files that were synced since the start."""
+        return self._synced
 
     def staged(self, group: Group, ready: Ready) -> None:
         """The Ready's entries, or its chunk of a snapshot, are written in this pass."""

@@ -116,6 +116,8 @@ class Rig:
         self.jobs: list[tuple[CompactionJob, Callable[[Compacted | Failure], None]]] = []
         self.removed: list[FakeReplica] = []
         self.may_compact = True
+        self.disk = SimpleNamespace(is_tight=False, has_room_to_roll=lambda: True)
+        self.is_steady = lambda replica: True
         self.compactions = Compactions(
             self.reactor,
             self,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from random import Random
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -13,6 +14,7 @@ from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.full_disk import CHECK_BYTES, CHECK_US, DiskGuard
 from partitions.testing import SimCluster
 from partitions.testing.client import SimClient
+from raftlog.engine.pacing.write_back import Backlog
 from raftlog.testing.disk import VirtualDisk
 from raftlog.testing.reactor import VirtualReactor
 from tests.partitions.kit import batch_of
@@ -95,6 +97,18 @@ def test_other_leaders_entries_are_taken_down_to_half_the_minimum() -> None:
     assert rig.stops == [True]
     rig.free(MINIMUM)
     assert rig.stops == [True, False]
+
+
+def test_what_waits_for_a_direct_write_counts_although_the_disk_does_not_show_it() -> None:
+    rig, waiting = Rig(2 * MINIMUM), list[Any]()
+    write_back = SimpleNamespace(backlog=Backlog())
+    engine: Any = SimpleNamespace(after_durable=waiting.append, write_back=write_back)
+    rig.guard.attach(engine)
+    taken = sum(100_000 for _ in range(100) if rig.guard.takes_replicated(100_000))
+    assert 0 < taken <= MINIMUM and rig.stops == []
+    for durable in list(waiting):
+        durable()
+    assert rig.guard.takes_replicated(100_000)
 
 
 def test_a_directory_that_is_gone_ends_the_broker_with_a_sentence(

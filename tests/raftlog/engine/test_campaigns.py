@@ -113,3 +113,11 @@ def test_a_group_that_is_removed_makes_room_or_waits_no_more() -> None:
     world.campaigns.forget(groups[-2], 1)
     world.campaigns.forget(groups[0], 1)
     assert world.begun == [*groups[:ROOM], groups[-1]]
+
+
+def test_a_campaign_that_has_become_hopeless_gives_up_its_room() -> None:
+    world = World()
+    groups = world.groups(*range(1, ROOM + 3))
+    world.hopeless = {1}
+    world.campaigns.update(groups[0], TIMING.election_max_us)
+    assert world.begun == groups[:-1]
