@@ -75,7 +75,10 @@ class Membership:
         self._fixed = fixed
         self._random = reactor.random
         self._reconfiguration = Reconfiguration(
-            reactor, lambda: replica.group, is_current=lambda: replica.state.confirmed
+            reactor,
+            lambda: replica.group,
+            is_current=lambda: replica.state.confirmed,
+            is_move=False,
         )
         self._seen: tuple[tuple[Listed, ...], Configuration, bool] = ((), EMPTY, False)
         self._voters: tuple[ReplicaId, ...] = ()

@@ -30,20 +30,29 @@ PAUSE_MAX_US: Final = 1_000_000
 
 
 def next_step(
-    node: Node, wanted: Collection[ReplicaId], observers: Collection[ReplicaId] = ()
+    node: Node,
+    wanted: Collection[ReplicaId],
+    observers: Collection[ReplicaId] = (),
+    *,
+    is_move: bool = True,
 ) -> Configuration | None:
     """The next configuration to propose to the leader `node`; None if it must wait or is done.
 
-    `wanted` are the voters, `observers` the members that do not get a vote.
+    `wanted` are the voters, `observers` the members that do not get a vote. Without `is_move`,
+    members are added and removed one by one, as in etcd: a removal does not wait for a newcomer
+    that is silent, if the others are a majority of `wanted`.
     """
     active = node.configuration
     if active.outgoing or node.configuration_index > node.commit:
         return None
     arriving = [member for member in wanted if member not in active.voters]
     ready = [member for member in arriving if member in active.learners and node.caught_up(member)]
+    awaited = arriving
+    if not is_move and 2 * (len(arriving) - len(ready)) < len(wanted):
+        awaited = [member for member in arriving if node.hears(member)]
     voters = active.voters
     if all(member in active.learners for member in _learners(arriving, voters)):
-        for target in (_exchanged(node, wanted, arriving, ready), [*active.voters, *ready]):
+        for target in (_exchanged(node, wanted, awaited, ready), [*active.voters, *ready]):
             if 2 * sum(_is_in_sync(node, member) for member in target) > len(target):
                 voters = tuple(target)
                 break
@@ -95,10 +104,12 @@ class Reconfiguration:
         on_done: Callable[[], None] = lambda: None,
         *,
         is_current: Callable[[], bool] = lambda: True,
+        is_move: bool = True,
     ) -> None:
         """`group()` may raise GroupOffline. `on_done` is called when the voters are the wanted
         ones. No step is made unless `is_current()`: a node that replays a log wants, one after the
-        other, all members that the group ever had."""
+        other, all members that the group ever had. For `is_move`, see `next_step`."""
+        self._is_move = is_move
         self._is_current = is_current
         self._reactor = reactor
         self._group = group
@@ -134,7 +145,7 @@ class Reconfiguration:
         if self._is_there(node):
             self._on_done()
             return
-        step = next_step(node, sorted(self._wanted), sorted(self._observers))
+        step = next_step(node, sorted(self._wanted), sorted(self._observers), is_move=self._is_move)
         if step is not None and step != self._impossible and self._is_current():
             self._pause_us = PAUSE_MIN_US
             refusal = group.try_change(step.voters, step.learners)
