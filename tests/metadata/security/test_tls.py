@@ -189,7 +189,7 @@ async def test_etcds_api_has_the_members_tls(tmp_path: Path, certificates: Certi
     [
         ({"cert_file": ""}, "give cert_file"),
         ({"key_file": ""}, "cert_file: it needs a private key"),
-        ({"key_file": "missing.key"}, "key_file: cannot read missing.key"),
+        ({"key_file": "missing.key"}, "key_file: cannot read .*missing.key"),
         ({"trusted_ca_file": ""}, "give trusted_ca_file"),
     ],
 )
