@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from metadata.cluster.internal_topics import (
+from metadata.input.text import shell_word
+from metadata.settings.internal_topics import (
     CONSUMER_OFFSETS,
     INTERNAL_TOPICS,
     SHARE_GROUP_STATE,
     TRANSACTION_STATE,
 )
-from metadata.input.text import shell_word
 from partitions.errors import ErrorCode, KafkaError
 
 __all__ = [

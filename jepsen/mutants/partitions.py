@@ -21,8 +21,9 @@ def ack_before_quorum(patch: Patch) -> None:
     """acks=all is answered as soon as the leader has appended the records."""
     append = PartitionReplica.append
 
-    def hasty(self: PartitionReplica, batch: Any, header: Any, *, acks: int, on_done: Any) -> Any:
-        outcome = append(self, batch, header, acks=1, on_done=on_done)
+    def hasty(self: PartitionReplica, batch: Any, header: Any, *, on_done: Any, **how: Any) -> Any:
+        how["acks"] = 1
+        outcome = append(self, batch, header, on_done=on_done, **how)
         assert isinstance(outcome, AppendOutcome)
         self._reactor.call_soon(lambda: on_done(outcome))
 

@@ -52,5 +52,5 @@ class LoggedSettings:
         config = self._topics.get(name)
         if config is None:
             own = self._image.topic_config(name)
-            config = self._topics[name] = topic_config(own, self._broker.layers())
+            config = self._topics[name] = topic_config(own, self._broker.layers(), name)
         return config

@@ -17,7 +17,7 @@ Rules:
 - A topic's setting has a broker's setting as its default; the two are one ConfigDef.
 - Pure: the caller reads the file and the environment, and hands over text.
 
-Start reading at `definition`, then `table`.
+Start reading at `definition`, then `table`. `kinds` has the kinds and states of topics.
 """
 
 from __future__ import annotations

@@ -305,6 +305,7 @@ LISTENERS: tuple[ConfigDef, ...] = (
         "to `store.etcd.listener`; if that is on all interfaces, with the host that other brokers "
         "connect to.",
         kafka=False,
+        side_effects=True,
     ),
     ConfigDef(
         "store.secret",
@@ -697,6 +698,7 @@ LIVENESS: tuple[ConfigDef, ...] = (
         "sets it for one broker, `--undo` unsets it.",
         dynamic=True,
         kafka=False,
+        side_effects=True,
     ),
     ConfigDef(
         "broker.heartbeat.interval.ms",

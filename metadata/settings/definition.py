@@ -271,6 +271,13 @@ class ConfigDef:
     """The broker reads it. False: without effect, or not implemented yet."""
     hides_refused: bool = False
     """A refused value may hold a secret, as a URL with a password does: it is not repeated."""
+    copied: bool = True
+    """Restores and mirrors give it to a copy. They do not if it records a topic's own past."""
+    side_effects: bool = False
+    """It makes a cluster reach out, or move or remove something. Copies get it only on request."""
+    read_only: bool = False
+    """Our own code sets it on a topic. DescribeConfigs says so, which keeps other tools from
+    copying it, and a request that replaces all settings keeps it."""
 
     @property
     def broker_name(self) -> str:

@@ -44,6 +44,8 @@ DELAYS: Final[tuple[ConfigDef, ...]] = (
         "is set, so another topic that gets the same name later receives nothing.",
         dynamic=True,
         kafka=False,
+        copied=False,
+        read_only=True,
     ),
     ConfigDef(
         DELAY_TARGET,

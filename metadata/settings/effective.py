@@ -8,7 +8,7 @@ defaults.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, replace
 from enum import IntEnum
 from functools import lru_cache
 from math import inf
@@ -16,6 +16,8 @@ from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from metadata.settings.definition import ConfigDef, ConfigValue
+from metadata.settings.internal_topics import is_internal
+from metadata.settings.kinds import TopicKind, TopicState, kind_of, state_of
 from metadata.settings.security import LISTENER_PREFIX
 from metadata.settings.table import (
     BROKER_CONFIGS,
@@ -175,6 +177,9 @@ def broker_value(name: str, layers: BrokerLayers) -> ConfigValue:
 class TopicConfig:
     """A topic's settings in force, typed, for code that acts on them. Units as in the names."""
 
+    kind: TopicKind
+    state: TopicState
+    """The kind and the state are derived. Each of the other fields is a setting."""
     cleanup_policy: str
     """"compact", "delete", "compact,delete", or empty."""
     compaction_requested_ms: int
@@ -190,14 +195,12 @@ class TopicConfig:
     delay_max_ms: int
     delay_target_id: str
     delay_target_topic: str
-    """Not empty in a waiting room."""
     delete_retention_ms: int
     errors_deadletterqueue_group_enable: bool
     """May share groups write dead letters here?"""
     follower_replication_throttled_replicas: frozenset[str]
     """Like "0:3", partition and broker; or "*". Empty: all."""
     import_source: str
-    """Not empty while the topic is being filled with the batches of another log."""
     index_interval_bytes: int
     leader_replication_throttled_replicas: frozenset[str]
     local_retention_bytes: int
@@ -249,26 +252,30 @@ class TopicConfig:
         return self.retention_ms if local == AS_RETENTION else local
 
 
-_ATTRIBUTES = {field.name: field.name.replace("_", ".") for field in fields(TopicConfig)}
+_ATTRIBUTES = {name.replace(".", "_"): name for name in TOPIC_CONFIGS}
 
 
-def topic_config(overrides: Mapping[str, str], layers: BrokerLayers) -> TopicConfig:
-    """The settings in force for a topic whose own configuration is `overrides`. Thousands of
-    partitions share one object."""
-    return _topic_config(*[frozenset(given.items()) for given in (overrides, *layers)])
+def topic_config(
+    overrides: Mapping[str, str], layers: BrokerLayers, topic: str = ""
+) -> TopicConfig:
+    """The settings in force for a topic whose own configuration is `overrides`. Its name tells
+    whether it is internal. Thousands of partitions share one object."""
+    texts = [frozenset(given.items()) for given in (overrides, *layers)]
+    return _topic_config(topic if is_internal(topic) else "", *texts)
 
 
 @lru_cache(maxsize=TOPIC_CONFIGS_KEPT)
-def _topic_config(overrides: Texts, *layers: Texts) -> TopicConfig:
+def _topic_config(topic: str, overrides: Texts, *layers: Texts) -> TopicConfig:
     own, others = dict(overrides), BrokerLayers(*map(dict, layers))
     values: dict[str, Any] = {
         attribute: _in_force(TOPIC_CONFIGS[name], own, others)
         for attribute, name in _ATTRIBUTES.items()
     }
-    never_compacts = values["remote_storage_enable"] or values["delay_target_topic"]
+    kind, state = kind_of(topic, own), state_of(own)
+    never_compacts = values["remote_storage_enable"] or not kind.can_be_compacted
     if never_compacts and values["cleanup_policy"]:
         values["cleanup_policy"] = "delete"  # also if the brokers' default has changed since
-    return TopicConfig(**values)
+    return TopicConfig(kind, state, **values)
 
 
 def _in_force(d: ConfigDef, overrides: Mapping[str, str], layers: BrokerLayers) -> ConfigValue:
@@ -280,15 +287,11 @@ def _in_force(d: ConfigDef, overrides: Mapping[str, str], layers: BrokerLayers) 
     return d.default_value()
 
 
-_OF_ITS_ORIGIN = ("remote.log.restore.", "import.source", "delay.target.id")
-"""Tools that copy the settings of topics leave out those that are read-only."""
-
-
 def _topic_entry(name: str, overrides: Mapping[str, str], layers: BrokerLayers) -> ConfigEntry:
     definition = every_topic_config()[name]
     own = Synonym(name, definition.shown(overrides[name]), ConfigSource.DYNAMIC_TOPIC)
     synonyms = [own, *_broker_synonyms(definition, layers)]
-    return _entry(name, definition, synonyms, read_only=name.startswith(_OF_ITS_ORIGIN))
+    return _entry(name, definition, synonyms, read_only=definition.read_only)
 
 
 def _entry(name: str, d: ConfigDef, synonyms: list[Synonym], read_only: bool) -> ConfigEntry:

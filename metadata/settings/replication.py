@@ -47,6 +47,7 @@ REPLICATION: tuple[ConfigDef, ...] = (
         "are complete are never throttled. It has to be more than what is written to the "
         "partitions meanwhile, or the replicas never catch up.",
         dynamic=True,
+        side_effects=True,
     ),
     ConfigDef(
         "follower.replication.throttled.replicas",
@@ -57,6 +58,7 @@ REPLICATION: tuple[ConfigDef, ...] = (
         "New replicas that `follower.replication.throttled.rate` applies to. Empty or `*`: all.",
         dynamic=True,
         kafka_note=_NOTE,
+        side_effects=True,
     ),
     ConfigDef(
         "leader.replication.throttled.rate",
@@ -66,6 +68,7 @@ REPLICATION: tuple[ConfigDef, ...] = (
         Whole(1, INT64),
         "Bytes per second that this broker sends to new replicas on other brokers, all together.",
         dynamic=True,
+        side_effects=True,
     ),
     ConfigDef(
         "leader.replication.throttled.replicas",
@@ -76,5 +79,6 @@ REPLICATION: tuple[ConfigDef, ...] = (
         "Leaders that `leader.replication.throttled.rate` applies to. Empty or `*`: all.",
         dynamic=True,
         kafka_note=_NOTE,
+        side_effects=True,
     ),
 )

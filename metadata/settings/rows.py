@@ -43,6 +43,7 @@ class Row(NamedTuple):
     scope: Scope = Scope.BROKER
     """The scope, when `broker` is not given."""
     dynamic: bool = False
+    side_effects: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,6 +96,7 @@ def _definition(row: Row, rule: Rule, documentation: str) -> ConfigDef:
         dynamic=row.dynamic or row.broker is not None or row.scope is Scope.TOPIC,
         synonym=row.broker,
         effect=False,
+        side_effects=row.side_effects,
     )
 
 

@@ -79,6 +79,7 @@ def _setting(
     kafka_note: str = "",
     *,
     kafka: bool = True,
+    side_effects: bool = False,
 ) -> ConfigDef:
     return ConfigDef(
         name,
@@ -89,6 +90,7 @@ def _setting(
         documentation,
         kafka_note=kafka_note,
         kafka=kafka,
+        side_effects=side_effects,
     )
 
 
@@ -265,6 +267,7 @@ LDAP: Final = (
         "The LDAP server that checks the passwords of PLAIN. Users in `sasl.jaas.config` have no "
         "effect then.",
         kafka=False,
+        side_effects=True,
     ),
     _setting(
         "sasl.plain.ldap.dn",
@@ -340,6 +343,7 @@ OAUTH: Final = (
             "a URL that begins with https:// or file:///",
         ),
         "Where the issuer of tokens publishes its keys (JWKS). OAUTHBEARER needs it.",
+        side_effects=True,
     ),
     _setting(
         "sasl.oauthbearer.jwks.endpoint.refresh.ms",

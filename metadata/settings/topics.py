@@ -18,6 +18,7 @@ from metadata.settings.definition import (
     Whole,
 )
 
+IMPORT_SOURCE = "import.source"
 INT32 = 2**31 - 1
 INT64 = 2**63 - 1
 SEGMENT_BYTES_MIN = 1024
@@ -54,6 +55,7 @@ TOPICS: tuple[ConfigDef, ...] = (
         "`min.cleanable.dirty.ratio`. `min.compaction.lag.ms` still applies.",
         dynamic=True,
         kafka=False,
+        copied=False,
     ),
     ConfigDef(
         "compression.type",
@@ -112,7 +114,7 @@ TOPICS: tuple[ConfigDef, ...] = (
         synonym="log.cleaner.delete.retention.ms",
     ),
     ConfigDef(
-        "import.source",
+        IMPORT_SOURCE,
         ConfigType.STRING,
         "",
         Scope.TOPIC,
@@ -122,6 +124,8 @@ TOPICS: tuple[ConfigDef, ...] = (
         "given when the topic is created. Removing it opens the topic for good.",
         dynamic=True,
         kafka=False,
+        copied=False,
+        read_only=True,
     ),
     ConfigDef(
         "index.interval.bytes",

@@ -108,7 +108,7 @@ HARMLESS: Mapping[str, tuple[Row, ...]] = {
             CLASS,
             "org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever",
         ),
-        Row("sasl.oauthbearer.token.endpoint.url", STRING, None),
+        Row("sasl.oauthbearer.token.endpoint.url", STRING, None, side_effects=True),
     ),
     "Java classes cannot be loaded": (
         Row("group.streams.topology.description.plugin.class", CLASS, None),

@@ -12,6 +12,7 @@ from contextlib import AbstractContextManager
 from typing import NamedTuple, Protocol
 
 from metadata.settings import TopicConfig
+from metadata.settings.kinds import Writer
 from partitions.errors import ErrorCode
 from partitions.records import BatchHeader
 from partitions.storage import AbortedTransaction, TransactionEnd
@@ -101,7 +102,7 @@ class WaitingRoom(Protocol):
     """What the replica of a waiting room has in addition (`partitions.delays`)."""
 
     def stamp(self, batch: memoryview) -> int:
-        """Write the leader's clock into a new batch, and return it. Raises KafkaError."""
+        """Write the leader's clock into a new batch, and return it."""
 
     def kept_from(self) -> int:
         """Retention must not remove this offset or later ones."""
@@ -184,6 +185,7 @@ class Replica(Protocol):
         *,
         acks: int,
         on_done: Callable[[AppendOutcome], None],
+        writer: Writer = Writer.PRODUCER,
     ) -> AppendOutcome | None:
         """Stamp and append one validated batch.
 
@@ -268,6 +270,9 @@ class Replica(Protocol):
         NO_EPOCH if it is unknown."""
 
     room: WaitingRoom | None
+
+    def close_for(self, duration_us: int) -> None:
+        """Refuse batches for this time, or until the topic is a waiting room."""
 
     def append_delivered(self, batch: memoryview, on_done: Callable[[AppendOutcome], None]) -> int:
         """Append a waiting room's batch, unless the log has this step or a later one. Returns the

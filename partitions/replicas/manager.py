@@ -23,6 +23,7 @@ from metadata.cluster.image import ImageDelta, MetadataImage, Partition, Topic
 from metadata.cluster.records import ResourceType
 from metadata.quorum.groups import STATE_DIRECTORIES
 from metadata.settings import BrokerLayers, TopicConfig, topic_config
+from metadata.settings.kinds import WAITING_ROOM
 from metadata.settings.tiering import restored_offsets
 from partitions.replicas.catch_up import CatchUp, CatchUpSettings
 from partitions.replicas.creation import (
@@ -559,7 +560,7 @@ class ReplicaManager:
 
     def _open_room(self, replica: PartitionReplica) -> None:
         """An outdated image may have a former target, or a former room of the same name."""
-        if replica.config.delay_target_topic and self._was_current:
+        if replica.config.kind is WAITING_ROOM and self._was_current:
             self.on_room(replica)
 
     def _remove(self, group: int) -> None:
@@ -630,16 +631,16 @@ class ReplicaManager:
                 continue
             replica.log.config = log_config
             if replica.config != config:
-                replica.config = config
+                replica.configure(config)
                 if partition.group in self._engine.groups:
                     self.catch_up.limit(replica.group_handle, replica.partition, config)
-            if config.delay_target_topic and partition.group in self._engine.groups:
+            if partition.group in self._engine.groups:
                 self._open_room(replica)
 
     # --- helpers
 
     def _config(self, image: MetadataImage, topic: str) -> TopicConfig:
-        config = topic_config(image.topic_config(topic), self._layers())
+        config = topic_config(image.topic_config(topic), self._layers(), topic)
         return with_reachable_minimum(config, image.topic(topic))
 
     def _log_config(self, config: TopicConfig) -> LogConfig:
@@ -698,8 +699,8 @@ class ReplicaManager:
             return
         if replica.is_leader or self._guard.full:
             target = replica.log.retention_target(self._reactor.wall_ms(), replica.high_watermark)
-            if target is not None and replica.config.delay_target_topic:
-                target = min(target, 0 if replica.room is None else replica.room.kept_from())
+            if target is not None:
+                target = min(target, replica.kept_from())
             if target is not None and target > replica.log_start_offset:
                 replica.trim_to(target)
                 if self._guard.full:
@@ -717,12 +718,11 @@ def _log_replication(is_stopped: bool) -> None:
 def _log_config(
     config: TopicConfig, producer_expiration_ms: int, segment_bytes_max: int
 ) -> LogConfig:
-    deletes = config.deletes and not config.import_source
     return LogConfig(
         segment_bytes=min(config.segment_bytes, segment_bytes_max),
         segment_ms=_segment_ms(config),
-        retention_ms=config.retention_ms if deletes else -1,
-        retention_bytes=config.retention_bytes if deletes else -1,
+        retention_ms=config.retention_ms if config.deletes else -1,
+        retention_bytes=config.retention_bytes if config.deletes else -1,
         index_interval_bytes=max(1, config.index_interval_bytes),
         max_message_bytes=config.max_message_bytes,
         producer_expiration_ms=producer_expiration_ms,

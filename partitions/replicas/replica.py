@@ -13,6 +13,16 @@ from contextlib import AbstractContextManager, suppress
 from functools import partial
 
 from metadata.settings import TopicConfig
+from metadata.settings.kinds import (
+    CLOSING,
+    OPEN,
+    OPENING,
+    RESTORING,
+    WAITING_ROOM,
+    Retention,
+    TopicState,
+    Writer,
+)
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import (
     HEADER_BYTES,
@@ -24,6 +34,7 @@ from partitions.records import (
     set_append_time,
     stamp,
 )
+from partitions.replicas.admission import check_writer
 from partitions.replicas.creation import Creation
 from partitions.replicas.full_disk import DiskGuard
 from partitions.replicas.interface import (
@@ -91,6 +102,8 @@ class PartitionReplica:
         "topic_id",
         "traffic",
         "uploads",
+        "_admitted",
+        "_closed_until_us",
         "_failed",
         "_guard",
         "_insync",
@@ -125,6 +138,9 @@ class PartitionReplica:
         self.traffic = Traffic()
         self.room: WaitingRoom | None = None
         self.group_handle: Group
+        self._admitted: tuple[Writer, ...] = ()
+        """These writers need no look at the table until the settings or the state change."""
+        self._closed_until_us = 0
         self._reactor = reactor
         self._insync = insync
         self._guard = guard
@@ -180,21 +196,63 @@ class PartitionReplica:
         """The next offset to be assigned."""
         return self.group_handle.node.next_offset
 
-    # --- writing
+    # --- the kind and the state
 
-    def append(
-        self, batch: memoryview, header: BatchHeader, *, acks: int, on_done: OnAppend
-    ) -> AppendOutcome | None:
-        self._check_leader()
-        if self.config.import_source:
-            raise self._being_filled()
-        if self.config.delay_target_topic and self.room is None:
-            raise self._room_not_open()
-        # With only one replica, clients may read a record as soon as it is acknowledged.
-        waits = acks == -1 or (acks == 1 and has_one_voter(self.group_handle))
+    def configure(self, config: TopicConfig) -> None:
+        """Apply the topic's changed settings."""
+        self.config, self._admitted = config, ()
+
+    def close_for(self, duration_us: int) -> None:
+        self._closed_until_us, self._admitted = self._reactor.now_us() + duration_us, ()
+
+    @property
+    def state(self) -> TopicState:
+        """The topic's state, unless this replica knows better."""
+        if self.room is None:
+            if self.config.kind is WAITING_ROOM:
+                return OPENING
+            if self._closed_until_us and self._reactor.now_us() < self._closed_until_us:
+                return CLOSING
+        state = self.config.state
+        return OPEN if state is RESTORING and not self.log.is_restoring else state
+
+    def kept_from(self) -> int:
+        """Retention must not remove this offset or later ones."""
+        rules = self.config.kind.retention, self.state.retention
+        if Retention.NOTHING in rules:
+            return 0
+        if Retention.NO_WAITING_RECORD in rules and self.room is not None:
+            return self.room.kept_from()
+        return self.end_offset
+
+    def _admit(self, writer: Writer, acks: int = -1) -> int:
+        """Every batch passes here. Returns on how many replicas it has to be before it is
+        acknowledged, or raises KafkaError."""
+        if not self.is_leader or writer not in self._admitted:
+            self._check_leader()
+            state = self.state
+            check_writer(self.topic, self.config.kind, state, writer)
+            if state is OPEN:
+                self._admitted += (writer,)
         wanted = self.config.min_insync_replicas if acks == -1 else 1
         if wanted > 1:
             self._insync.check(self.group_handle, wanted)
+        return wanted
+
+    # --- writing
+
+    def append(
+        self,
+        batch: memoryview,
+        header: BatchHeader,
+        *,
+        acks: int,
+        on_done: OnAppend,
+        writer: Writer = Writer.PRODUCER,
+    ) -> AppendOutcome | None:
+        wanted = self._admit(writer, acks)
+        # With only one replica, clients may read a record as soon as it is acknowledged.
+        waits = acks == -1 or (acks == 1 and has_one_voter(self.group_handle))
         if header.producer_id >= 0:
             duplicate = self._check_sequence(header)
             if duplicate is not None:
@@ -208,18 +266,6 @@ class PartitionReplica:
         self.traffic.came(header.last_offset_delta + 1, len(batch))
         return None if waits else outcome
 
-    def _being_filled(self) -> KafkaError:
-        return KafkaError(
-            ErrorCode.POLICY_VIOLATION,
-            f"{self.topic} is being filled from a backup or another cluster, and takes no "
-            "producers until the restore ends or `quorate mirror promote` opens it",
-        )
-
-    def _room_not_open(self) -> KafkaError:
-        """A batch without the leader's stamp would be due at the wrong time."""
-        text = f"this node takes no records for {self.topic} until its metadata is up to date"
-        return KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, text)
-
     def _set_time(self, batch: memoryview) -> int:
         if self.room is not None:
             return self.room.stamp(batch)
@@ -228,14 +274,7 @@ class PartitionReplica:
         return now_ms
 
     def append_delivered(self, batch: memoryview, on_done: OnAppend) -> int:
-        self._check_leader()
-        if self.config.import_source:
-            raise self._being_filled()
-        if self.config.delay_target_topic and self.room is None:
-            raise self._room_not_open()
-        wanted = self.config.min_insync_replicas
-        if wanted > 1:
-            self._insync.check(self.group_handle, wanted)
+        wanted = self._admit(Writer.DELIVERY)
         header = parse_header(batch)
         step = step_of(header.producer_epoch, header.base_sequence)
         mark = self.log.producers.delivered(header.producer_id)
@@ -259,10 +298,7 @@ class PartitionReplica:
         self._propose(EntryKind.CONTROL, 0, encode_note(Note(kind, data)), done)
 
     def append_imported(self, batches: Sequence[bytearray], on_done: OnAppend) -> None:
-        self._check_leader()
-        wanted = self.config.min_insync_replicas
-        if wanted > 1:
-            self._insync.check(self.group_handle, wanted)
+        wanted = self._admit(Writer.COPIER)
         for batch in batches:
             header = parse_header(batch)
             self._guard.take(len(batch))
@@ -293,12 +329,8 @@ class PartitionReplica:
         return outcome
 
     def end_transaction(self, end: TransactionEnd, on_done: OnAppend) -> None:
-        self._check_leader()
-        wanted = self.config.min_insync_replicas
-        if wanted > 1:
-            self._insync.check(self.group_handle, wanted)
-        # While a topic is being filled, a marker would end nothing, and take a record's offset.
-        if self.config.import_source or not self.log.producers.check_end(end):
+        wanted = self._admit(Writer.MARKER)
+        if not self.config.state.writes_markers or not self.log.producers.check_end(end):
             outcome = AppendOutcome(ErrorCode.NONE, NO_OFFSET, NO_TIMESTAMP, NO_OFFSET)
             self._answer_when_committed(
                 self.last_batch_of(end.producer_id) + 1, wanted, outcome, on_done

@@ -161,14 +161,13 @@ def _names(given: tuple[str, ...]) -> dict[str, str | None]:
 def _settings(given: tuple[tuple[str, str], ...]) -> dict[str, str]:
     from metadata.settings import topic_definition
     from metadata.settings.errors import InvalidConfig
-    from partitions.copy.cluster.settings import OF_THE_PAST
 
     settings = {}
     for key, text in given:
-        if key in OF_THE_PAST:
-            raise Invalid(f"{key} cannot be given to a restored topic")
         try:
             definition = topic_definition(key)
+            if not definition.copied:
+                raise Invalid(f"{key} cannot be given to a restored topic")
             settings[key] = definition.plain(text)
             definition.parse(settings[key])
         except InvalidConfig as error:

@@ -27,6 +27,7 @@ from metadata.settings.tiering import (
 from partitions import wire
 from partitions.client import ALL_ERRORS, ANY, Client, ClientError, TopicPartition, configs, topics
 from partitions.client.configs import ResourceType
+from partitions.copy.cluster.settings import follows_source
 from partitions.errors import ErrorCode
 
 RETENTION: Final = "retention.ms"
@@ -35,11 +36,6 @@ POLL_S: Final = 0.25
 PROGRESS_S: Final = 5.0
 PROBLEM_S: Final = 20.0
 """The command gives up when a problem has stopped all progress for this time."""
-_OF_THE_SOURCE: Final = (
-    *(RESTORE_FROM, RESTORE_INTO, RESTORE_OFFSETS, "remote.log.delete.on.disable", "import.source"),
-    *("leader.replication.throttled.replicas", "follower.replication.throttled.replicas"),
-)
-"""Settings that the new topic does not get."""
 Offsets = tuple[tuple[int, int], ...]
 
 
@@ -69,7 +65,7 @@ async def create(
     validate_only: bool,
 ) -> None:
     """Create the topic with the source's settings, and those `given`."""
-    settings = {key: value for key, value in source.settings.items() if key not in _OF_THE_SOURCE}
+    settings = {key: value for key, value in source.settings.items() if follows_source(key)}
     settings |= {ENABLE: "true", **given, RESTORE_FROM: source.folder}
     if RETENTION not in settings:  # earlier releases have not stored the cluster's default
         note(f"quorate: the source's {RETENTION} is unknown, so the topic gets -1, and keeps all")

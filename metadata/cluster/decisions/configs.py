@@ -8,9 +8,9 @@ from functools import partial
 from typing import NamedTuple
 
 from metadata.cluster.decisions.decision import Decision
-from metadata.cluster.decisions.delays import OF_A_ROOM, bound_id, check_room, check_room_partitions
-from metadata.cluster.decisions.imports import IMPORT_SOURCE, check_import
-from metadata.cluster.decisions.tiering import OF_A_RESTORE, check_store, tier_topic
+from metadata.cluster.decisions.delays import bound_id, check_room, check_room_partitions
+from metadata.cluster.decisions.kinds import check_kind, survives_replacement
+from metadata.cluster.decisions.tiering import check_store, tier_topic
 from metadata.cluster.decisions.topics import (
     CONFIGS_PER_REQUEST_MAX,
     NO_LAYERS,
@@ -22,7 +22,6 @@ from metadata.cluster.decisions.topics import (
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.feature_levels import CONSUMER_GROUPS, require_level
 from metadata.cluster.image import MetadataImage
-from metadata.cluster.internal_topics import KEPT_CONFIGS, is_internal
 from metadata.cluster.records import ConfigResource, ConfigSet, ResourceType
 from metadata.settings.consistency import group_inconsistency
 from metadata.settings.definition import VALUE_CHARACTERS_MAX, ConfigDef, ConfigType
@@ -79,8 +78,7 @@ def alter_configs(
     present = image.config(resource)
     wanted: dict[str, str | None] = {}
     if replace:
-        kept = (*OF_A_RESTORE, IMPORT_SOURCE, *OF_A_ROOM)
-        wanted = {name: None for name in present if name not in kept}
+        wanted = {name: None for name in present if not survives_replacement(name)}
     _check_form(changes)
     for change in changes:
         wanted[change.name] = _checked(resource, change, present)
@@ -88,14 +86,13 @@ def alter_configs(
     if target := wanted.get(DELAY_TARGET):
         wanted[DELAY_TARGET_ID] = bound_id(image, target)
     changed = {key: value for key, value in sorted(wanted.items()) if present.get(key) != value}
-    _check_kept(resource, changed)
     require_readable(image, changed, partial(_definition, resource))
     after = {key: value for key, value in {**present, **changed}.items() if value is not None}
     records: list[ConfigSet] = []
     if resource.type is ResourceType.TOPIC:
         require_consistent(after)
-        check_import(image, resource.name, present, after)
-        check_room(image, resource.name, present, after, broker)
+        check_kind(resource.name, present, after, broker)
+        check_room(image, resource.name, after, broker)
         count = len(require_topic(image, resource.name).partitions)
         check_room_partitions(image, after, count, ErrorCode.INVALID_CONFIG)
         records += tier_topic(image, resource.name, present, after, broker)
@@ -146,18 +143,6 @@ def _check_group(image: MetadataImage, resource: ConfigResource) -> None:
 
 def _is_broker(image: MetadataImage, name: str) -> bool:
     return name in [str(node) for node in image.brokers]
-
-
-def _check_kept(resource: ConfigResource, changed: Mapping[str, str | None]) -> None:
-    if resource.type is not ResourceType.TOPIC or not is_internal(resource.name):
-        return
-    for name in changed:
-        if name in KEPT_CONFIGS:
-            raise MetadataError(
-                ErrorCode.INVALID_CONFIG,
-                f"{name} of {resource.name} cannot be changed: the brokers store their state in "
-                "this topic",
-            )
 
 
 def _checked(

@@ -7,18 +7,12 @@ broker that takes the request checks the client's rights, and that the topic is 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final
 
-from metadata.cluster.decisions.imports import IMPORT_SOURCE
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.image import MetadataImage, Topic
-from metadata.cluster.internal_topics import is_internal
 from metadata.settings.delays import DELAY_DEFAULT, DELAY_MAX, DELAY_TARGET, DELAY_TARGET_ID
 from metadata.settings.effective import BrokerLayers, topic_config
-from metadata.settings.tiering import RESTORE_FROM
-
-OF_A_ROOM: Final = (DELAY_TARGET, DELAY_TARGET_ID)
-"""A request that replaces all settings keeps these."""
+from metadata.settings.kinds import WAITING_ROOM, Writer, kind_of
 
 
 def target_of(image: MetadataImage, configs: Mapping[str, str]) -> Topic | None:
@@ -31,35 +25,19 @@ def bound_id(image: MetadataImage, target: str) -> str:
     found = image.topic(target)
     if found is None:
         raise _invalid(f"there is no topic {target}: create it first")
-    if is_internal(target):
-        raise _invalid(f"the brokers store their state in {target}")
+    kind = kind_of(target, image.topic_config(target))
+    if Writer.DELIVERY not in kind.writers:
+        raise _invalid(f"{target} cannot be a target: it is {kind.name}")
     return found.topic_id.hex()
 
 
 def check_room(
-    image: MetadataImage,
-    name: str,
-    before: Mapping[str, str],
-    after: Mapping[str, str],
-    broker: BrokerLayers,
+    image: MetadataImage, name: str, after: Mapping[str, str], broker: BrokerLayers
 ) -> None:
-    """Check a topic's own settings. Raises INVALID_CONFIG."""
-    if not after.get(DELAY_TARGET):
-        if before.get(DELAY_TARGET):
-            raise _invalid(
-                f"{name} stays a waiting room, because records may wait in it: give it another "
-                "target, or delete the topic"
-            )
+    """Check the delays and the target in a topic's own settings. Raises INVALID_CONFIG."""
+    if kind_of(name, after) is not WAITING_ROOM:
         return
-    config = topic_config({k: v for k, v in after.items() if k not in OF_A_ROOM}, broker)
-    if is_internal(name):
-        raise _invalid(f"the brokers store their state in {name}")
-    if config.compacts and ("cleanup.policy" in after or not before.get(DELAY_TARGET)):
-        raise _invalid("a waiting room cannot be compacted: it needs cleanup.policy=delete")
-    if config.remote_storage_enable or after.get(RESTORE_FROM):
-        raise _invalid("a waiting room cannot be tiered: it needs remote.storage.enable=false")
-    if after.get(IMPORT_SOURCE):
-        raise _invalid("a waiting room cannot be filled from a backup or another cluster")
+    config = topic_config(after, broker)
     if config.delay_default_ms > config.delay_max_ms:
         text = f"{DELAY_DEFAULT} is {config.delay_default_ms}, above {DELAY_MAX}"
         raise MetadataError(ErrorCode.INVALID_CONFIG, f"{text} ({config.delay_max_ms})")

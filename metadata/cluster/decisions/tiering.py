@@ -8,7 +8,6 @@ from collections.abc import Mapping
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.feature_levels import TIERED_STORAGE, TIERING_UPKEEP, require_level
 from metadata.cluster.image import MetadataImage
-from metadata.cluster.internal_topics import is_internal
 from metadata.cluster.live_settings import ALL_BROKERS
 from metadata.cluster.records import ConfigResource, ConfigSet, ResourceType
 from metadata.settings import BrokerLayers, TopicConfig, topic_config, topic_entries
@@ -72,8 +71,6 @@ def tier_topic(
                 f"delete it, set `{ENABLE}=false,remote.log.delete.on.disable=true`"
             )
         return []
-    if is_internal(name):
-        raise _invalid(f"{name} cannot be tiered: brokers must not need the store for their state")
     url = store_url(image, broker)
     if url is None:
         raise _invalid(

@@ -9,13 +9,14 @@ from typing import NamedTuple
 
 from metadata.cluster.decisions.decision import Decision
 from metadata.cluster.decisions.delays import bound_id, check_room, check_room_partitions, target_of
-from metadata.cluster.decisions.imports import check_import
+from metadata.cluster.decisions.kinds import check_kind
 from metadata.cluster.decisions.placement import Candidate, Replicas, extend, place
 from metadata.cluster.decisions.tiering import require_tiering_level, tier_topic
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.feature_levels import (
     COMPACTION,
     DEAD_LETTERS,
+    IMPORTS,
     KAFKAS_VALUES,
     SCHEMA_CHECKS,
     SHARE_BACKOFF,
@@ -24,7 +25,6 @@ from metadata.cluster.feature_levels import (
 )
 from metadata.cluster.image import MetadataImage, Topic
 from metadata.cluster.image.draft import collision_name
-from metadata.cluster.internal_topics import INTERNAL_TOPICS
 from metadata.cluster.records import (
     ConfigResource,
     ConfigSet,
@@ -40,7 +40,9 @@ from metadata.settings.definition import ConfigDef
 from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
 from metadata.settings.effective import BrokerLayers
 from metadata.settings.errors import InvalidConfig
+from metadata.settings.internal_topics import INTERNAL_TOPICS
 from metadata.settings.table import topic_definition
+from metadata.settings.topics import IMPORT_SOURCE
 
 NAME_CHARACTERS_MAX = 249
 """Kafka's limit: a partition's directory name, with number and suffix, must fit 255."""
@@ -115,11 +117,11 @@ def create_topic(
         raise MetadataError(ErrorCode.INVALID_REQUEST, f"topic id {topic_id.hex()} is not usable")
     configs = _checked_configs(request.configs)
     require_readable(image, configs, topic_definition)
-    check_import(image, request.name, None, configs)
+    check_kind(request.name, None, configs, broker)
     configs.pop(DELAY_TARGET_ID, None)
     if configs.get(DELAY_TARGET):
         configs[DELAY_TARGET_ID] = bound_id(image, configs[DELAY_TARGET])
-    check_room(image, request.name, {}, configs, broker)
+    check_room(image, request.name, configs, broker)
     of_store = tier_topic(image, request.name, None, configs, broker)
     if (target := target_of(image, configs)) is not None:
         defaults = defaults._replace(partitions=len(target.partitions))
@@ -376,6 +378,8 @@ def require_readable(
         require_level(image, SCHEMA_CHECKS, "checks of the schemas of records")
     if any(name.startswith("delay.") and value is not None for name, value in configs.items()):
         require_level(image, WAITING_ROOMS, "waiting rooms")
+    if configs.get(IMPORT_SOURCE) is not None:
+        require_level(image, IMPORTS, "topics that are filled from a backup or another cluster")
     require_tiering_level(image, configs)
     if "" in policies:
         require_level(image, KAFKAS_VALUES, "topics without a cleanup policy")

@@ -7,7 +7,6 @@ from dataclasses import dataclass, field
 from types import MappingProxyType
 from typing import TypeVar
 
-from metadata.cluster.internal_topics import COMPACTED_TOPICS
 from metadata.cluster.records import (
     Acl,
     BrokerRegistered,
@@ -16,6 +15,7 @@ from metadata.cluster.records import (
     ResourceType,
     ScramCredential,
 )
+from metadata.settings.internal_topics import COMPACTED_TOPICS
 from raftlog.types import ZERO_POSITION, LogPosition, ReplicaId
 
 K = TypeVar("K")

@@ -94,6 +94,7 @@ _OF_TOPICS = (
         "Must be `true` for `remote.storage.enable` to be turned off, which deletes the records "
         "that are only in the store.",
         dynamic=True,
+        side_effects=True,
     ),
     ConfigDef(
         RESTORE_FROM,
@@ -106,6 +107,8 @@ _OF_TOPICS = (
         "ALTER on the cluster.",
         dynamic=True,
         kafka=False,
+        copied=False,
+        read_only=True,
     ),
     ConfigDef(
         RESTORE_INTO,
@@ -117,6 +120,8 @@ _OF_TOPICS = (
         "settings of a restored topic from restoring the records again.",
         dynamic=True,
         kafka=False,
+        copied=False,
+        read_only=True,
     ),
     ConfigDef(
         RESTORE_OFFSETS,
@@ -128,6 +133,8 @@ _OF_TOPICS = (
         "with `remote.log.restore.from`, and neither of them ever changes.",
         dynamic=True,
         kafka=False,
+        copied=False,
+        read_only=True,
     ),
     ConfigDef(
         ENABLE,
@@ -138,6 +145,7 @@ _OF_TOPICS = (
         "Whether closed segments are uploaded to the [object store](../operate/tiered-storage.md). "
         "Not for compacted topics. From feature level 7 on.",
         dynamic=True,
+        side_effects=True,
     ),
 )
 
@@ -155,6 +163,7 @@ _OF_THE_STORE = (
         dynamic=True,
         kafka=False,
         hides_refused=True,
+        side_effects=True,
     ),
     ConfigDef(
         MOVED_FROM,
@@ -167,6 +176,7 @@ _OF_THE_STORE = (
         dynamic=True,
         kafka=False,
         hides_refused=True,
+        side_effects=True,
     ),
     ConfigDef(
         "remote.log.storage.endpoint",
@@ -177,6 +187,7 @@ _OF_THE_STORE = (
         "The store's server, if it is not the cloud's own: that of MinIO, Ceph or an emulator.",
         kafka=False,
         hides_refused=True,
+        side_effects=True,
     ),
     ConfigDef(
         "remote.log.storage.region",

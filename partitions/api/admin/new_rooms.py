@@ -10,7 +10,6 @@ record may come in between. It waits like any other, counted from its own timest
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from functools import partial
 from typing import Any, Final
 
 from metadata.cluster.errors import MetadataError
@@ -18,11 +17,11 @@ from metadata.cluster.feature_levels import WAITING_ROOMS, require_level
 from metadata.cluster.image import Topic
 from metadata.rpc import Answer, OnAnswer, Rpc
 from metadata.settings.delays import DELAY_TARGET
+from metadata.settings.kinds import WAITING_ROOM, kind_of
 from partitions.api.framework.context import RequestContext
 from partitions.api.framework.leadership import Leadership, asked_topic
 from partitions.api.framework.services import BaseServices
 from partitions.errors import ErrorCode, KafkaError
-from partitions.replicas.interface import Replica
 from partitions.security import Operation, topic_resource
 from raftlog.cbor_schema import BOOL, Id, Int, Items, OneOf, Text, tuple_of
 from raftlog.types import ReplicaId
@@ -49,20 +48,6 @@ def require_rights(
         services.access.require(context, Operation.WRITE, topic_resource(target))
 
 
-class _Closed:
-    """Stands in for the `WaitingRoom` of a replica that is about to get one."""
-
-    def stamp(self, batch: memoryview) -> int:
-        text = "the topic is becoming a waiting room; send the batch again"
-        raise KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS, text)
-
-    def kept_from(self) -> int:
-        return 0
-
-    def close(self) -> None:
-        """It has nothing to release."""
-
-
 class NewRooms:
     """One per broker."""
 
@@ -75,7 +60,7 @@ class NewRooms:
     def check(self, name: str, closes: bool, done: Callable[[KafkaError | None], None]) -> None:
         """Call `done` once: with None if the topic is a room already, or empty."""
         image = self._services.image()
-        if image.topic_config(name).get(DELAY_TARGET):
+        if kind_of(name, image.topic_config(name)) is WAITING_ROOM:
             done(None)
             return
         topic = image.topic(name)
@@ -122,7 +107,7 @@ class NewRooms:
         except KafkaError as error:
             on_answer(Answer([int(ErrorCode.LEADER_NOT_AVAILABLE), error.message]))
             return
-        plain = [each for each in led if not each.config.delay_target_topic]
+        plain = [each for each in led if each.config.kind is not WAITING_ROOM]
         for replica in plain:
             if replica.end_offset > replica.log_start_offset:
                 text = (
@@ -132,14 +117,6 @@ class NewRooms:
                 on_answer(Answer([int(ErrorCode.INVALID_CONFIG), text]))
                 return
         if closes:
-            closed, reactor = _Closed(), self._services.reactor
             for replica in plain:
-                replica.room = closed
-            reactor.call_at(reactor.now_us() + CLOSED_US, partial(_open_again, plain, closed))
+                replica.close_for(CLOSED_US)
         on_answer(Answer([int(ErrorCode.NONE), ""]))
-
-
-def _open_again(replicas: list[Replica], closed: _Closed) -> None:
-    for replica in replicas:
-        if replica.room is closed:
-            replica.room = None

@@ -16,6 +16,7 @@ from metadata.cluster.decisions.topics import PARTITIONS_PER_REQUEST_MAX
 from metadata.cluster.image import Topic
 from metadata.quorum.controller_operations import CREATE_PARTITIONS, CREATE_TOPICS, DELETE_TOPICS
 from metadata.settings import ConfigSource
+from metadata.settings.kinds import FILLING, state_of
 from metadata.settings.tiering import RESTORE_FROM
 from partitions.api.admin.new_rooms import require_rights
 from partitions.api.admin.services import AdminServices
@@ -175,7 +176,7 @@ def delete(
 def _check_not_registry(services: AdminServices, topic: Topic) -> None:
     if topic.name == services.settings.schemas_topic:
         policy = services.configs.of_topic(topic.name)["cleanup.policy"].text
-        is_copy = "import.source" in services.image().topic_config(topic.name)
+        is_copy = state_of(services.image().topic_config(topic.name)) is FILLING
         check_registry_can_go(topic.name, policy, is_copy=is_copy)
 
 

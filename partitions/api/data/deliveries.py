@@ -15,6 +15,7 @@ from typing import Any, Final
 from metadata.cluster.image import MetadataImage, Topic
 from metadata.rpc import FRAME_BYTES_MAX, Answer, OnAnswer, Rpc
 from metadata.settings import BrokerLayers, TopicConfig, topic_config
+from metadata.settings.kinds import WAITING_ROOM, Writer
 from partitions.api.data.recompression import recompressed
 from partitions.api.data.record_checks import NO_KEY, RecordChecks, RecordsRefused
 from partitions.api.data.schema_checks import SchemaChecks
@@ -24,6 +25,7 @@ from partitions.delays.delivery import Target
 from partitions.delays.index import Waiting
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import HEADER_BYTES, Codec, encode_batch, parse_header, validate_batch
+from partitions.replicas.admission import check_writer
 from partitions.replicas.interface import AppendOutcome
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.states.deliveries import epoch_and_sequence, room_producer_id
@@ -78,9 +80,7 @@ class Deliveries:
             text = f"its target {name} was deleted: {cure} set delay.target.topic again"
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID, text)
         config = self._config(topic)
-        if config.import_source:
-            text = f"its target {name} is being filled from a backup or another cluster"
-            raise KafkaError(ErrorCode.POLICY_VIOLATION, text)
+        check_writer(f"its target {name}", config.kind, config.state, Writer.DELIVERY)
         return Target(topic.partitions[room.partition].group, _bytes_max(config))
 
     def is_deleted(self, group: int) -> bool:
@@ -88,7 +88,7 @@ class Deliveries:
         return group < image.next_group_id and image.group(group) is None
 
     def _config(self, topic: Topic) -> TopicConfig:
-        return topic_config(self._image().topic_config(topic.name), self._layers())
+        return topic_config(self._image().topic_config(topic.name), self._layers(), topic.name)
 
     def _partition(self, group: int) -> tuple[Topic, int]:
         found = self._image().group(group)
@@ -102,7 +102,7 @@ class Deliveries:
         topic, _ = self._partition(group)
         config, now_ms = self._config(topic), self._reactor.wall_ms()
         reasons = {}
-        if config.compacts or config.delay_target_topic or len(records) == 1:
+        if config.compacts or config.kind is WAITING_ROOM or len(records) == 1:
             found = [(each.offset, _reason(each.body, config, now_ms)) for each in records]
             reasons = {offset: reason for offset, reason in found if reason}
         self._screen_schemas(group, records, reasons, done)
@@ -219,7 +219,7 @@ def _reason(body: bytes, config: TopicConfig, now_ms: int) -> str:
         and (size := len(_batch([body], now_ms, limit))) > limit
     ):
         return f"the record needs {size} bytes, and the target takes {limit} (max.message.bytes)"
-    if config.delay_target_topic:
+    if config.kind is WAITING_ROOM:
         data = bytes(delivery_batch([body], now_ms)[HEADER_BYTES:])
         try:
             check_times(data, 1, now_ms, config.delay_max_ms)

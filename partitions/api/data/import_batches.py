@@ -11,6 +11,7 @@ from typing import Final
 
 from metadata.cluster.feature_levels import IMPORTS
 from metadata.cluster.image import Topic
+from metadata.settings.kinds import Writer
 from partitions.api.data.services import DataServices
 from partitions.api.framework.context import Answer, RequestContext, guarded
 from partitions.api.framework.controller_calls import fail
@@ -18,6 +19,7 @@ from partitions.api.framework.gather import Gather, write_due_us
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import check_not_internal
 from partitions.records.imported import continuation
+from partitions.replicas.admission import check_writer
 from partitions.replicas.interface import AppendOutcome, Replica, TrimOutcome
 from partitions.security import CLUSTER, Operation, topic_resource
 from partitions.wire import import_batches as schema
@@ -64,9 +66,8 @@ class _Import(Gather[schema.ImportBatchesResponse]):
         fail(answer, ErrorCode.REQUEST_TIMED_OUT, "not committed in time")
         try:
             replica = self._services.leadership.leading_replica(topic, part.partition)
-            if not replica.config.import_source:
-                text = "the topic is open for producers: it is not being filled, or not any more"
-                raise KafkaError(ErrorCode.POLICY_VIOLATION, text)
+            # An open topic is refused as such, and not for its offsets.
+            check_writer("the topic", replica.config.kind, replica.config.state, Writer.COPIER)
             batches = []
             if self._entries < ENTRIES_MAX:
                 records = part.records or b""

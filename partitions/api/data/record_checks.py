@@ -9,6 +9,7 @@ as in Kafka, and a refusal names the records (KIP-467).
 from __future__ import annotations
 
 from metadata.settings import TopicConfig
+from metadata.settings.kinds import WAITING_ROOM
 from partitions.api.data.recompression import EXPANDED_BYTES_MAX
 from partitions.delays.batches import check_times
 from partitions.errors import ErrorCode, KafkaError
@@ -85,7 +86,7 @@ class RecordChecks:
         has_schemas = (
             config.confluent_value_schema_validation or config.confluent_key_schema_validation
         )
-        is_room = config.delay_target_topic != ""
+        is_room = config.kind is WAITING_ROOM
         needed = is_required = self._always or config.compacts or has_schemas or is_room
         accepted = None
         if config.message_timestamp_type == "CreateTime" and not is_room:

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections import Counter, deque
 from collections.abc import Callable, Iterator
 
+from metadata.settings.kinds import Writer
 from partitions.coordinators.runtime.open_changes import NO_PRODUCER, OpenChanges, Producer
 from partitions.coordinators.runtime.state import Change, Done, Key, Schema, to_client
 from partitions.errors import ErrorCode, KafkaError
@@ -213,7 +214,9 @@ class Appender:
             transactional=batch.producer != NO_PRODUCER,
         )
         batch.records = []
-        self._replica.append(memoryview(data), parse_header(data), acks=-1, on_done=done)
+        self._replica.append(
+            memoryview(data), parse_header(data), acks=-1, on_done=done, writer=Writer.COORDINATOR
+        )
 
     def _settle(self) -> None:
         """Apply and answer the batches with a known outcome, in log order."""

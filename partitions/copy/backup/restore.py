@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from metadata.input.text import hint
 from metadata.settings import broker_definition
+from metadata.settings.tiering import URL
 from partitions.client import Client, imports
 from partitions.copy.backup import layout
 from partitions.copy.backup.encryption import Passphrase
@@ -212,7 +213,7 @@ class Restore:
         self.replicas = {topic.name: target.replicas_of(topic, brokers) for topic in survey.topics}
         for topic in survey.topics:
             # A topic can only be tiered after the cluster's URL has come back.
-            needs_url = any(key.endswith(".url") and key in survey.settings for key in acting)
+            needs_url = URL in acting and URL in survey.settings
             if topic.name not in present and not needs_url:
                 cause = await target.create(survey, topic, defaults, brokers, validate_only=True)
                 if cause:

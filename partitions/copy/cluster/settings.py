@@ -6,39 +6,17 @@ from collections.abc import Callable, Collection, Mapping
 from typing import Final
 
 from metadata.settings import TOPIC_CONFIGS, ConfigDef
-from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
 from metadata.settings.errors import InvalidConfig
-from metadata.settings.tiering import (
-    ENABLE,
-    MOVED_FROM,
-    RESTORE_FROM,
-    RESTORE_INTO,
-    RESTORE_OFFSETS,
-)
-from partitions.client import imports
+from metadata.settings.kinds import KINDS, Copy
 from partitions.copy.model import Topic
 
-OF_THE_PAST: Final = frozenset(
-    [imports.SOURCE, RESTORE_FROM, RESTORE_INTO, RESTORE_OFFSETS, "compaction.requested.ms"]
-) | {DELAY_TARGET_ID}
-"""They record how a topic got its records, and say nothing about a copy of it."""
-ACTING: Final = frozenset(
-    [
-        ENABLE,
-        MOVED_FROM,
-        "remote.log.delete.on.disable",
-        "broker.drain.enable",
-        "leader.replication.throttled.replicas",
-        "follower.replication.throttled.replicas",
-        "leader.replication.throttled.rate",
-        "follower.replication.throttled.rate",
-    ]
-)
+_MADE_ORDINARY: Final = {kind.setting: kind for kind in KINDS if kind.copy is Copy.ORDINARY}
 
 
-def acts(name: str) -> bool:
-    """Would this setting make a cluster reach out, or move or remove something?"""
-    return name in ACTING or name.endswith((".url", ".endpoint", ".target"))
+def follows_source(name: str) -> bool:
+    """Does a topic's copy have this setting exactly if its source has, without being asked?"""
+    known = TOPIC_CONFIGS.get(name)
+    return known is None or (known.copied and not known.side_effects)
 
 
 def accepted(
@@ -51,21 +29,17 @@ def accepted(
     `left_out` gets a sentence for each of the others."""
     kept = {}
     for name, value in sorted(given.items()):
-        if name in OF_THE_PAST:
-            continue
         try:
             known = definition(name)
+            if not known.copied:
+                continue
             known.parse(value)
         except InvalidConfig as error:
             left_out(f"{name} is left out: {error}")
             continue
-        if name == DELAY_TARGET and value:
-            left_out(
-                f"{name}={value} is left out, because a copy cannot tell which records were "
-                "delivered: it is an ordinary topic, and the records that wait in it never arrive "
-                "unless you send them again"
-            )
-        elif acts(name) and name not in acting and value != known.default:
+        if (kind := _MADE_ORDINARY.get(name)) and kind.is_selected_by(given):
+            left_out(f"{name}={value} is left out, because {kind.copy_differs_because}")
+        elif known.side_effects and name not in acting and value != known.default:
             left_out(f"{name}={value} is left out, because it acts; --with-setting brings it back")
         else:
             kept[name] = value

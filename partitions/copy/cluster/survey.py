@@ -8,6 +8,7 @@ from hashlib import sha256
 from typing import Final, TypeVar
 
 from metadata.settings import ConfigSource
+from metadata.settings.kinds import Copy, kind_of
 from partitions import wire
 from partitions.client import (
     ANY,
@@ -37,7 +38,7 @@ from partitions.copy.model import (
     pages,
 )
 from partitions.errors import ErrorCode
-from partitions.internal_topics import CONSUMER_OFFSETS, INTERNAL_TOPICS
+from partitions.internal_topics import CONSUMER_OFFSETS
 
 T = TypeVar("T")
 Listed = wire.metadata.MetadataResponseTopic
@@ -160,7 +161,9 @@ def _topics_of(
     found = {
         topic.name: topic
         for topic in metadata.topics
-        if topic.name and not topic.is_internal and topic.name not in INTERNAL_TOPICS
+        if topic.name
+        and not topic.is_internal
+        and kind_of(topic.name, {}).copy is not Copy.LEFT_OUT
     }
     return {name: found[name] for name in sorted(found) if wanted(name)}
 

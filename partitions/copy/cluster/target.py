@@ -230,8 +230,8 @@ class ClusterTarget:
         own = survey.values_of(entries, ConfigSource.DYNAMIC_TOPIC)
         changes = {
             key: wanted.get(key)
-            for key in sorted({*own, *wanted} - settings.OF_THE_PAST)
-            if own.get(key) != wanted.get(key) and (key in wanted or not settings.acts(key))
+            for key in sorted({*own, *wanted})
+            if own.get(key) != wanted.get(key) and (key in wanted or settings.follows_source(key))
         }
         if changes:
             change = configs.alter(self._client, ResourceType.TOPIC, {topic.name: changes})

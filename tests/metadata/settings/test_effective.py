@@ -78,6 +78,7 @@ def test_layers_agree_with_merged_dictionaries(
 
 def test_the_typed_form_has_every_topic_setting() -> None:
     names = {field.name.replace("_", ".") for field in fields(TopicConfig)}
+    names -= {"kind", "state"}
     assert names == set(TOPIC_CONFIGS)
     typed = topic_config({}, BrokerLayers())
     entries = topic_entries({}, BrokerLayers())

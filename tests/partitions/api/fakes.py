@@ -195,6 +195,7 @@ class FakeReplica:
         *,
         acks: int,
         on_done: Callable[[AppendOutcome], None],
+        writer: object = None,
     ) -> AppendOutcome | None:
         if self.refusal is not None:
             raise self.refusal

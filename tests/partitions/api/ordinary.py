@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from metadata.quorum.description import QuorumView
+from metadata.settings.kinds import FILLING
 from partitions.api import APIS, BY_KEY, ControllerReply, ItemOutcome, ProducerIdReply, QuorumReply
 from partitions.api.rights import DELEGATION_TOKENS, SHARE_GROUP_STATES
 from partitions.errors import ErrorCode
@@ -256,7 +257,7 @@ def broker() -> tuple[FakeServices, bytes]:
     coordinate(services, transaction_record(OPEN))
     replica = services.replicas[services.topics["t"].topic_id, 0]
     replica.store(3)
-    replica.config = replace(replica.config, import_source="a backup")
+    replica.config = replace(replica.config, state=FILLING)
     services.topic_settings["t"] = {"cleanup.policy": "compact,delete"}
     replica.epoch_ends = {5: EpochEnd(5, 3)}
     share(services, MEMBER)

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from metadata.cluster.internal_topics import INTERNAL_TOPICS
+from metadata.settings.internal_topics import INTERNAL_TOPICS
 from partitions import wire
 from partitions.errors import ErrorCode
 from tests.partitions.api.client import Client

@@ -70,7 +70,7 @@ MUTANTS = [
     (Restore.prepare, "await self._make_plan(begun)", "pass", "an_interrupted_restore"),
     (schemas.Additions.check, "not is_same(first, each.schema)", "False", "schemas_are_added"),
     (Restore._plan_schemas, "history.clashes_with(self._registry)", "False", "the_id_of"),
-    (settings.acts, "name in ACTING", "False", "inherited_settings"),
+    (settings.accepted, "known.side_effects", "False", "inherited_settings"),
     (settings.of_topic, "differing | ", "", "inherited_settings"),
     (ClusterTarget.obstacle, "mark == self.mark(source, topic)", "mark", "a_mirror_follows"),
     (ClusterTarget._offsets, "min(each.offset,", "max(each.offset,", "a_mirror_follows"),

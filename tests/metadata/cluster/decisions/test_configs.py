@@ -19,8 +19,9 @@ from metadata.cluster.decisions import (
 )
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.image import MetadataImage
-from metadata.cluster.internal_topics import INTERNAL_TOPICS, KEPT_CONFIGS
 from metadata.settings.effective import BrokerLayers, topic_entries
+from metadata.settings.internal_topics import INTERNAL_TOPICS
+from metadata.settings.kinds import INTERNAL
 from tests.metadata.cluster.samples import after, cluster, uuid
 
 SET, DELETE = ConfigOperation.SET, ConfigOperation.DELETE
@@ -125,7 +126,7 @@ def test_a_setting_that_this_release_does_not_know_can_be_deleted() -> None:
 
 
 @pytest.mark.parametrize("topic", sorted(INTERNAL_TOPICS))
-@pytest.mark.parametrize("name", sorted(KEPT_CONFIGS))
+@pytest.mark.parametrize("name", INTERNAL.fixed_settings)
 def test_what_keeps_an_internal_topics_records_stays(topic: str, name: str) -> None:
     resource = r.ConfigResource(r.ResourceType.TOPIC, topic)
     set_by_brokers = r.ConfigSet(r.ResourceType.TOPIC, topic, name, "kept")

@@ -114,9 +114,9 @@ def test_the_url_stays_under_the_data_unless_that_was_moved() -> None:
 def test_what_a_topic_is_restored_from_never_changes() -> None:
     image = created(RESTORED)
     for values in ({RESTORE_OFFSETS: "3-8"}, {RESTORE_FROM: None}):
-        with pytest.raises(MetadataError, match="never change"):
+        with pytest.raises(MetadataError, match="given when a topic is created"):
             changed(image, TOPIC, dict(values))
-    with pytest.raises(MetadataError, match="never change"):
+    with pytest.raises(MetadataError, match="given when a topic is created"):
         changed(created(ON), TOPIC, dict(RESTORED))
     kept = alter_configs(
         image, TOPIC, [ConfigChange(ConfigOperation.SET, ENABLE, "true")], replace=True

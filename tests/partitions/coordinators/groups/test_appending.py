@@ -64,6 +64,7 @@ class Log(FakeReplica):
         *,
         acks: int,
         on_done: Callable[[AppendOutcome], None],
+        writer: object = None,
     ) -> AppendOutcome | None:
         if self.random.random() < self.refusing:
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, "overloaded")

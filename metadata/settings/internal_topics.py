@@ -22,16 +22,6 @@ INTERNAL_TOPICS = frozenset({CONSUMER_OFFSETS, TRANSACTION_STATE, SHARE_GROUP_ST
 COMPACTED_TOPICS = INTERNAL_TOPICS
 """Their `cleanup.policy` is always `compact`, also if an earlier release has created them."""
 
-KEPT_CONFIGS = frozenset(
-    {
-        "cleanup.policy",
-        "message.timestamp.type",
-        "retention.bytes",
-        "retention.ms",
-    }
-)
-"""Settings of internal topics that clients may not change."""
-
 
 def is_internal(topic: str) -> bool:
     """Whether this is an internal topic."""

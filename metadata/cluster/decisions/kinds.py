@@ -1,0 +1,71 @@
+"""Checks a topic's settings against the table of kinds and states (`metadata.settings.kinds`)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from metadata.cluster.decisions.tiering import is_tiered
+from metadata.cluster.errors import ErrorCode, MetadataError
+from metadata.settings import TOPIC_CONFIGS, BrokerLayers, topic_entries
+from metadata.settings.kinds import KINDS, STATES, TopicKind, kind_of
+from metadata.settings.tiering import ENABLE
+
+_POLICY = "cleanup.policy"
+
+
+def survives_replacement(setting: str) -> bool:
+    """Does a request that replaces all settings of a topic keep this one?"""
+    if setting in TOPIC_CONFIGS and TOPIC_CONFIGS[setting].read_only:
+        return True
+    return any(kind.setting == setting and kind.stays_because for kind in KINDS)
+
+
+def check_kind(
+    name: str, before: Mapping[str, str] | None, after: Mapping[str, str], broker: BrokerLayers
+) -> None:
+    """Check a topic's own settings; `before` is None for a new topic. Raises INVALID_CONFIG."""
+    kind, former = kind_of(name, after), kind_of(name, before or {})
+    for other in KINDS:
+        if other is not kind and other.is_selected_by(after):
+            raise _invalid(other.setting, f"{name} cannot be {other.name}: it is {kind.name}")
+    if kind is not former and former.stays_because:
+        raise _invalid(
+            former.setting, f"{name} stays {former.name}, because {former.stays_because}"
+        )
+    for setting in kind.fixed_settings:
+        if before is not None and before.get(setting) != after.get(setting):
+            text = f"{setting} of {name} cannot be changed: it is {kind.name}"
+            raise MetadataError(ErrorCode.INVALID_CONFIG, text)
+    _check_storage(name, kind, after, broker, is_new=kind is not former)
+    _check_state(name, kind, before, after)
+
+
+def _check_storage(
+    name: str, kind: TopicKind, after: Mapping[str, str], broker: BrokerLayers, *, is_new: bool
+) -> None:
+    if not kind.can_be_tiered and is_tiered(after):
+        raise _invalid(ENABLE, f"{name} cannot be tiered as {kind.name}: set it to false")
+    # A later change of the brokers' default does not apply to such a topic, and is no fault.
+    if not kind.can_be_compacted and (_POLICY in after or is_new):
+        if "compact" in str(topic_entries(after, broker)[_POLICY].value):
+            raise _invalid(_POLICY, f"{name} cannot be compacted as {kind.name}: set it to delete")
+
+
+def _check_state(
+    name: str, kind: TopicKind, before: Mapping[str, str] | None, after: Mapping[str, str]
+) -> None:
+    """A topic is created in its state. So one that is being filled has no records of producers and
+    no open transaction, and no broker knows it without knowing that it refuses producers."""
+    states = [state for state in STATES if state.is_selected_by(after)]
+    for state in states:
+        if before is not None and not state.is_selected_by(before):
+            raise _invalid(state.setting, "it can only be given when a topic is created")
+        if state not in kind.begins_as:
+            text = f"{name} cannot be {state.name.removeprefix('being ')} as {kind.name}"
+            raise _invalid(state.setting, text)
+    if len(states) > 1:
+        raise _invalid(states[0].setting, f"it cannot be combined with {states[1].setting}")
+
+
+def _invalid(setting: str, text: str) -> MetadataError:
+    return MetadataError(ErrorCode.INVALID_CONFIG, f"{setting}: {text}")

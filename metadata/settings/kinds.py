@@ -1,0 +1,184 @@
+"""The kinds of topics, and the states that they can be in.
+
+A topic has one kind, and each of its partitions is in one state. Something is allowed if both rows
+allow it. Code reads the columns, and does not look at the settings that select a row:
+
+    who may append          partitions.replicas.admission
+    what retention does     PartitionReplica.kept_from
+    what may be combined    metadata.cluster.decisions.kinds
+    what a copy makes of it partitions.copy.cluster.settings
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from enum import Enum, auto
+from typing import Final
+
+from metadata.settings.delays import DELAY_TARGET
+from metadata.settings.internal_topics import is_internal
+from metadata.settings.table import TOPIC_CONFIGS
+from metadata.settings.tiering import RESTORE_FROM
+from metadata.settings.topics import IMPORT_SOURCE
+
+
+class Writer(Enum):
+    """The ways into a partition."""
+
+    PRODUCER = auto()
+    """A client produces, or a share group writes dead letters."""
+    DELIVERY = auto()
+    """A waiting room delivers the records that are due."""
+    COPIER = auto()
+    """A restore or a mirror imports batches at their own offsets."""
+    COORDINATOR = auto()
+    """A coordinator stores its state."""
+    MARKER = auto()
+    """A transaction ends. That is never refused, so no row lists it."""
+
+
+class Retention(Enum):
+    """What `retention.ms` and `retention.bytes` may delete."""
+
+    ANY_RECORD = auto()
+    NO_WAITING_RECORD = auto()
+    NOTHING = auto()
+
+
+class Copy(Enum):
+    """What a restore or a mirror makes of a topic."""
+
+    SAME_KIND = auto()
+    """The copy is filled first, so the kind must allow FILLING and the COPIER."""
+    ORDINARY = auto()
+    LEFT_OUT = auto()
+    """This is only for a kind that a topic's name selects."""
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class TopicRules:
+    """The columns that kinds and states have in common."""
+
+    name: str
+    """It completes the sentence "The topic is ..."."""
+    setting: str = ""
+    """This setting of a topic selects the row, unless it is empty or false."""
+    writers: tuple[Writer, ...]
+    error: str = "POLICY_VIOLATION"
+    """Other writers get Kafka's error of this name."""
+    advice: str = ""
+    """It ends the error's message."""
+    retention: Retention = Retention.ANY_RECORD
+
+    def is_selected_by(self, own: Mapping[str, str]) -> bool:
+        """Do a topic's own settings select this row?"""
+        return self.setting in own and bool(TOPIC_CONFIGS[self.setting].parse(own[self.setting]))
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class TopicState(TopicRules):
+    """A phase in the life of a topic. Its setting can only be given when the topic is created."""
+
+    writes_markers: bool = True
+    """If not, the end of a transaction is acknowledged without a marker."""
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class TopicKind(TopicRules):
+    """What a topic is for."""
+
+    begins_as: tuple[TopicState, ...] = ()
+    """It can be created in these states, besides OPEN."""
+    can_be_compacted: bool = True
+    can_be_tiered: bool = True
+    fixed_settings: tuple[str, ...] = ()
+    """Clients cannot change these."""
+    stays_because: str = ""
+    """If there is a reason, the kind's setting cannot be removed."""
+    copy: Copy
+    copy_differs_because: str = ""
+    """Users are told this if the copy is an ordinary topic."""
+
+
+_ALL_BUT_COPIERS: Final = (Writer.PRODUCER, Writer.DELIVERY, Writer.COORDINATOR)
+
+OPEN: Final = TopicState(
+    name="open for producers",
+    writers=_ALL_BUT_COPIERS,
+    advice="it is not being filled, or not any more",
+)
+FILLING: Final = TopicState(
+    name="being filled from a backup or another cluster",
+    setting=IMPORT_SOURCE,
+    writers=(Writer.COPIER,),
+    advice="it takes no producers until the restore ends or `quorate mirror promote` opens it",
+    retention=Retention.NOTHING,
+    writes_markers=False,  # A marker would end nothing, and take the offset of a record.
+)
+RESTORING: Final = TopicState(
+    name="being restored from the object store",
+    setting=RESTORE_FROM,
+    writers=_ALL_BUT_COPIERS,
+    retention=Retention.NOTHING,
+)
+"""The setting stays for good. A partition is OPEN as soon as its log names all old segments."""
+CLOSING: Final = TopicState(
+    name="becoming a waiting room",
+    writers=(),
+    error="NOT_ENOUGH_REPLICAS",
+    advice="send the batch again",
+)
+"""A leader has said that its partition is empty, and keeps it so for a moment."""
+OPENING: Final = TopicState(
+    name="a waiting room that this node has not opened yet",
+    writers=(),
+    error="NOT_LEADER_OR_FOLLOWER",
+    advice="it takes no records until its metadata is up to date",
+    retention=Retention.NOTHING,
+)
+"""A batch without the room's stamp would be due at the wrong time."""
+STATES: Final = (OPEN, FILLING, RESTORING, CLOSING, OPENING)
+
+ORDINARY: Final = TopicKind(
+    name="an ordinary topic",
+    writers=(Writer.PRODUCER, Writer.DELIVERY, Writer.COPIER),
+    begins_as=(FILLING, RESTORING),
+    copy=Copy.SAME_KIND,
+)
+WAITING_ROOM: Final = TopicKind(
+    name="a waiting room",
+    setting=DELAY_TARGET,
+    writers=(Writer.PRODUCER, Writer.DELIVERY),
+    retention=Retention.NO_WAITING_RECORD,
+    can_be_compacted=False,
+    can_be_tiered=False,
+    stays_because="records may wait in it: give it another target, or delete the topic",
+    copy=Copy.ORDINARY,
+    copy_differs_because="a copy cannot tell which records were delivered: it is an ordinary "
+    "topic, and the records that wait in it never arrive unless you send them again",
+)
+INTERNAL: Final = TopicKind(
+    name="an internal topic, in which the brokers store their state",
+    writers=(Writer.COORDINATOR,),
+    error="INVALID_TOPIC_EXCEPTION",
+    advice="clients may only read it",
+    retention=Retention.NOTHING,
+    can_be_tiered=False,
+    fixed_settings=("cleanup.policy", "message.timestamp.type", "retention.bytes", "retention.ms"),
+    copy=Copy.LEFT_OUT,
+)
+"""The topic's name selects it."""
+KINDS: Final = (ORDINARY, WAITING_ROOM, INTERNAL)
+
+
+def kind_of(topic: str, own: Mapping[str, str]) -> TopicKind:
+    """Return the kind of a topic with this name and these settings of its own."""
+    if is_internal(topic):
+        return INTERNAL
+    return next((kind for kind in KINDS if kind.is_selected_by(own)), ORDINARY)
+
+
+def state_of(own: Mapping[str, str]) -> TopicState:
+    """Return the state that a topic's settings select. `PartitionReplica.state` knows more."""
+    return next((state for state in STATES if state.is_selected_by(own)), OPEN)
