@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import AsyncGenerator, Collection, Mapping
 from contextlib import aclosing
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -23,7 +21,7 @@ from partitions.copy.backup.plan import Choice, Origin, Plan, copy_in, make_plan
 from partitions.copy.backup.repository import Repository, cover
 from partitions.copy.backup.source import BackupSource, absent, read_segment
 from partitions.copy.backup.target import STORE, USERS
-from partitions.copy.cluster import schemas, settings
+from partitions.copy.cluster import marks, schemas, settings
 from partitions.copy.cluster.survey import Entries
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.copier import Copier
@@ -42,8 +40,6 @@ from partitions.copy.model import (
 )
 from partitions.records import iter_records, split_batches
 from partitions.registry.state import State
-
-_UNFINISHED: Final = re.compile(r" restore of (\d+)")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -140,13 +136,12 @@ class Restore:
     async def _make_plan(self, keys: list[str]) -> None:
         choice, options = self._choice, self._options
         self.plan = await make_plan(self._repository, keys, choice)
-        purpose = f"restore of {layout.time_of(keys[-1])}"
-        purpose += "" if choice.time_ms is None else f" until {choice.time_ms}"
+        point_ms = layout.time_of(keys[-1]) or 0
         self.target = ClusterTarget(
             self._client,
             replication_factor=options.replication_factor,
             acting={*options.acting, *options.settings},
-            purpose=purpose + " with all records" * choice.all_records,
+            restore=marks.RestoreScope(point_ms, choice.time_ms, choice.all_records),
         )
         for text in self.plan.differences:
             self.target.differs(text)
@@ -154,9 +149,9 @@ class Restore:
     def _begun_with(self, keys: list[str], present: Mapping[str, Entries]) -> list[str]:
         """The recovery points that there were when this restore was begun, if there are more."""
         for topic in self.plan.survey.topics:
-            mark = present.get(topic.name, {}).get(imports.SOURCE)
-            if found := _UNFINISHED.search(mark.value or "" if mark else ""):
-                earlier = [key for key in keys if (layout.time_of(key) or 0) <= int(found[1])]
+            mark = marks.decode(marks.text_in(present.get(topic.name, {})))
+            if mark and (scope := mark.restore):
+                earlier = [key for key in keys if (layout.time_of(key) or 0) <= scope.point_ms]
                 return earlier if earlier != keys else []
         return []
 

@@ -27,7 +27,8 @@ from partitions.client import (
 )
 from partitions.client.configs import ResourceType
 from partitions.copy.batches import fingerprint
-from partitions.copy.cluster import settings, survey
+from partitions.copy.cluster import marks, settings, survey
+from partitions.copy.cluster.marks import CopyMark, RestoreScope
 from partitions.copy.cluster.state import Offsets, StateWriter
 from partitions.copy.model import (
     SCHEMAS,
@@ -63,17 +64,17 @@ class ClusterTarget:
         follows: bool = False,
         replication_factor: int | None = None,
         acting: Collection[str] = (),
-        purpose: str = "",
+        restore: RestoreScope | None = None,
     ) -> None:
         """`follows`: changes of the source replace what is here. `acting`: the settings to copy
-        although they act. `purpose` ends the marks, so that copies of one topic are told apart."""
+        although they act. `restore` goes into the marks, which tells copies of one topic apart."""
         self.differences: dict[str, None] = {}
         """A sentence for each thing that is not as in the source, in order."""
         self._client = client
         self._follows = follows
         self._replication_factor = replication_factor
         self._acting = acting
-        self._purpose = purpose
+        self._restore = restore
         self._state = StateWriter(client, follows=follows, acting=acting, differs=self.differs)
         self._topics: dict[str, Topic] = {}
         """Those that are being filled, by the source's id."""
@@ -85,9 +86,9 @@ class ClusterTarget:
         """Note that something is not as in the source."""
         self.differences[text] = None
 
-    def mark(self, source: Survey, topic: Topic) -> str:
-        """The value of `imports.SOURCE` for the copy of a topic."""
-        return f"{source.cluster_id}/{topic.id} {self._purpose}".rstrip()
+    def mark(self, source: Survey, topic: Topic) -> CopyMark:
+        """Return the mark that the copy of a topic has."""
+        return CopyMark(source.cluster_id, topic.id, self._restore)
 
     async def open(self, names: Collection[str]) -> None:
         """End the filling of these topics: producers may write to them."""
@@ -110,13 +111,16 @@ class ClusterTarget:
 
     def obstacle(self, source: Survey, topic: Topic, entries: survey.Entries) -> Cause | None:
         """Why the topic with these settings, which has the name of `topic`, cannot be filled."""
-        mark = entries[imports.SOURCE].value if imports.SOURCE in entries else None
+        found = marks.text_in(entries)
+        mark = marks.decode(found)
         if mark == self.mark(source, topic):
             return None
-        if self._follows and mark and mark.startswith(f"{source.cluster_id}/") and " " not in mark:
+        if self._follows and mark and mark == CopyMark(source.cluster_id, mark.topic_id):
             text = "the source's topic was deleted and made anew; delete the copy to begin again"
             return Cause(Kind.RECREATED, 0, -1, text)
-        text = f"it is being filled from {mark}" if mark else "the target has a topic of this name"
+        text = (
+            f"it is being filled from {found}" if found else "the target has a topic of this name"
+        )
         return Cause(Kind.EXISTS, 0, -1, text)
 
     async def begin(self, source: Survey, positions: dict[Place, Position]) -> dict[str, Cause]:
@@ -195,7 +199,8 @@ class ClusterTarget:
         validate_only: bool = False,
     ) -> Cause | None:
         """Create a topic's copy, unless there is a topic of its name. Returns why it is refused."""
-        given = self.settings_of(topic, defaults) | {imports.SOURCE: self.mark(source, topic)}
+        mark = marks.encode(self.mark(source, topic))
+        given = self.settings_of(topic, defaults) | {imports.SOURCE: mark}
         sizes = len(topic.partitions), self.replicas_of(topic, brokers)
         try:
             await topics.create(

@@ -6,12 +6,12 @@ from collections.abc import Callable, Collection, Mapping
 
 from partitions.client import Client, ClientError, configs, imports
 from partitions.client.configs import ResourceType
-from partitions.copy.cluster import survey
+from partitions.copy.cluster import marks, survey
+from partitions.copy.cluster.marks import CopyMark
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.copier import Copier, Round
-from partitions.copy.mirror import marks, tails
-from partitions.copy.mirror.marks import Mark
+from partitions.copy.mirror import tails
 from partitions.copy.model import (
     SCHEMAS,
     Cause,
@@ -51,8 +51,7 @@ class MirrorTarget(ClusterTarget):
     def obstacle(self, source: Survey, topic: Topic, entries: survey.Entries) -> Cause | None:
         """Refuse a topic whose mark says that it was stopped. A source that was truncated may grow
         again, so a stop has to outlast the process."""
-        entry = entries.get(imports.SOURCE)
-        mark = marks.parse(None if entry is None else entry.value)
+        mark = marks.decode(marks.text_in(entries))
         if mark is not None and mark.stopped and mark[:2] == (source.cluster_id, topic.id):
             return Cause(Kind.DAMAGED, 0, -1, f"{mark.stopped}; delete the copy to begin again")
         return super().obstacle(source, topic, entries)
@@ -70,10 +69,15 @@ class MirrorTarget(ClusterTarget):
             raise NothingToMirror(
                 "the target has all these topics already, and they are open for producers"
             )
+        copies = {name: marks.decode(text) for name, text in filled.items()}
         # A rule that hides a topic in the source is copied, and may then hide it here too.
         self._held = {
             *await survey.hidden(self._client, self._held - present.keys()),
-            *[name for name, mark in filled.items() if mark.startswith(f"{source.cluster_id}/")],
+            *[
+                name
+                for name, mark in copies.items()
+                if mark and mark.cluster_id == source.cluster_id
+            ],
         }
         refused = await super().begin(source, positions)
         self._held |= {topic.name for topic in self._topics.values()}
@@ -123,7 +127,8 @@ class MirrorTarget(ClusterTarget):
         """Write to a topic's mark why it is not continued."""
         if await imports.sources(self._client, [fault.topic]):
             reason = f"partition {fault.partition}: {fault.text}"
-            change = {imports.SOURCE: str(Mark(source.cluster_id, topic_id, reason))}
+            mark = CopyMark(source.cluster_id, topic_id, stopped=reason)
+            change = {imports.SOURCE: marks.encode(mark)}
             await configs.alter(self._client, ResourceType.TOPIC, {fault.topic: change})
 
 

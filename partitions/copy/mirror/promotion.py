@@ -14,7 +14,8 @@ from partitions.client import (
     results,
 )
 from partitions.client.groups import descriptions, progress
-from partitions.copy.mirror import marks, tails
+from partitions.copy.cluster import marks
+from partitions.copy.mirror import tails
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.status import Partition, State, Status, status
 from partitions.copy.model import DELIVERY_COUNTS, CopyError, Missing, Survey, pages

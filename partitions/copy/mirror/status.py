@@ -7,9 +7,9 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from partitions.client import Client, ClientError, TopicPartition, offsets
+from partitions.copy.cluster import marks
+from partitions.copy.cluster.marks import CopyMark
 from partitions.copy.cluster.survey import survey
-from partitions.copy.mirror import marks
-from partitions.copy.mirror.marks import Mark
 from partitions.copy.model import Span, Survey, Topic
 
 
@@ -63,7 +63,7 @@ async def status(target: Client, source: Client | None, wanted: Callable[[str], 
     return Status([_partition(p, ends[p], topics, reasons[p.topic]) for p in sorted(ends)], there)
 
 
-def _why_stopped(mark: Mark, source: Survey | None, topic: Topic | None) -> str | None:
+def _why_stopped(mark: CopyMark, source: Survey | None, topic: Topic | None) -> str | None:
     if mark.stopped or source is None:
         return mark.stopped
     if source.cluster_id != mark.cluster_id:

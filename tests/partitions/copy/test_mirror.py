@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from partitions.client import ClientError, TopicPartition, imports, offsets, topics
-from partitions.copy.mirror import marks, tails
+from partitions.copy.cluster import marks
+from partitions.copy.mirror import tails
 from partitions.copy.mirror.following import Mirror, NothingToMirror
 from partitions.copy.mirror.promotion import Promotion
 from partitions.copy.mirror.status import status

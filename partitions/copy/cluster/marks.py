@@ -1,0 +1,81 @@
+"""The state of a topic that is being filled, and its form in the setting `import.source`.
+
+    mirror    CLUSTER/TOPIC_ID [stopped: REASON]
+    restore   CLUSTER/TOPIC_ID restore of POINT_MS [until TIME_MS] [with all records]
+
+Copiers of earlier releases compare these texts, so the form stays. Only this module knows it.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from partitions.client import Client, imports
+from partitions.copy.cluster.survey import Entries, latest_metadata
+
+_REASON_CHARACTERS_MAX: Final = 800
+_HEX_DIGITS: Final = frozenset("0123456789abcdef")
+_STOPPED: Final = " stopped: "
+_RESTORE: Final = " restore of "
+_UNTIL: Final = " until "
+_ALL_RECORDS: Final = " with all records"
+
+
+class RestoreScope(NamedTuple):
+    """What a restore was asked for. Only a restore with the same scope continues it."""
+
+    point_ms: int
+    """This was the time of the newest recovery point when the restore began."""
+    until_ms: int | None = None
+    all_records: bool = False
+
+
+class CopyMark(NamedTuple):
+    """Names the cluster and the topic of which a topic is the copy."""
+
+    cluster_id: str
+    topic_id: str
+    restore: RestoreScope | None = None
+    """A mirror has None."""
+    stopped: str | None = None
+    """Says why a mirror is not continued, and is None while it is."""
+
+
+def encode(mark: CopyMark) -> str:
+    """Return the setting's value. A reason is cut to one line of limited length."""
+    text = f"{mark.cluster_id}/{mark.topic_id}"
+    if (scope := mark.restore) is not None:
+        until = "" if scope.until_ms is None else f"{_UNTIL}{scope.until_ms}"
+        return f"{text}{_RESTORE}{scope.point_ms}{until}{_ALL_RECORDS * scope.all_records}"
+    words = (mark.stopped or "").translate(dict.fromkeys(range(32), " ")).split()
+    return text + _STOPPED + " ".join(words)[:_REASON_CHARACTERS_MAX] if words else text
+
+
+def decode(text: str) -> CopyMark | None:
+    """Read the setting's value. Returns None if the topic is open, or another tool fills it."""
+    head, _, reason = text.partition(_STOPPED)
+    source, is_restore, scope = head.partition(_RESTORE)
+    cluster_id, slash, topic_id = source.rpartition("/")
+    if not slash or len(topic_id) != 32 or not _HEX_DIGITS.issuperset(topic_id):
+        return None
+    if not is_restore:
+        return CopyMark(cluster_id, topic_id, stopped=reason or None)
+    point, _, until = scope.removesuffix(_ALL_RECORDS).partition(_UNTIL)
+    try:
+        times = int(point), int(until) if until else None
+    except ValueError:
+        return None
+    return CopyMark(cluster_id, topic_id, RestoreScope(*times, scope.endswith(_ALL_RECORDS)))
+
+
+def text_in(entries: Entries) -> str:
+    """Return the value among a topic's settings, which is empty if the topic is open."""
+    entry = entries.get(imports.SOURCE)
+    return "" if entry is None else entry.value or ""
+
+
+async def mirrored(client: Client) -> dict[str, CopyMark]:
+    """Return the marks of a cluster's mirrored topics, by name."""
+    names = [topic.name for topic in (await latest_metadata(client)).topics if topic.name]
+    marks = {name: decode(text) for name, text in (await imports.sources(client, names)).items()}
+    return {name: mark for name, mark in sorted(marks.items()) if mark and mark.restore is None}

@@ -1,0 +1,36 @@
+"""Marks keep the texts that earlier releases have stored."""
+
+from __future__ import annotations
+
+import pytest
+
+from partitions.copy.cluster.marks import CopyMark, RestoreScope, decode, encode
+
+ID = "0f" * 16
+
+
+@pytest.mark.parametrize(
+    "ending, fields",
+    [
+        ("", {}),
+        (" stopped: a/b restore of 5 stopped: c", {"stopped": "a/b restore of 5 stopped: c"}),
+        (" restore of 17", {"restore": RestoreScope(17)}),
+        (" restore of 17 until 0", {"restore": RestoreScope(17, 0)}),
+        (" restore of 17 with all records", {"restore": RestoreScope(17, None, True)}),
+        (" restore of 17 until 9 with all records", {"restore": RestoreScope(17, 9, True)}),
+    ],
+)
+def test_released_texts(ending, fields):
+    text, mark = f"a/b/{ID}{ending}", CopyMark("a/b", ID, **fields)
+    assert (encode(mark), decode(text)) == (text, mark)
+
+
+@pytest.mark.parametrize("text", ["", "a tool", ID, "c/0f", f"c/{ID} x", f"c/{ID} restore of x"])
+def test_other_texts_are_no_marks(text):
+    assert decode(text) is None
+
+
+def test_a_reason_fits_into_the_setting():
+    text = encode(CopyMark("c", ID, stopped="a\n\0b" * 1000))
+    assert text.isprintable()
+    assert len(text) < 1000
