@@ -8,7 +8,7 @@ controller and the voters.
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from cli.kafka import connecting, quorum, redundancy, store
@@ -20,7 +20,7 @@ from metadata.cluster.feature_levels import STORE_MEMBERS
 from metadata.settings.table import CONTAINED_EXCEPTIONS, HEALTH_WARNINGS
 from metadata.settings.tiering import REMOTE_STATE
 from partitions import wire
-from partitions.client import ALL_ERRORS, Address, Client, ClientError, Failure, configs
+from partitions.client import ALL_ERRORS, Address, Client, ClientError, Failure, configs, health
 from partitions.errors import ErrorCode
 
 ASK_S = 3.0
@@ -30,7 +30,6 @@ ROUNDS_MAX = 3
 TELLS_LAG = 8
 """Releases that support this feature level say which replicas are behind, at any level."""
 VOTERS, DRAINING = "controller.quorum.voters", "broker.drain.enable"
-ASKED = (VOTERS, DRAINING, REMOTE_STATE, CONTAINED_EXCEPTIONS, HEALTH_WARNINGS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,6 +123,7 @@ async def view_of(client: Client, address: Address) -> View:
     if own and DRAINING not in own and known_levels is None:
         # Apache Kafka's voters need not be brokers, so none is missed.
         voters = tuple([node for node in voters or () if node in listed]) or None
+    tiering_problem, faults, warnings = await _health(client, address, listed)
     return View(
         answer.cluster_id,
         controller,
@@ -133,12 +133,34 @@ async def view_of(client: Client, address: Address) -> View:
         own[DRAINING] == "true" if DRAINING in own else None,
         known_levels,
         own_store,
-        own.get(REMOTE_STATE, ""),
-        tuple(own.get(CONTAINED_EXCEPTIONS, "").splitlines()),
+        tiering_problem,
+        tuple(faults),
         lagging=lagging,
         racks=racks,
-        warnings=tuple(own.get(HEALTH_WARNINGS, "").splitlines()),
+        warnings=tuple(warnings),
         is_denied=is_denied,
+    )
+
+
+async def _health(
+    client: Client, address: Address, listed: Iterable[int]
+) -> tuple[str, list[str], list[str]]:
+    """Return the broker's problem with the object store, its faults and its warnings. Earlier
+    releases tell them as settings."""
+    try:
+        found = await health.describe(client, address)
+    except ClientError as error:
+        _raise_if_silent(error)
+        return "", [], []
+    if found is None:
+        keys = REMOTE_STATE, CONTAINED_EXCEPTIONS, HEALTH_WARNINGS
+        own = await own_settings(client, address, listed, keys)
+        problem, faults, warnings = [own.get(key, "") for key in keys]
+        return problem, faults.splitlines(), warnings.splitlines()
+    return (
+        found.tiering_problem or "",
+        [each.message for each in found.faults],
+        [each.message for each in found.warnings],
     )
 
 
@@ -165,8 +187,13 @@ async def _quorum(
     return found["leader"], tuple(sorted(quorum.voters(found))), False
 
 
-async def own_settings(client: Client, address: Address, listed: Iterable[int]) -> dict[str, str]:
-    """The broker's values of the settings `ASKED`; empty if it does not tell them.
+async def own_settings(
+    client: Client,
+    address: Address,
+    listed: Iterable[int],
+    keys: Sequence[str] = (VOTERS, DRAINING),
+) -> dict[str, str]:
+    """The broker's values of these settings; empty if it does not tell them.
 
     A broker only describes its own settings, but its id may be unknown: it may be listed under
     another address than the one that was connected to, or not at all.
@@ -174,7 +201,7 @@ async def own_settings(client: Client, address: Address, listed: Iterable[int]) 
 
     async def of(nodes: Iterable[int]) -> dict[str, str]:
         kind, names = configs.ResourceType.BROKER, map(str, nodes)
-        found = await configs.describe(client, kind, names, ASKED, address, accept=ALL_ERRORS)
+        found = await configs.describe(client, kind, names, keys, address, accept=ALL_ERRORS)
         return {name: each.value or "" for own in found.values() for name, each in own.items()}
 
     try:

@@ -25,9 +25,8 @@ from metadata.settings.tiering import TIERING
 from metadata.settings.topics import TOPICS
 
 CONTAINED_EXCEPTIONS = "contained.exceptions"
-"""No setting: asked for by this name, a broker describes its recent faults, one in each line."""
 HEALTH_WARNINGS = "health.warnings"
-"""The same for its warnings."""
+"""These are no settings. Releases without DescribeHealth ask for them, and answer in lines."""
 
 CONFIGS: tuple[ConfigDef, ...] = tuple(
     sorted(

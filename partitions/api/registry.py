@@ -24,6 +24,7 @@ from partitions.api.admin import (
     describe_log_dirs,
     describe_quorum,
     elect_leaders,
+    health,
     list_config_resources,
     members,
     reassignments,
@@ -283,6 +284,7 @@ ADMIN: list[Api[AdminServices]] = [
     _api(ApiKey.DESCRIBE_COMPACTION, 0, 0, compaction.describe),
     _api(ApiKey.DESCRIBE_DELAYS, 0, 0, delays.describe),
     _api(ApiKey.CANCEL_DELAYED, 0, 0, delays.cancel),
+    _api(ApiKey.DESCRIBE_HEALTH, 0, 0, health.describe),
 ]
 SECURITY: list[Api[SecurityServices]] = [
     _api(ApiKey.DESCRIBE_ACLS, 1, 3, acls.describe),

@@ -151,6 +151,7 @@ RIGHTS: Final[Mapping[ApiKey, tuple[Right, ...]]] = {
     ApiKey.IMPORT_SCRAM_CREDENTIALS: ((Op.ALTER, Kind.CLUSTER),),
     ApiKey.DESCRIBE_DELAYS: ((Op.DESCRIBE, Kind.TOPIC), (Op.READ, Kind.TOPIC)),  # READ to list
     ApiKey.CANCEL_DELAYED: ((Op.DELETE, Kind.TOPIC),),
+    ApiKey.DESCRIBE_HEALTH: ((Op.DESCRIBE_CONFIGS, Kind.CLUSTER),),
     ApiKey.COMPACT_TOPIC: ((Op.ALTER_CONFIGS, Kind.TOPIC),),
     ApiKey.DESCRIBE_COMPACTION: ((Op.DESCRIBE_CONFIGS, Kind.TOPIC),),
 }

@@ -191,9 +191,9 @@ class ConfigAccess:
         url = self._objects.url
         return None if url is None else self._objects.at(url)
 
-    def warnings(self) -> list[str]:
+    def warnings(self) -> list[tuple[str, str]]:
         """See `Broker.warnings`."""
-        return [each.text for each in self._warnings()]
+        return [(each.cause.value, each.text) for each in self._warnings()]
 
     def resume_tiering(self, topic: str, partition: int, stop_id: str) -> bool:
         """See `Tiering.resume`."""

@@ -117,6 +117,7 @@ class ApiKey(IntEnum):
     IMPORT_SCRAM_CREDENTIALS = 21008
     DESCRIBE_DELAYS = 21009
     CANCEL_DELAYED = 21010
+    DESCRIBE_HEALTH = 21011
 
     @property
     def is_own(self) -> bool:

@@ -7,8 +7,8 @@ Only the broker itself knows its settings and loggers: clients send such a reque
 describes the settings of all brokers (the resource without a name). Client metrics have no
 settings yet.
 
-Whoever asks for `remote.log.state` by name also gets the state of tiered storage on this broker,
-for which Kafka has no request.
+Commands of earlier releases ask for health and for the state of tiered storage as if they were
+settings. They are still answered.
 """
 
 from __future__ import annotations
@@ -19,9 +19,8 @@ from metadata.cluster.decisions.topics import name_fault
 from metadata.cluster.live_settings import ALL_BROKERS
 from metadata.settings import ConfigEntry, ConfigSource, ConfigType, cluster_entries
 from metadata.settings.definition import Scope
-from metadata.settings.table import CONTAINED_EXCEPTIONS, HEALTH_WARNINGS
 from metadata.settings.tiering import REMOTE_STATE
-from partitions.api.admin import tiering_as_settings
+from partitions.api.admin import health, tiering_as_settings
 from partitions.api.admin.list_config_resources import ResourceKind
 from partitions.api.admin.loggers import check_this_broker, logger_entries
 from partitions.api.admin.services import AdminServices
@@ -29,7 +28,6 @@ from partitions.api.framework.context import Answer, RequestContext
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation, Resource, group_resource, topic_resource
 from partitions.wire import describe_configs as schema
-from raftlog.boundary import boundary_of
 
 ENTRIES_MAX = 50_000
 """Settings in one response. Defaults of topics are shared objects and count a quarter. The limit is
@@ -59,12 +57,7 @@ def handle(
                 raise KafkaError(ErrorCode.INVALID_REQUEST, text)
             room -= cost
             result.configs = [shown[entry] for entry in entries]
-            if REMOTE_STATE in (resource.configuration_keys or ()):
-                result.configs += _as_settings(_remote_state(services, resource))
-            if CONTAINED_EXCEPTIONS in (resource.configuration_keys or ()):
-                result.configs += _as_settings(_faults(services, resource))
-            if HEALTH_WARNINGS in (resource.configuration_keys or ()):
-                result.configs += _as_settings(_warnings(services, resource))
+            result.configs += _as_settings(_former_settings(services, resource))
         except KafkaError as error:
             result.error_code = error.code.value
             result.error_message = error.message
@@ -101,32 +94,15 @@ class _Shown(dict[ConfigEntry, schema.DescribeConfigsResourceResult]):
         return made
 
 
-def _remote_state(
+def _former_settings(
     services: AdminServices, resource: schema.DescribeConfigsResource
 ) -> Mapping[str, str]:
     kind, name = resource.resource_type, resource.resource_name
-    if not name or kind not in (ResourceKind.TOPIC, ResourceKind.BROKER):
-        return {}
-    if kind == ResourceKind.TOPIC:
+    asked = health.FORMER_SETTINGS.intersection(resource.configuration_keys or ())
+    if kind == ResourceKind.TOPIC and REMOTE_STATE in asked:
         return tiering_as_settings.states(services, name)
-    return {REMOTE_STATE: problem} if (problem := services.configs.tiering_problem()) else {}
-
-
-def _faults(services: AdminServices, resource: schema.DescribeConfigsResource) -> Mapping[str, str]:
-    if not resource.resource_name or resource.resource_type != ResourceKind.BROKER:
-        return {}
-    faults = boundary_of(services.reactor).faults()
-    recent = [fault.sentence() for fault in faults if fault.is_recent]
-    return {CONTAINED_EXCEPTIONS: "\n".join(recent)} if recent else {}
-
-
-def _warnings(
-    services: AdminServices, resource: schema.DescribeConfigsResource
-) -> Mapping[str, str]:
-    if not resource.resource_name or resource.resource_type != ResourceKind.BROKER:
-        return {}
-    found = services.configs.warnings()
-    return {HEALTH_WARNINGS: "\n".join(found)} if found else {}
+    found = health.as_settings(services) if kind == ResourceKind.BROKER and name and asked else {}
+    return {key: text for key, text in found.items() if text and key in asked}
 
 
 def _as_settings(state: Mapping[str, str]) -> list[schema.DescribeConfigsResourceResult]:

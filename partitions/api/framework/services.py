@@ -226,8 +226,8 @@ class Configs(Protocol):
     def compactions(self, topic_id: bytes) -> Sequence[CompactedPartition]:
         """The compaction of a topic's replicas on this broker."""
 
-    def warnings(self) -> list[str]:
-        """A sentence for each thing that this broker finds wrong while it still works."""
+    def warnings(self) -> list[tuple[str, str]]:
+        """The cause and a sentence for each thing that this broker finds wrong while it works."""
 
     def resume_tiering(self, topic: str, partition: int, stop_id: str) -> bool:
         """End the stop of a partition that is led here; False unless it has this id."""

@@ -43,6 +43,7 @@ from . import describe_configs as describe_configs
 from . import describe_delays as describe_delays
 from . import describe_delegation_token as describe_delegation_token
 from . import describe_groups as describe_groups
+from . import describe_health as describe_health
 from . import describe_log_dirs as describe_log_dirs
 from . import describe_producers as describe_producers
 from . import describe_quorum as describe_quorum

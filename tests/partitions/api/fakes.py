@@ -545,7 +545,7 @@ class FakeServices(BrokerServices):
     def compactions(self, topic_id: bytes) -> list:
         return []
 
-    def warnings(self) -> list[str]:
+    def warnings(self) -> list[tuple[str, str]]:
         return []
 
     def resume_tiering(self, topic: str, partition: int, stop_id: str) -> bool:

@@ -126,7 +126,7 @@ def test_what_is_advertised() -> None:
     assert served == ADVERTISED | {0: (3, 13), 8: (1, 10)} | OWN
 
 
-OWN = dict.fromkeys(range(21000, 21011), (0, 0))
+OWN = dict.fromkeys(range(21000, 21012), (0, 0))
 
 
 @pytest.mark.parametrize("name", ["quorate-admin", "quorate", "librdkafka"])
