@@ -8,13 +8,14 @@ From the client inwards:
 - `api`: Kafka's APIs; a handler is a function that answers or returns a `Pending`.
 - `replicas`: a partition's Raft group in Kafka's words (leader epoch, high watermark, acks).
 - `storage`: a partition's log in Kafka's on-disk layout, written by its group.
+- `object_stores`: S3, GCS, Azure and folders, for tiered storage and for backups.
 - `security`: principals and authorization.
 
 `client` is the Kafka client of commands and tests, and `testing` simulates whole brokers.
 
 Rules: handlers are synchronous and reach the rest through the `services` of their family; a
 batch is never decoded between the socket and the disk; a pending answer has a deadline; only
-`server.host` knows trio.
+`server.host` and the real object stores know trio.
 
 Start with `broker.broker.Broker`, then follow a Produce: `server.session`,
 `api.data.produce`, `replicas.replica`.

@@ -13,9 +13,9 @@ import trio
 
 from cli.errors import Invalid, PreconditionFailed
 from metadata.settings.tiering.url import ObjectStoreUrl, parse_url, plain_endpoint
-from partitions.server.host.object_stores.backend import Backend
-from partitions.server.host.object_stores.folder import Folder
-from partitions.storage.remote.object_store import (
+from partitions.object_stores.backend import Backend
+from partitions.object_stores.folder import Folder
+from partitions.object_stores.seam import (
     PART_BYTES,
     Listing,
     ObjectStoreError,
@@ -70,7 +70,7 @@ def open_objects(location: Location, *, creates: bool = False) -> ThreadedObject
 
 def _cloud(url: ObjectStoreUrl, location: Location) -> Backend:
     try:
-        from partitions.server.host.object_stores.cloud import Cloud
+        from partitions.object_stores.cloud import Cloud
     except ImportError as error:
         text = f"{url.scheme}:// needs the extra `tiered`"
         raise PreconditionFailed(text, "pip install obstore") from error

@@ -8,10 +8,10 @@ from functools import cache
 from metadata.cluster.live_settings import LiveSettings
 from metadata.settings.tiering import URL
 from metadata.settings.tiering.url import parse_url
+from partitions.object_stores.backend import Backend
+from partitions.object_stores.seam import ObjectStoreDenied
+from partitions.object_stores.threads import connector
 from partitions.recover.copies import last_image
-from partitions.server.host.object_stores.backend import Backend
-from partitions.server.host.object_stores.threads import connector
-from partitions.storage.remote.object_store import ObjectStoreDenied
 from raftlog.seams import FileSystem
 
 

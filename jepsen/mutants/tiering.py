@@ -8,7 +8,7 @@ from crc32c import crc32c
 
 from jepsen.mutants.table import Patch, mutant
 from partitions.broker.object_store import ClusterObjectStore
-from partitions.storage.remote.object_store import ObjectStoreError
+from partitions.object_stores.seam import ObjectStoreError
 from partitions.storage.remote.objects import Packer
 from partitions.storage.remote.segments import parse_key
 from partitions.storage.remote.tier import Tier

@@ -20,8 +20,8 @@ from jepsen.simulated.context import SimulatedContext
 from jepsen.workloads.copy import Copy
 from jepsen.workloads.queue import Queue
 from partitions.client import ClientError
+from partitions.object_stores.seam import ObjectStoreDenied, ObjectStoreUnavailable
 from partitions.records import Record, build_batch
-from partitions.storage.remote.object_store import ObjectStoreDenied, ObjectStoreUnavailable
 from partitions.testing.cluster import SimCluster
 from partitions.testing.network import US
 from partitions.testing.object_store import Fate

@@ -10,8 +10,7 @@ from typing import Final, TypeVar
 from metadata.cluster.live_settings import LiveSettings
 from metadata.settings.tiering import URL
 from metadata.settings.tiering.url import ObjectStoreUrl, parse_url
-from partitions.storage.remote.folders import mark_key
-from partitions.storage.remote.object_store import (
+from partitions.object_stores.seam import (
     Content,
     Done,
     Listing,
@@ -25,6 +24,7 @@ from partitions.storage.remote.object_store import (
     OnListing,
     Upload,
 )
+from partitions.storage.remote.folders import mark_key
 from raftlog.seams import Reactor
 
 T = TypeVar("T")

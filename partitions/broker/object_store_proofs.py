@@ -11,14 +11,14 @@ from metadata.cluster.errors import ErrorCode
 from metadata.quorum.object_store_proofs import ARGUMENTS, PROVE_STORE, STEP_US, Step
 from metadata.rpc import Answer, OnAnswer, Rpc
 from partitions.broker.object_store import ClusterObjectStore
-from partitions.storage.remote.folders import cluster_prefix, mark_key
-from partitions.storage.remote.object_store import (
+from partitions.object_stores.seam import (
     BytesContent,
     Listing,
     ObjectMissing,
     ObjectStore,
     ObjectStoreError,
 )
+from partitions.storage.remote.folders import cluster_prefix, mark_key
 from partitions.storage.remote.segments import RemoteSegment
 from raftlog.seams import Reactor
 from raftlog.types import ReplicaId

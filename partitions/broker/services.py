@@ -63,6 +63,7 @@ from partitions.coordinators.transactions.coordinators import TransactionCoordin
 from partitions.coordinators.transactions.markers import MarkerSender, MarkerWriter
 from partitions.errors import ErrorCode
 from partitions.loggers import LOGGERS
+from partitions.object_stores.seam import ObjectStore
 from partitions.ops.warnings import HealthWarning
 from partitions.replicas.compaction import CompactedPartition, Compactions
 from partitions.replicas.interface import Replica
@@ -75,7 +76,6 @@ from partitions.security import AllowAll, AuditLog, Authorizer, RuleAuthorizer
 from partitions.security.quotas import ClientQuotas
 from partitions.security.sasl.login import LoginRules
 from partitions.security.sasl.logins import Logins
-from partitions.storage.remote.object_store import ObjectStore
 from partitions.tiering.service import Tiering
 from raftlog.boundary import boundary_of
 from raftlog.disk.properties import Voter

@@ -52,7 +52,7 @@ class Round(NamedTuple):
 
 
 @dataclass
-class Progress:
+class CopyProgress:
     """How far a copier is; for people and for metrics."""
 
     begun_ms: int
@@ -94,7 +94,7 @@ class Copier:
         network: Network,
         bytes_per_second: int | None = None,
     ) -> None:
-        self.progress = Progress(network.wall_ms())
+        self.progress = CopyProgress(network.wall_ms())
         self.positions: dict[Place, Position] = {}
         """What the target has."""
         self.stopped: dict[str, Fault] = {}

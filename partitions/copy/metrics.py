@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from partitions.copy.copier import Progress
+from partitions.copy.copier import CopyProgress
 from raftlog.metrics.exposition import Row, family
 from raftlog.metrics.metric import Kind, Metric, Section
 
@@ -48,7 +48,7 @@ SECTION: Final = Section(
 )
 
 
-def exposition(progress: Progress, now_ms: int) -> bytes:
+def exposition(progress: CopyProgress, now_ms: int) -> bytes:
     """The page for Prometheus."""
     left: dict[str, int] = {}
     for (topic, _), count in progress.left.items():

@@ -20,8 +20,8 @@ from typing import Final, NamedTuple, Protocol
 
 from partitions.delays import notes
 from partitions.delays.index import Due, DueIndex, Waiting
-from partitions.delays.notes import Plan, Refusal, Step
-from partitions.delays.progress import Progress
+from partitions.delays.notes import DeliveryPlan, DeliveryStep, Refusal
+from partitions.delays.progress import DeliveryProgress
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import HEADER_BYTES
 from partitions.replicas.replica import PartitionReplica
@@ -230,7 +230,7 @@ class Delivery:
         is_due = next_ms is not None and next_ms <= now_ms
         if plan is not None and (self._failures or not is_due):
             if now_us - self._began_us >= CONCLUDE_US:
-                self._note_step(Step(self._step.number, plan.after), self._noted)
+                self._note_step(DeliveryStep(self._step.number, plan.after), self._noted)
                 return
         if not is_due:
             self._solved()
@@ -267,8 +267,8 @@ class Delivery:
         # The log may have lost all notes to retention, but its indices never begin anew.
         number = max(self._step.number, self._replica.log.last().index) + 1
         offsets = tuple([each.offset for each in refused])
-        plan = Plan(group, now_ms, due.progress(), offsets)
-        self._note_step(Step(number, due.before, plan), self._noted)
+        plan = DeliveryPlan(group, now_ms, due.progress(), offsets)
+        self._note_step(DeliveryStep(number, due.before, plan), self._noted)
         self._unsent, self._bodies = plan, bodies
 
     def _refuse(self, refused: list[Refusal]) -> None:
@@ -283,7 +283,7 @@ class Delivery:
             reason=refused[0].reason,
         )
 
-    def _note_step(self, step: Step, then: Callable[[bool], None]) -> None:
+    def _note_step(self, step: DeliveryStep, then: Callable[[bool], None]) -> None:
         self._replica.write_note(notes.STEP, notes.encode_step(step), self._await(then))
         self._step = step
 
@@ -295,7 +295,7 @@ class Delivery:
 
     # --- carrying it out
 
-    def _send(self, plan: Plan) -> None:
+    def _send(self, plan: DeliveryPlan) -> None:
         if self._targets.is_deleted(plan.group):
             self._abandon(self._step.number)
             return
@@ -314,7 +314,7 @@ class Delivery:
         sent = self._await(partial(self._sent, plan, len(bodies)))
         self._targets.send(plan.group, self._replica.topic_id, number, bodies, time_ms, sent)
 
-    def _sent(self, plan: Plan, count: int, mark: int) -> None:
+    def _sent(self, plan: DeliveryPlan, count: int, mark: int) -> None:
         if mark > self._step.number:
             # Either another leader has gone on, and no note of this one is committed any more, or
             # a forced recovery has taken entries from the room's log.
@@ -328,7 +328,7 @@ class Delivery:
 
     def _abandon(self, number: int) -> None:
         """No call can deliver the plan any more: its records wait as before."""
-        self._note_step(Step(number, self._step.done), self._noted)
+        self._note_step(DeliveryStep(number, self._step.done), self._noted)
         self._unsent = self._bodies = None
 
     # --- cancelling
@@ -338,7 +338,7 @@ class Delivery:
         stable = self._replica.last_stable_offset
         return [due for offset, due in self._not_in(self._index.progress) if offset < stable]
 
-    def _not_in(self, done: Progress) -> list[tuple[int, int]]:
+    def _not_in(self, done: DeliveryProgress) -> list[tuple[int, int]]:
         start = self._replica.log_start_offset
         return [
             (offset, due)

@@ -12,7 +12,12 @@ from typing import Any, Final, NamedTuple
 
 import cbor2
 
-from partitions.delays.progress import NO_PROGRESS, Progress, decode_progress, encode_progress
+from partitions.delays.progress import (
+    NO_PROGRESS,
+    DeliveryProgress,
+    decode_progress,
+    encode_progress,
+)
 from raftlog.cbor_schema import Bytes, Int, Items, Maybe, Text, tuple_of
 from raftlog.untrusted_cbor import decode_stored
 
@@ -29,24 +34,24 @@ _REFUSAL: Final = tuple_of(offset=Int(0), due_ms=Int(), reason=Text(4 * REASON_C
 _REFUSALS: Final = tuple_of(total=Int(0), latest=Items(_REFUSAL, REFUSALS_KEPT))
 
 
-class Plan(NamedTuple):
+class DeliveryPlan(NamedTuple):
     """One batch for the target: the records that `after` adds, unless cancelled or refused."""
 
     group: int
     """The Raft group of the target's partition."""
     time_ms: int
     """The leader's clock, by which they were all due."""
-    after: Progress
+    after: DeliveryProgress
     refused: tuple[int, ...]
     """Offsets."""
 
 
-class Step(NamedTuple):
+class DeliveryStep(NamedTuple):
     """How far the room is."""
 
     number: int = 0
-    done: Progress = NO_PROGRESS
-    plan: Plan | None = None
+    done: DeliveryProgress = NO_PROGRESS
+    plan: DeliveryPlan | None = None
     """The batch with this number, which the target may or may not have."""
 
 
@@ -71,7 +76,7 @@ class Refusals(NamedTuple):
         return Refusals(self.total + len(new), (*self.latest, *new)[-REFUSALS_KEPT:])
 
 
-def encode_step(step: Step) -> bytes:
+def encode_step(step: DeliveryStep) -> bytes:
     """The note STEP."""
     plan, fields = step.plan, None
     if plan is not None:
@@ -79,16 +84,16 @@ def encode_step(step: Step) -> bytes:
     return cbor2.dumps([step.number, encode_progress(step.done), fields])
 
 
-def decode_step(data: bytes | None) -> Step:
+def decode_step(data: bytes | None) -> DeliveryStep:
     """None stands for a log without this note, here and below."""
     if data is None:
-        return Step()
+        return DeliveryStep()
     number, done, fields = _STEP.unpack(_decoded(data))
     plan = None
     if fields is not None:
         group, time_ms, after, refused = fields
-        plan = Plan(group, time_ms, decode_progress(after), refused)
-    return Step(number, decode_progress(done), plan)
+        plan = DeliveryPlan(group, time_ms, decode_progress(after), refused)
+    return DeliveryStep(number, decode_progress(done), plan)
 
 
 def encode_cancelled(due_by_offset: Mapping[int, int]) -> bytes:

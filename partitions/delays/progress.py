@@ -23,17 +23,17 @@ _VERSION: Final = b"\x01"
 _STEP: Final = Struct(">qqq")
 
 
-class Step(NamedTuple):
+class ProgressStep(NamedTuple):
     """The records below the offset `horizon` are done up to the key `cursor`, inclusive."""
 
     horizon: int
     cursor: Key
 
 
-class Progress(NamedTuple):
+class DeliveryProgress(NamedTuple):
     """The records that one of the steps covers are done."""
 
-    steps: tuple[Step, ...] = ()
+    steps: tuple[ProgressStep, ...] = ()
 
     @property
     def horizon(self) -> int:
@@ -53,41 +53,43 @@ class Progress(NamedTuple):
         """Has this record left the waiting room?"""
         return offset < self.done_below((due_ms, offset))
 
-    def with_step(self, horizon: int, cursor: Key) -> Progress:
+    def with_step(self, horizon: int, cursor: Key) -> DeliveryProgress:
         """With these records done too, and without steps that others cover."""
         if horizon <= self.done_below(cursor):
             return self
         kept = [step for step in self.steps if step.horizon > horizon or step.cursor > cursor]
-        return Progress(tuple(sorted([*kept, Step(horizon, cursor)])))
+        return DeliveryProgress(tuple(sorted([*kept, ProgressStep(horizon, cursor)])))
 
-    def union(self, other: Progress) -> Progress:
+    def union(self, other: DeliveryProgress) -> DeliveryProgress:
         """The records that are done in either."""
         united = self
         for horizon, cursor in other.steps:
             united = united.with_step(horizon, cursor)
         return united
 
-    def joined(self, first_waiting: Key) -> Progress:
+    def joined(self, first_waiting: Key) -> DeliveryProgress:
         """The same records in fewer steps, given the first key below the horizon that waits."""
         passed = [step.cursor for step in self.steps if step.cursor < first_waiting]
         return self.with_step(self.horizon, passed[0]) if passed else self
 
 
-NO_PROGRESS: Final = Progress()
+NO_PROGRESS: Final = DeliveryProgress()
 
 
-def encode_progress(progress: Progress) -> bytes:
+def encode_progress(progress: DeliveryProgress) -> bytes:
     """A version byte, and 24 bytes for each step."""
     return _VERSION + b"".join([_STEP.pack(horizon, *cursor) for horizon, cursor in progress.steps])
 
 
-def decode_progress(data: bytes) -> Progress:
+def decode_progress(data: bytes) -> DeliveryProgress:
     """Raises ValueError for anything that `encode_progress` does not write."""
     count, rest = divmod(len(data) - 1, _STEP.size)
     if data[:1] != _VERSION or rest or count > STEPS_MAX:
         raise ValueError(f"these {len(data)} bytes are not the progress of a waiting room")
-    steps = [Step(horizon, (due, offset)) for horizon, due, offset in _STEP.iter_unpack(data[1:])]
-    progress = Progress(tuple(steps))
+    steps = [
+        ProgressStep(horizon, (due, offset)) for horizon, due, offset in _STEP.iter_unpack(data[1:])
+    ]
+    progress = DeliveryProgress(tuple(steps))
     if NO_PROGRESS.union(progress) != progress:
         raise ValueError("the steps of a waiting room's progress are out of order")
     return progress

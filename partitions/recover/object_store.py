@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
+from partitions.object_stores.seam import ObjectStoreDenied, ObjectStoreError
 from partitions.records.header import HEADER_BYTES, parse_header
 from partitions.recover.batches import Batch
 from partitions.recover.remains import Gap, Remains
 from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex, chunks_of
-from partitions.storage.remote.object_store import ObjectStoreDenied, ObjectStoreError
 from partitions.storage.remote.segments import RemoteSegment
 from raftlog.errors import Misconfigured
 

@@ -25,6 +25,7 @@ from metadata.quorum.groups import STATE_DIRECTORIES
 from metadata.settings import BrokerLayers, TopicConfig, topic_config
 from metadata.settings.kinds import WAITING_ROOM
 from metadata.settings.tiering import restored_offsets
+from partitions.object_stores.seam import ObjectStore
 from partitions.replicas.catch_up import CatchUp, CatchUpSettings
 from partitions.replicas.creation import (
     PARTITIONS_DIRECTORY,
@@ -47,7 +48,6 @@ from partitions.replicas.sweep import Sweep
 from partitions.replicas.traffic import Traffic
 from partitions.storage import FileCache, FileLimits, LogConfig, PartitionLog
 from partitions.storage.readers.pool import ReadLimits, ReadPool
-from partitions.storage.remote.object_store import ObjectStore
 from partitions.storage.remote.reader import RemoteLimits, RemoteReader
 from partitions.storage.tables.cache import CACHE_BYTES, TableCache
 from raftlog.core import members_of

@@ -13,7 +13,7 @@ from functools import partial
 from random import Random
 from typing import NamedTuple, TypeVar
 
-from partitions.storage.remote.object_store import (
+from partitions.object_stores.seam import (
     PAGE_OBJECTS_MAX,
     PART_BYTES,
     Content,

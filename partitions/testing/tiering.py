@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Callable
 from functools import partial
 
+from partitions.object_stores.seam import ObjectStoreError
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.remote.folders import partition_prefix, topic_prefix
 from partitions.storage.remote.index import RemoteIndex
@@ -15,7 +16,6 @@ from partitions.storage.remote.manifest import (
     parse_head,
     read_manifest,
 )
-from partitions.storage.remote.object_store import ObjectStoreError
 from partitions.storage.remote.segments import RemoteSegment, parse_key
 from partitions.testing.broker import CLUSTER_ID
 from partitions.testing.cluster import SimCluster

@@ -19,6 +19,7 @@ from typing import Final, NamedTuple
 
 from crc32c import crc32c
 
+from partitions.object_stores.seam import BytesContent
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.remote.calls import Call, page_of
 from partitions.storage.remote.folders import keep_key
@@ -31,7 +32,6 @@ from partitions.storage.remote.manifest import (
     parse_head,
     read_head,
 )
-from partitions.storage.remote.object_store import BytesContent
 from partitions.storage.remote.segments import RemoteSegment, parse_key
 from partitions.tiering.restore import TERM, waiting_restore
 from partitions.tiering.surroundings import Surroundings

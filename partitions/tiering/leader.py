@@ -11,17 +11,17 @@ from functools import partial
 from typing import Any, Final, NamedTuple
 
 from partitions.errors import KafkaError
-from partitions.replicas.replica import PartitionReplica
-from partitions.storage.remote.calls import Call, page_of
-from partitions.storage.remote.folders import keep_key
-from partitions.storage.remote.manifest import Head, ManifestWriter, TopicFacts, head_key
-from partitions.storage.remote.object_store import (
+from partitions.object_stores.seam import (
     BytesContent,
     ContentFailed,
     Done,
     ObjectStoreError,
 )
-from partitions.storage.remote.object_store import Upload as Transfer
+from partitions.object_stores.seam import Upload as Transfer
+from partitions.replicas.replica import PartitionReplica
+from partitions.storage.remote.calls import Call, page_of
+from partitions.storage.remote.folders import keep_key
+from partitions.storage.remote.manifest import Head, ManifestWriter, TopicFacts, head_key
 from partitions.storage.remote.objects import Packer, Upload
 from partitions.storage.remote.segments import RemoteList, RemoteSegment
 from partitions.tiering.claim import Claim, new_serial

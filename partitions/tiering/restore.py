@@ -14,15 +14,15 @@ from typing import Final
 
 from metadata.cluster.decisions.tiering import is_tiered
 from metadata.settings.tiering import RESTORE_FROM, RESTORE_OFFSETS, restored_offsets
-from partitions.replicas.replica import PartitionReplica
-from partitions.storage.remote.calls import Call, page_of, run
-from partitions.storage.remote.manifest import HEADS, Manifest, parse_head, read_manifest
-from partitions.storage.remote.object_store import (
+from partitions.object_stores.seam import (
     ObjectMissing,
     ObjectStore,
     ObjectStoreError,
     ObjectStoreUnavailable,
 )
+from partitions.replicas.replica import PartitionReplica
+from partitions.storage.remote.calls import Call, page_of, run
+from partitions.storage.remote.manifest import HEADS, Manifest, parse_head, read_manifest
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.tiering.surroundings import Surroundings
 

@@ -13,12 +13,12 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from partitions.storage.remote.calls import Call, run
-from partitions.storage.remote.object_store import (
+from partitions.object_stores.seam import (
     ObjectStore,
     ObjectStoreError,
     ObjectStoreUnavailable,
 )
+from partitions.storage.remote.calls import Call, run
 from raftlog.boundary import boundary_of
 from raftlog.logs import WarningLimit, get_logger
 from raftlog.seams import Reactor, Timer

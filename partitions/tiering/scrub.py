@@ -11,10 +11,10 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
+from partitions.object_stores.seam import Listing, ObjectMissing, ObjectStore
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.remote.calls import Call
 from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex, chunks_of
-from partitions.storage.remote.object_store import Listing, ObjectMissing, ObjectStore
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.tiering.scheduler import Job
 from partitions.tiering.surroundings import Surroundings

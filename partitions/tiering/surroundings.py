@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from metadata.cluster.image import MetadataImage
-from partitions.storage.remote.object_store import ObjectStore
+from partitions.object_stores.seam import ObjectStore
 from partitions.tiering.scheduler import Queues
 from raftlog.seams import FileSystem, Reactor
 

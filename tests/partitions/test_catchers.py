@@ -10,7 +10,7 @@ FOLDERS = (
     *("raftlog/core", "raftlog/engine", "raftlog/wal", "raftlog/disk", "metadata/quorum"),
     *("metadata/cluster", "partitions/api", "partitions/broker", "partitions/coordinators"),
     *("partitions/ops", "partitions/replicas", "partitions/security", "partitions/server"),
-    "partitions/tiering",
+    *("partitions/tiering", "partitions/object_stores", "partitions/delays"),
 )
 WAYS = ("raise", ".contain(", "contain_call(", "on_fault(", ".fault(", "broken(", "not_checked(")
 HANDED_ON = {
@@ -18,7 +18,7 @@ HANDED_ON = {
     "partitions/api/discovery/metadata_queue.py": "to the sessions that wait, as Failed",
     "partitions/api/framework/context.py": "to the session, as Failed",
     "partitions/server/host/login_threads.py": "from a thread to Logins.not_checked",
-    "partitions/server/host/object_stores/threads.py": "an object store's error, in its thread",
+    "partitions/object_stores/threads.py": "an object store's error, in its thread",
 }
 
 

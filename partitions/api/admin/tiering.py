@@ -16,16 +16,16 @@ from partitions.api.framework.context import Answer, R, RequestContext, guarded
 from partitions.api.framework.controller_calls import fail
 from partitions.api.framework.gather import Gather
 from partitions.errors import ErrorCode, KafkaError
-from partitions.replicas.tier_state import PartitionTiers
-from partitions.security import CLUSTER, Operation, topic_resource
-from partitions.storage.remote.calls import run
-from partitions.storage.remote.manifest import BadManifest, Manifest, Page, newest_head
-from partitions.storage.remote.object_store import (
+from partitions.object_stores.seam import (
     ObjectMissing,
     ObjectStore,
     ObjectStoreError,
     is_key,
 )
+from partitions.replicas.tier_state import PartitionTiers
+from partitions.security import CLUSTER, Operation, topic_resource
+from partitions.storage.remote.calls import run
+from partitions.storage.remote.manifest import BadManifest, Manifest, Page, newest_head
 from partitions.wire import (
     describe_stored_topic,
     describe_tiers,

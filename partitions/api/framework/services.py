@@ -15,6 +15,7 @@ from partitions.api.framework.authorization import Access
 from partitions.coordinators.groups.share.share_partition import Limits
 from partitions.errors import ErrorCode
 from partitions.loggers import Loggers
+from partitions.object_stores.seam import ObjectStore
 from partitions.replicas.compaction import CompactedPartition
 from partitions.replicas.interface import DiskUsage, Replica
 from partitions.replicas.leadership_transfers import Begun, Transfer
@@ -22,7 +23,6 @@ from partitions.replicas.redundancy import Redundancy
 from partitions.replicas.tier_state import PartitionTiers
 from partitions.replicas.watchers import Watchers
 from partitions.storage.readers.pool import ReadPool
-from partitions.storage.remote.object_store import ObjectStore
 from raftlog.engine.pacing.write_back import Backlog
 from raftlog.seams import Reactor
 from raftlog.timeouts import Timeouts

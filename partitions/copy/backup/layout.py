@@ -12,7 +12,7 @@ from crc32c import crc32c
 from msgspec import Struct
 
 from partitions.copy.model import Chunk, Damaged, Fault, Place, Refused, Survey
-from partitions.storage.remote.object_store import ObjectInfo
+from partitions.object_stores.seam import ObjectInfo
 
 VERSION: Final = 1
 SOURCES: Final = "sources"

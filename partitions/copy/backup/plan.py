@@ -60,7 +60,7 @@ class Origin(NamedTuple):
 
 
 @dataclass
-class Plan:
+class RestorePlan:
     """The source of a restore."""
 
     point: Point
@@ -79,7 +79,7 @@ class Plan:
         return [each for place, _ in topic.spans() for each in self.segments[place]]
 
 
-async def make_plan(repository: Repository, keys: Sequence[str], choice: Choice) -> Plan:
+async def make_plan(repository: Repository, keys: Sequence[str], choice: Choice) -> RestorePlan:
     """`keys` are those of the recovery points to choose from. Raises CopyError."""
     time_ms = choice.time_ms
     count = sum([time_ms is None or (layout.time_of(key) or 0) <= time_ms for key in keys])
@@ -87,7 +87,7 @@ async def make_plan(repository: Repository, keys: Sequence[str], choice: Choice)
     after = await repository.point(keys[count]) if count < len(keys) else None
     point = before or after
     assert point is not None
-    plan = Plan(point, point.survey)
+    plan = RestorePlan(point, point.survey)
     present = _origins(before, after)
     chosen = (
         [
@@ -113,7 +113,7 @@ async def make_plan(repository: Repository, keys: Sequence[str], choice: Choice)
     return plan
 
 
-def _check(topics: list[Topic], plan: Plan, choice: Choice, *, is_early: bool) -> None:
+def _check(topics: list[Topic], plan: RestorePlan, choice: Choice, *, is_early: bool) -> None:
     names = [topic.name for topic in topics]
     if twice := [name for name in names if names.count(name) > 1] if choice.topics else []:
         raise Refused(f"two topics would be called {twice[0]}: give one another name")
@@ -139,7 +139,11 @@ def _origins(before: Point | None, after: Point | None) -> list[Origin]:
 
 
 async def _named(
-    repository: Repository, keys: Collection[str], plan: Plan, present: list[Origin], wanted: str
+    repository: Repository,
+    keys: Collection[str],
+    plan: RestorePlan,
+    present: list[Origin],
+    wanted: str,
 ) -> Origin:
     """The topic with this name or id; if there is none, the one that was deleted last."""
     for origin in present:
@@ -166,7 +170,9 @@ def copy_in(point: Point | None, place: Place) -> tuple[layout.Copy, Span] | Non
     return (copy, span) if span else None
 
 
-async def _planned(repository: Repository, plan: Plan, origin: Origin, choice: Choice) -> Topic:
+async def _planned(
+    repository: Repository, plan: RestorePlan, origin: Origin, choice: Choice
+) -> Topic:
     topic = origin.topic
     places = [Place(topic.id, n) for n in range(len(origin.latest.copies[topic.id]))]
     spans = await repository.each(
@@ -189,7 +195,7 @@ async def _planned(repository: Repository, plan: Plan, origin: Origin, choice: C
 
 
 async def _partition(
-    repository: Repository, plan: Plan, origin: Origin, choice: Choice, place: Place
+    repository: Repository, plan: RestorePlan, origin: Origin, choice: Choice, place: Place
 ) -> Span:
     where = f"{origin.topic.name}-{place.partition}"
     before, after = copy_in(origin.before, place), copy_in(origin.after, place)
@@ -242,7 +248,7 @@ async def _cut(
     return max(span.start, span.end), None
 
 
-def _groups(plan: Plan, topics: list[Topic], choice: Choice) -> list[Group]:
+def _groups(plan: RestorePlan, topics: list[Topic], choice: Choice) -> list[Group]:
     """Each topic's offsets are those of its own recovery point. Chosen topics bring the settings of
     their groups, and a queue those of the group with its name."""
     by_id = {topic.id: topic for topic in topics}
@@ -264,7 +270,7 @@ def _groups(plan: Plan, topics: list[Topic], choice: Choice) -> list[Group]:
 
 
 def _within(
-    plan: Plan, group: Group, offsets: Iterable[Committed], topics: Mapping[str, Topic]
+    plan: RestorePlan, group: Group, offsets: Iterable[Committed], topics: Mapping[str, Topic]
 ) -> list[Committed]:
     """The offsets, none of them beyond its partition's end."""
     kept = []

@@ -10,7 +10,7 @@ from partitions.client import Network
 from partitions.copy.backup import layout
 from partitions.copy.backup.layout import Point, Segment
 from partitions.copy.model import CopyError, Damaged, Missing, Refused, Unavailable, pages
-from partitions.storage.remote.object_store import (
+from partitions.object_stores.seam import (
     PAGE_OBJECTS_MAX,
     Listing,
     ObjectInfo,

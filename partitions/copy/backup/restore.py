@@ -17,7 +17,7 @@ from partitions.client import Client, imports
 from partitions.copy.backup import layout
 from partitions.copy.backup.encryption import Passphrase
 from partitions.copy.backup.layout import Point, Segment
-from partitions.copy.backup.plan import Choice, Origin, Plan, copy_in, make_plan
+from partitions.copy.backup.plan import Choice, Origin, RestorePlan, copy_in, make_plan
 from partitions.copy.backup.repository import Repository, cover
 from partitions.copy.backup.source import BackupSource, absent, read_segment
 from partitions.copy.backup.target import STORE, USERS
@@ -59,7 +59,7 @@ class Restore:
     """One restore: `prepare` checks and plans it, `copy` carries it out, and `open` ends it. The
     same again goes on where it was interrupted. Methods raise CopyError and ClientError."""
 
-    plan: Plan
+    plan: RestorePlan
     target: ClusterTarget
     copier: Copier
 

@@ -21,8 +21,8 @@ from partitions.delays.progress import (
     NO_PROGRESS,
     STEPS_MAX,
     UNBOUNDED,
+    DeliveryProgress,
     Key,
-    Progress,
 )
 from partitions.records import Record
 from partitions.storage.files import FileCache
@@ -50,10 +50,10 @@ class Due(NamedTuple):
     """The next records to deliver, in order."""
 
     records: list[Waiting]
-    before: Progress
+    before: DeliveryProgress
     horizon: int
 
-    def progress(self, count: int | None = None) -> Progress:
+    def progress(self, count: int | None = None) -> DeliveryProgress:
         """The progress after the first `count` records, or after all."""
         done = self.records[:count]
         return self.before.with_step(self.horizon, done[-1][:2]) if done else self.before
@@ -118,7 +118,7 @@ class DueIndex:
         """The stable offset and the time of a call of `due` that the index was behind."""
         self._known_ms = -1
         """The index has all records that were stable at this time."""
-        self._covering: tuple[Progress, list[Waiting]] | None = None
+        self._covering: tuple[DeliveryProgress, list[Waiting]] | None = None
         """The argument of a `covered` that waits for the disk, and what it has found."""
 
     @property
@@ -130,7 +130,7 @@ class DueIndex:
         """The stable offset or the log's start has moved."""
         self._upkeep.wake()
 
-    def advance(self, progress: Progress) -> None:
+    def advance(self, progress: DeliveryProgress) -> None:
         """These records are done for good: the index forgets them, also on the disk."""
         self.progress = self.progress.union(progress)
         self._upkeep.advance(progress)
@@ -148,7 +148,7 @@ class DueIndex:
         `advance`. None if the index has to read the log first: ask again at `on_change`."""
         return self._read(lambda end: self._due(end, now_ms, max_records, max_bytes))
 
-    def covered(self, progress: Progress) -> list[Waiting] | None:
+    def covered(self, progress: DeliveryProgress) -> list[Waiting] | None:
         """The records of an earlier `due`, perhaps another leader's, given the progress after
         them. `advance` must have been told the progress before them, and no later one."""
         return self._read(lambda end: self._covered(end, progress))
@@ -203,7 +203,7 @@ class DueIndex:
         first = next(self._waiting(FIRST_KEY, self._horizon(end)[1]), None)
         return None if first is None else first[0]
 
-    def _horizon(self, end: int) -> tuple[Progress, int]:
+    def _horizon(self, end: int) -> tuple[DeliveryProgress, int]:
         """The progress that the next step is added to, and the step's horizon."""
         progress = self.progress
         if len(progress.steps) >= STEPS_MAX and end >= progress.horizon:
@@ -219,7 +219,7 @@ class DueIndex:
         records = _take(self._waiting(FIRST_KEY, horizon), until_ms, max_records, max_bytes)
         return Due(records, before, horizon) if records or until_ms == now_ms else None
 
-    def _covered(self, end: int, progress: Progress) -> list[Waiting] | None:
+    def _covered(self, end: int, progress: DeliveryProgress) -> list[Waiting] | None:
         if end < progress.horizon:
             return None
         if self._covering is None or self._covering[0] != progress:

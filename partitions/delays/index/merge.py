@@ -10,7 +10,7 @@ from partitions.delays.index.limits import IndexLimits
 from partitions.delays.index.recent import bodies_bytes, sort_by_due
 from partitions.delays.index.run import Run
 from partitions.delays.index.run_format import Extent, RunWriter
-from partitions.delays.progress import Progress
+from partitions.delays.progress import DeliveryProgress
 
 
 def joint_extent(runs: Sequence[Run], level: int) -> Extent:
@@ -60,7 +60,7 @@ class Merge:
         """Has the writer got all records?"""
         return not self._sources
 
-    def turn(self, progress: Progress) -> None:
+    def turn(self, progress: DeliveryProgress) -> None:
         """Merge some records. After WouldBlock, the next turn goes on where this one was."""
         records, size = 2 * self._limits.turn_records, 2 * self._limits.turn_bytes
         while self._sources and records > 0 and size > 0:

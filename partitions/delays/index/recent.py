@@ -8,7 +8,7 @@ from operator import itemgetter
 
 from partitions.delays.batches import Entry
 from partitions.delays.index.run import Found
-from partitions.delays.progress import Key, Progress
+from partitions.delays.progress import DeliveryProgress, Key
 
 _ENTRY_BYTES = 180
 """What Python needs for an entry, besides the body."""
@@ -28,7 +28,7 @@ class Recent:
         self.added_bytes = 0
         """The bodies of all records that were added, also of those that are done."""
 
-    def add(self, entries: list[Entry], progress: Progress) -> None:
+    def add(self, entries: list[Entry], progress: DeliveryProgress) -> None:
         """Take the next records of the log."""
         self.added_bytes += bodies_bytes(entries)
         if entries and entries[0][1] < progress.horizon:
@@ -41,7 +41,7 @@ class Recent:
             for entry in entries:
                 insort(self.entries, entry)
 
-    def drop_done(self, progress: Progress) -> None:
+    def drop_done(self, progress: DeliveryProgress) -> None:
         """Remove the records that are done."""
         cursors = [cursor for horizon, cursor in progress.steps if horizon > self.low]
         if cursors:
@@ -76,7 +76,7 @@ def bodies_bytes(entries: list[Entry]) -> int:
     return sum(map(len, map(_body_of, entries)))
 
 
-def _waiting(entries: list[Entry], progress: Progress) -> list[Entry]:
+def _waiting(entries: list[Entry], progress: DeliveryProgress) -> list[Entry]:
     return [entry for entry in entries if not progress.is_done(entry[0], entry[1])]
 
 

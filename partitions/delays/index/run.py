@@ -25,7 +25,7 @@ from partitions.delays.index.run_format import (
     decode_directory,
     decode_header,
 )
-from partitions.delays.progress import FIRST_KEY, UNBOUNDED, Key, Progress
+from partitions.delays.progress import FIRST_KEY, UNBOUNDED, DeliveryProgress, Key
 from partitions.storage.files import FileCache
 from raftlog.errors import CorruptLog
 
@@ -80,13 +80,13 @@ class Run:
         data = _checked(path, place, _read(files, path, place.length, place.position))
         return cls(files, path, extent, decode_directory(data))
 
-    def is_finished(self, progress: Progress) -> bool:
+    def is_finished(self, progress: DeliveryProgress) -> bool:
         """Are all its records known to be done? Reads nothing."""
         if self._passed == self.count:
             return True
         return self._greatest < progress.done_below(self._pages[-1].last)
 
-    def head(self, progress: Progress) -> Key | None:
+    def head(self, progress: DeliveryProgress) -> Key | None:
         """The key of the first waiting record."""
         if self._head is None or progress.is_done(*self._head):
             found = next(self._search(progress, FIRST_KEY, UNBOUNDED), None)
@@ -95,7 +95,7 @@ class Run:
             )
         return self._head
 
-    def waiting(self, progress: Progress, after: Key, below: int) -> Iterator[Found]:
+    def waiting(self, progress: DeliveryProgress, after: Key, below: int) -> Iterator[Found]:
         """The waiting records with keys after `after` and offsets below `below`, in order."""
         head = self.head(progress)
         if head is None:
@@ -104,7 +104,7 @@ class Run:
             yield head[0], head[1], self._passed, self.body
         yield from self._search(progress, max(after, head), below)
 
-    def _search(self, progress: Progress, after: Key, below: int) -> Iterator[Found]:
+    def _search(self, progress: DeliveryProgress, after: Key, below: int) -> Iterator[Found]:
         pages, body = self._pages, self.body
         first = max(self._page_of(self._passed), bisect_right(pages, after, key=_last_of))
         for number in range(first, len(pages)):
@@ -127,7 +127,7 @@ class Run:
         name = self._id, page.start, at
         return self._files.tables.get(name, lambda: self._chunk(page, keys, at)).body(number)
 
-    def chunk_entries(self, number: int, progress: Progress) -> tuple[list[Entry], int]:
+    def chunk_entries(self, number: int, progress: DeliveryProgress) -> tuple[list[Entry], int]:
         """For a merge: the waiting records of the chunk that begins with record `number`, and the
         number after it."""
         page = self._pages[self._page_of(number)]
@@ -141,7 +141,7 @@ class Run:
             entries = [entry for entry in entries if not progress.is_done(entry[0], entry[1])]
         return entries, chunk.stop
 
-    def tally(self, progress: Progress) -> tuple[int, int]:
+    def tally(self, progress: DeliveryProgress) -> tuple[int, int]:
         """The number of waiting records, and their least offset. Only reads pages that are partly
         done: usually one."""
         count, least, known = 0, UNBOUNDED, len(self._tallies)
@@ -155,7 +155,7 @@ class Run:
             count, least = count + more, min(least, lowest)
         return count, least
 
-    def _tally_page(self, page: Page, progress: Progress) -> tuple[int, int]:
+    def _tally_page(self, page: Page, progress: DeliveryProgress) -> tuple[int, int]:
         highest, lowest = progress.done_below(page.first), progress.done_below(page.last)
         if page.greatest < lowest:
             return 0, UNBOUNDED
@@ -198,7 +198,7 @@ def _count_to(keys: Keys, key: Key) -> int:
 
 
 def _stretches(
-    page: Page, keys: Keys, progress: Progress, start: int
+    page: Page, keys: Keys, progress: DeliveryProgress, start: int
 ) -> Iterator[tuple[int, int, int]]:
     """Divide the page's records from `start` on at the cursors: (start, stop, the offset below
     which they are done). Stretches that are all done are left out."""

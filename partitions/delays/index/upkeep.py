@@ -17,7 +17,7 @@ from partitions.delays.index.recent import Recent
 from partitions.delays.index.run import Damaged, Run
 from partitions.delays.index.run_files import RunFiles, is_passing
 from partitions.delays.index.run_format import Extent, RunWriter
-from partitions.delays.progress import LAST_KEY, NO_PROGRESS, UNBOUNDED, Progress
+from partitions.delays.progress import LAST_KEY, NO_PROGRESS, UNBOUNDED, DeliveryProgress
 from partitions.storage.files import FileCache
 from partitions.storage.log import PartitionLog
 from partitions.storage.reading import epoch_at
@@ -126,7 +126,7 @@ class Upkeep:
         if not (self._duty.is_due or self._is_blocked or self._is_closed):
             self._duty.after(0)
 
-    def advance(self, progress: Progress) -> None:
+    def advance(self, progress: DeliveryProgress) -> None:
         """These records are done."""
         self.done = self.done.union(progress)
         self.recent.drop_done(self.done)

@@ -15,5 +15,5 @@ if TYPE_CHECKING:
 
 __all__ = ["run_broker"]
 
-if not TYPE_CHECKING:  # `quorate backup` only needs the object stores
+if not TYPE_CHECKING:  # some commands need one module, and not the whole broker
     __getattr__ = from_modules(__name__, "process", frozenset(__all__))

@@ -28,6 +28,7 @@ from partitions.broker.component_settings import quota_windows
 from partitions.broker.control_plane import Addresses
 from partitions.broker.leadership_log import LeadershipLog
 from partitions.broker.operations import sources_of
+from partitions.object_stores.threads import ObjectStoreThreads
 from partitions.ops import stopping
 from partitions.ops.endpoints import Answer, answer, stop_answer, text_answer
 from partitions.ops.http import Request
@@ -45,7 +46,6 @@ from partitions.server.host.machine_limits import (
     segment_bytes_max,
     unsynced_bytes_max,
 )
-from partitions.server.host.object_stores.threads import ObjectStoreThreads
 from partitions.server.host.shutdown import end, end_at_next, unless_stopped
 from partitions.server.host.stalled_clients import StallDetector
 from partitions.server.host.store import once_open, serve_store

@@ -9,7 +9,7 @@ from collections.abc import Callable, Coroutine, Generator
 from functools import partial
 from typing import Any, Generic, TypeVar
 
-from partitions.storage.remote.object_store import Listing, ObjectStore, ObjectStoreError
+from partitions.object_stores.seam import Listing, ObjectStore, ObjectStoreError
 
 T = TypeVar("T")
 

@@ -24,13 +24,13 @@ from typing import Any, Final, NamedTuple
 import cbor2
 from crc32c import crc32c
 
-from partitions.storage.remote.calls import Call, page_of, run
-from partitions.storage.remote.object_store import (
+from partitions.object_stores.seam import (
     BytesContent,
     ObjectMissing,
     ObjectStore,
     ObjectStoreError,
 )
+from partitions.storage.remote.calls import Call, page_of, run
 from partitions.storage.remote.segments import (
     PAGE_BYTES_MAX,
     RemoteList,

@@ -15,11 +15,11 @@ from functools import partial
 from itertools import islice
 from typing import NamedTuple
 
+from partitions.object_stores.seam import ObjectMissing, ObjectStore, ObjectStoreError
 from partitions.storage.readers.budget import ReadBudget
 from partitions.storage.readers.waits import Wait, Waits
 from partitions.storage.remote.cache import INDEX, Piece, PieceCache
 from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex, chunks_of
-from partitions.storage.remote.object_store import ObjectMissing, ObjectStore, ObjectStoreError
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.storage.remote.streams import IDLE_US, UNUSED_US, Streams
 from raftlog.errors import ReadDone, WouldBlock

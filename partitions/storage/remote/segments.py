@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from crc32c import crc32c
 
-from partitions.storage.remote.object_store import is_key
+from partitions.object_stores.seam import is_key
 
 PAGE_ROWS = 512
 PAGE_BYTES_MAX = 32 * 1024

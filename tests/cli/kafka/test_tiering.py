@@ -13,11 +13,11 @@ from metadata.cluster.records import Acl
 from metadata.quorum.controller_operations import CREATE_ACLS
 from partitions.client import ClientError, configs
 from partitions.client.configs import ResourceType
+from partitions.object_stores.seam import ObjectStoreUnavailable
 from partitions.records import Record, build_batch, iter_records, split_batches
 from partitions.registry import names, review
 from partitions.registry import topic as registry_topic
 from partitions.registry.records import SchemaValue, schema
-from partitions.storage.remote.object_store import ObjectStoreUnavailable
 from partitions.testing import SimCluster, broker
 from partitions.testing.object_store import Fate
 from partitions.testing.tiering import folder_of

@@ -34,6 +34,7 @@ from partitions.coordinators.groups.settings import CoordinatorSettings
 from partitions.coordinators.groups.share.leader import GroupRules
 from partitions.errors import ErrorCode, KafkaError
 from partitions.loggers import Loggers
+from partitions.object_stores.seam import Listing
 from partitions.records import BatchHeader, build_batch, parse_header, stamp
 from partitions.records.record import Record
 from partitions.replicas.interface import (
@@ -58,7 +59,6 @@ from partitions.security.quotas import ClientQuotas
 from partitions.security.sasl.login import LoginRules
 from partitions.storage import AbortedTransaction, TransactionEnd
 from partitions.storage.readers.pool import ReadPool
-from partitions.storage.remote.object_store import Listing
 from raftlog.boundary import Boundary
 from raftlog.engine.pacing.write_back import Backlog
 from raftlog.types import Buffer, ReplicaId

@@ -15,11 +15,11 @@ from partitions.copy.backup.target import BackupTarget
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.copier import Copier
+from partitions.object_stores.seam import BytesContent, ObjectStoreError
 from partitions.records import Record, build_batch, iter_records, with_visibility
 from partitions.registry import records as registry_records
 from partitions.registry import topic as registry_topic
 from partitions.registry.records import SchemaValue
-from partitions.storage.remote.object_store import BytesContent, ObjectStoreError
 from partitions.testing import Promise, SimBroker, SimCluster
 from partitions.testing.network import SimConnection, SimNetwork, address_of
 from partitions.testing.object_store import MemoryBucket, MemoryObjectStore

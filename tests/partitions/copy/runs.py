@@ -20,9 +20,9 @@ from partitions.copy.backup import source as backup_source
 from partitions.copy.backup.repository import cover
 from partitions.copy.cluster import schemas, source
 from partitions.copy.model import CopyError, Exists, Kind, Unavailable
+from partitions.object_stores.seam import ObjectInfo, ObjectStoreUnavailable
 from partitions.records import Codec, Record, iter_records, split_batches
 from partitions.registry.state import State
-from partitions.storage.remote.object_store import ObjectInfo, ObjectStoreUnavailable
 from partitions.testing import Promise
 from partitions.testing.logs import quiet_logs
 from partitions.testing.object_store import Fate

@@ -13,7 +13,7 @@ from partitions.copy import metrics
 from partitions.copy.backup import layout
 from partitions.copy.backup.repository import cover
 from partitions.copy.batches import chunk_of, whole
-from partitions.copy.copier import Progress
+from partitions.copy.copier import CopyProgress
 from partitions.copy.model import Damaged, Refused
 from partitions.errors import KafkaError
 from partitions.records import Codec, Record, build_batch, iter_records, split_batches
@@ -111,6 +111,6 @@ def test_changed_or_cut_credentials_are_refused():
 def test_metrics_are_those_of_the_manual():
     page = Path(__file__).parents[3] / "docs/operate/backup.md"
     assert markdown(metrics.SECTION) in page.read_text(encoding="utf-8")
-    progress = Progress(0, current_ms=1000, left={("t", 0): 2, ("t", 1): 3})
+    progress = CopyProgress(0, current_ms=1000, left={("t", 0): 2, ("t", 1): 3})
     lines = metrics.exposition(progress, 3500).decode().splitlines()
     assert {"quorate_copy_lag_seconds 2.5", 'quorate_copy_offsets_left{topic="t"} 5'} <= {*lines}

@@ -10,8 +10,8 @@ from partitions.delays.progress import (
     LAST_KEY,
     NO_PROGRESS,
     STEPS_MAX,
-    Progress,
-    Step,
+    DeliveryProgress,
+    ProgressStep,
     decode_progress,
     encode_progress,
 )
@@ -43,8 +43,10 @@ def test_the_done_records_are_those_that_any_step_has_covered(seed):
         b"",
         b"\x02",
         b"\x01short",
-        encode_progress(Progress((Step(5, (1, 1)), Step(9, (2, 2))))),
-        encode_progress(Progress(tuple(Step(n + 1, (99 - n, 0)) for n in range(STEPS_MAX + 1)))),
+        encode_progress(DeliveryProgress((ProgressStep(5, (1, 1)), ProgressStep(9, (2, 2))))),
+        encode_progress(
+            DeliveryProgress(tuple(ProgressStep(n + 1, (99 - n, 0)) for n in range(STEPS_MAX + 1)))
+        ),
     ],
 )
 def test_other_bytes_are_refused(data):

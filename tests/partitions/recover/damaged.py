@@ -7,9 +7,9 @@ from functools import cache
 from random import Random
 
 from partitions import recover
+from partitions.object_stores.seam import ObjectMissing
 from partitions.records import Record, build_batch, iter_records, split_batches, with_visibility
 from partitions.recover.object_store import NO_BUCKET
-from partitions.storage.remote.object_store import ObjectMissing
 from partitions.storage.scrub import verify
 from partitions.testing import SimCluster
 from partitions.testing.logs import quiet_logs

@@ -7,8 +7,8 @@ import pytest
 from metadata.settings.tiering import ENABLE, MOVED_FROM, URL
 from partitions.client import ClientError, configs
 from partitions.client.configs import ResourceType
+from partitions.object_stores.seam import BytesContent, ObjectStoreDenied, ObjectStoreError
 from partitions.storage.remote.folders import mark_key
-from partitions.storage.remote.object_store import BytesContent, ObjectStoreDenied, ObjectStoreError
 from partitions.testing import SimCluster
 from partitions.testing.broker import CLUSTER_ID
 from partitions.testing.object_store import Fate, MemoryBucket

@@ -9,9 +9,9 @@ from partitions.api.data.list_offsets import EARLIEST, MAX_TIMESTAMP
 from partitions.client import Node, configs
 from partitions.client.configs import ResourceType
 from partitions.errors import ErrorCode
+from partitions.object_stores.seam import ObjectStoreUnavailable
 from partitions.records import split_batches
 from partitions.storage.remote.folders import partition_prefix
-from partitions.storage.remote.object_store import ObjectStoreUnavailable
 from partitions.storage.remote.objects import Packer
 from partitions.storage.remote.reader import RETRY_US
 from partitions.testing import SimCluster

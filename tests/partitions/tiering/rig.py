@@ -8,9 +8,9 @@ from typing import Any
 from cli.kafka import health, survey
 from partitions.client import configs
 from partitions.client.configs import ResourceType
+from partitions.object_stores.seam import ObjectStoreUnavailable
 from partitions.records import Record, build_batch
 from partitions.replicas.replica import PartitionReplica
-from partitions.storage.remote.object_store import ObjectStoreUnavailable
 from partitions.testing.cluster import LIMIT_US, SimCluster
 from partitions.testing.consumer import Consumer
 from partitions.testing.logs import quiet_logs

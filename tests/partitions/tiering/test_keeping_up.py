@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from partitions.object_stores.seam import ObjectStoreUnavailable
 from partitions.ops import tiering
 from partitions.ops.collector import TABLE
 from partitions.records import Record, build_batch
-from partitions.storage.remote.object_store import ObjectStoreUnavailable
 from partitions.testing.network import US
 from partitions.testing.object_store import Fate
 from partitions.testing.tiering import check_deleted, check_objects

@@ -16,11 +16,11 @@ from structlog.testing import capture_logs
 from jepsen.mutants import MUTANTS
 from partitions.client import configs
 from partitions.client.configs import ResourceType
+from partitions.object_stores.seam import ObjectStoreDenied
 from partitions.ops import tiering
 from partitions.ops.collector import TABLE
 from partitions.records import Record, build_batch
 from partitions.storage.remote.manifest import Manifest
-from partitions.storage.remote.object_store import ObjectStoreDenied
 from partitions.testing.consumer import visible
 from partitions.testing.copies import Violation
 from partitions.testing.network import US, address_of

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from partitions.object_stores.seam import ObjectMissing, ObjectStoreError
 from partitions.storage.remote.calls import run
 from partitions.storage.remote.manifest import (
     BadManifest,
@@ -14,7 +15,6 @@ from partitions.storage.remote.manifest import (
     page_key,
     read_manifest,
 )
-from partitions.storage.remote.object_store import ObjectMissing, ObjectStoreError
 from partitions.storage.remote.segments import NO_SEGMENTS, RemoteList, RemoteSegment
 from partitions.testing.object_store import MemoryObjectStore
 from partitions.tiering.garbage import Garbage

@@ -13,6 +13,7 @@ from partitions.api.share_groups import fetch as share_fetch
 from partitions.client import Coordinator, Leader, TopicPartition, configs, records
 from partitions.client.configs import ResourceType
 from partitions.coordinators.groups.share import reading as share_reading
+from partitions.object_stores import seam
 from partitions.records import Record, build_batch, iter_records, split_batches
 from partitions.records import compression as codecs
 from partitions.records.scan import SCANNED_BYTES_MAX
@@ -25,7 +26,7 @@ from partitions.storage.log import partition_log
 from partitions.storage.readers import budget
 from partitions.storage.readers.pool import ReadLimits
 from partitions.storage.remote import index as remote_index
-from partitions.storage.remote import object_store, objects
+from partitions.storage.remote import objects
 from partitions.testing import SimCluster
 from partitions.testing import broker as simulated
 from partitions.testing.copies import check_copies, check_loops, settle
@@ -82,7 +83,7 @@ THRESHOLDS = sorted(
         compaction_writing.BUFFER_BYTES,
         objects.POINT_INTERVAL_BYTES,
         remote_index.CHUNK_BYTES,
-        object_store.PART_BYTES,
+        seam.PART_BYTES,
     }
 )
 ROUND_BYTES = wal_format.ROUND_HEADER_BYTES + wal_format.ROW_BYTES

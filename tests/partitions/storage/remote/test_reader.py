@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from partitions.object_stores.seam import ObjectStoreUnavailable
 from partitions.records import end_of
 from partitions.storage.readers.waits import SWEEP_US
 from partitions.storage.remote import reader
 from partitions.storage.remote.index import CHUNK_BYTES
-from partitions.storage.remote.object_store import ObjectStoreUnavailable
 from partitions.storage.remote.reader import RemoteLimits, RemoteWouldBlock
 from partitions.testing.object_store import Fate
 from raftlog.errors import ReadFailed

@@ -25,8 +25,8 @@ from obstore.store import AzureStore, GCSStore, S3Store
 
 from metadata.input import files
 from metadata.settings.tiering.url import ObjectStoreUrl, plain_endpoint
-from partitions.server.host.object_stores.cloud_errors import explained, is_past_the_end
-from partitions.storage.remote.object_store import (
+from partitions.object_stores.cloud_errors import explained, is_past_the_end
+from partitions.object_stores.seam import (
     PAGE_OBJECTS_MAX,
     PART_BYTES,
     Listing,

@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from http import HTTPStatus
 
-from partitions.storage.remote.object_store import (
+from partitions.object_stores.seam import (
     ObjectMissing,
     ObjectStoreDenied,
     ObjectStoreError,

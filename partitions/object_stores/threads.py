@@ -21,9 +21,9 @@ import trio
 from metadata.cluster.live_settings import LiveSettings
 from metadata.settings.tiering import READS_MAX, UPLOADS_MAX
 from metadata.settings.tiering.url import ObjectStoreUrl
-from partitions.server.host.object_stores.backend import Backend
-from partitions.server.host.object_stores.folder import Folder
-from partitions.storage.remote.object_store import (
+from partitions.object_stores.backend import Backend
+from partitions.object_stores.folder import Folder
+from partitions.object_stores.seam import (
     PART_BYTES,
     Content,
     Done,
@@ -210,7 +210,7 @@ def _folder(path: str, data: str | None, sync: bool) -> Backend:
 
 def _cloud(url: ObjectStoreUrl, given: dict[str, str], timeout_ms: int) -> Backend:
     try:
-        from partitions.server.host.object_stores.cloud import Cloud
+        from partitions.object_stores.cloud import Cloud
     except ImportError as error:
         raise ObjectStoreDenied(
             f"{url.scheme}:// needs the extra `tiered` on every broker: pip install obstore"

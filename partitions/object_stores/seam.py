@@ -14,10 +14,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
-from contextlib import closing
 from typing import NamedTuple, Protocol
-
-from raftlog.seams import FileSystem
 
 PAGE_OBJECTS_MAX = 1000
 """Objects in a page of a listing, and keys in one removal: S3's limit of both."""
@@ -78,21 +75,6 @@ class BytesContent:
     def read(self, position: int, length: int) -> bytes:
         """A slice."""
         return self._data[position : position + length]
-
-
-class FileContent:
-    """The first `size` bytes of a file. No descriptor is held between two parts."""
-
-    def __init__(self, fs: FileSystem, path: str, size: int) -> None:
-        self.size = size
-        self._fs = fs
-        self._path = path
-
-    def read(self, position: int, length: int) -> bytes:
-        """A part of the file. Its pages stay cached if they were, and are not cached otherwise."""
-        with closing(self._fs.try_open(self._path)) as file:
-            data = file.pread_nowait(length, position)
-            return file.pread_once(length, position) if data is None else data
 
 
 def read_part(content: Content, position: int, length: int) -> bytes:

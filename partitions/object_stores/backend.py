@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import Protocol
 
-from partitions.storage.remote.object_store import Listing
+from partitions.object_stores.seam import Listing
 
 
 class Backend(Protocol):

@@ -1,4 +1,7 @@
-"""The real object stores, behind the seam `partitions.storage.remote.object_store`.
+"""Object stores, for tiered storage and for backups.
+
+`seam` is what their users see: requests whose results are callbacks on the event loop. Simulations
+implement it in `partitions.testing.object_store`. The other modules are the real stores.
 
 A `Backend` has the operations as functions that block: `folder` for `file://`, and `cloud` for S3,
 GCS and Azure, through obstore. `threads` runs them on threads of their own, gives each a time

@@ -16,7 +16,7 @@ from functools import partial
 from itertools import islice
 from pathlib import Path
 
-from partitions.storage.remote.object_store import (
+from partitions.object_stores.seam import (
     PAGE_OBJECTS_MAX,
     PART_BYTES,
     Listing,

@@ -20,9 +20,8 @@ import trio
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.live_settings import LiveSettings
 from metadata.settings.tiering.url import parse_url
-from partitions.server.host.object_stores import cloud, folder, threads
-from partitions.server.host.object_stores.threads import ObjectStoreThreads
-from partitions.storage.remote.object_store import (
+from partitions.object_stores import cloud, folder, threads
+from partitions.object_stores.seam import (
     PART_BYTES,
     BytesContent,
     ContentFailed,
@@ -31,6 +30,7 @@ from partitions.storage.remote.object_store import (
     ObjectStoreDenied,
     ObjectStoreUnavailable,
 )
+from partitions.object_stores.threads import ObjectStoreThreads
 from raftlog.disk.fs import OsFile, OsFileSystem
 from raftlog.host import TrioReactor
 from tests import s3_server
