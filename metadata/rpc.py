@@ -118,11 +118,14 @@ class Rpc:
         on_answer: OnAnswer,
         timeout_us: int,
         answer: Kind = ANYTHING,
+        *,
+        expires_here: bool = False,
     ) -> None:
         """Send a call to `node`; `on_answer` is called once, with UNREACHABLE after `timeout_us`.
-        `answer` is the schema of its value."""
+        `answer` is the schema of its value. A call to this node cannot be lost, so it has the time
+        limit only with `expires_here`."""
         if node == self._me.node:
-            self._call_here(operation, arguments, on_answer, answer)
+            self._call_here(operation, arguments, on_answer, answer, timeout_us * expires_here)
             return
         if len(self._open) >= OPEN_CALLS_MAX:
             on_answer(Answer(error=UNREACHABLE, message="too many calls between nodes are pending"))
@@ -138,12 +141,18 @@ class Rpc:
         self._open[number] = _Call(node, operation, answer, on_answer, timer)
         self._send(node, [bytes([REQUEST]), body])
 
-    def _call_here(self, operation: str, arguments: Any, on_answer: OnAnswer, kind: Kind) -> None:
+    def _call_here(
+        self, operation: str, arguments: Any, on_answer: OnAnswer, kind: Kind, timeout_us: int
+    ) -> None:
         """After the answer, an exception may be the caller's own, so it is left to the caller."""
         is_answered = False
+        timer: Timer | None = None
 
         def answer(given: Answer) -> None:
-            nonlocal is_answered
+            nonlocal is_answered, timer
+            if timer is not None:
+                timer.cancel()
+                timer = None
             if not is_answered:
                 is_answered = True
                 on_answer(self._readable(self._me.node, operation, kind, given))
@@ -154,6 +163,11 @@ class Rpc:
             if is_answered:
                 raise
             contain_call(self._reactor, operation, error, answer)
+        if timeout_us and not is_answered:
+            late = Answer(
+                error=UNREACHABLE, message=f"node {self._me.node} did not respond in time"
+            )
+            timer = self._reactor.call_at(self._reactor.now_us() + timeout_us, lambda: answer(late))
 
     def notify(self, node: int, topic: str, body: Any) -> None:
         """Send a notice; lost if the node is not connected."""

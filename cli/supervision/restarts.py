@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from raftlog.backoff import pause_after
+
 AT_ONCE_S = 5.0
 """A broker that exits by itself within this time counts as a failed start."""
 STABLE_S = 60.0
@@ -42,4 +44,4 @@ class RestartPolicy:
             self.reason = f"it was already restarted {self.restarts} times"
             return None
         self.restarts += 1
-        return float(min(DELAY_MIN_S * 2 ** (self.restarts - 1), DELAY_MAX_S))
+        return pause_after(self.restarts, DELAY_MIN_S, DELAY_MAX_S)

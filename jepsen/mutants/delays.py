@@ -84,9 +84,10 @@ def deliver_in_the_order_of_offsets(patch: Patch) -> None:
     """The records of a step are not in the order of their times."""
     plan = Delivery._plan
 
-    def unsorted(self: Delivery, group: int, due: Due, *rest: Any) -> None:
-        plan(self, group, due, *rest)
+    def unsorted(self: Delivery, group: int, due: Due, *rest: Any) -> notes.DeliveryStep:
+        step = plan(self, group, due, *rest)
         records = sorted(due.records, key=attrgetter("offset"))
         self._bodies = [each.body for each in records if each.body in (self._bodies or ())]
+        return step
 
     patch.setattr(Delivery, "_plan", unsorted)

@@ -32,6 +32,7 @@ from metadata.store.bootstrap import (
     decide,
 )
 from raftlog.addresses import normal, split
+from raftlog.backoff import Backoff
 from raftlog.boundary import Boundary
 from raftlog.disk.fs import OsFileSystem, replace_file
 from raftlog.disk.known_peers import FORMATTING_BYTES
@@ -188,7 +189,7 @@ class _NewMember:
     # --- asking
 
     async def _ask_until_founded(self) -> Founded:
-        pause_s, remind_at = PAUSE_MIN_S, trio.current_time() + PATIENCE_S
+        backoff, remind_at = Backoff(PAUSE_MIN_S, PAUSE_MAX_S), trio.current_time() + PATIENCE_S
         cluster_id = str(uuid4())
         while True:
             self._news = trio.Event()
@@ -202,11 +203,10 @@ class _NewMember:
             if trio.current_time() > remind_at:
                 log.warning("waiting for the store's other members", reasons=found)
                 remind_at = trio.current_time() + REMINDER_S
-            with trio.move_on_after(pause_s):
+            with trio.move_on_after(backoff.next()):
                 await self._news.wait()
-                pause_s = PAUSE_MIN_S / 2
+                backoff.reset()
                 await trio.sleep(PAUSE_MIN_S)  # new introductions may arrive all the time
-            pause_s = min(2 * pause_s, PAUSE_MAX_S)
 
     async def _ask(self, address: str) -> None:
         mine = INTRODUCTION.pack(self._me)

@@ -36,6 +36,7 @@ from metadata.store.tls import Tls
 from metadata.store.values import MemberStatus, Status
 from metadata.store.watchers import Changes
 from raftlog.addresses import join, split
+from raftlog.backoff import Backoff
 from raftlog.errors import PeerFault
 from raftlog.host.connecting import Patience
 from raftlog.host.reactor import TrioReactor
@@ -133,7 +134,7 @@ class RemoteStore(Store):
     async def run(self, nursery: trio.Nursery) -> None:
         """Keep a connection to one of the members."""
         self.nursery = nursery
-        patience, pause_s, lost = Patience(), RETRY_S, False
+        patience, backoff, lost = Patience(), Backoff(RETRY_S, RETRY_MAX_S), False
         while True:
             problems, took_s = [], []
             for each in self._addresses:
@@ -149,9 +150,9 @@ class RemoteStore(Store):
                     self.on_unreachable()
                 lost = True
             else:
-                pause_s, lost = RETRY_S, False
-            await trio.sleep(pause_s)
-            pause_s = min(2 * pause_s, RETRY_MAX_S)
+                backoff.reset()
+                lost = False
+            await trio.sleep(backoff.next())
 
     async def _connect(self, host: str, port: int, patience: Patience) -> str:
         """Connect, and return when the connection ends: the reason why there was none, or ""."""

@@ -25,10 +25,11 @@ from partitions.delays.progress import DeliveryProgress
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import HEADER_BYTES
 from partitions.replicas.replica import PartitionReplica
-from raftlog.boundary import Duty
-from raftlog.errors import ReadFailed, WouldBlock
+from raftlog.backoff import Backoff
+from raftlog.errors import ReadFailed
 from raftlog.logs import get_logger
 from raftlog.seams import Reactor
+from raftlog.tasks import Call, Task, Wakeup, sleep, unblocked
 
 log = get_logger()
 
@@ -63,8 +64,7 @@ class Target(NamedTuple):
 
 
 class Targets(Protocol):
-    """The targets' partitions, on whichever brokers they are. Each `done` is called once, at once
-    or within a bounded time."""
+    """The targets' partitions, on whichever brokers they are. Every wait is bounded."""
 
     def find(self, room: PartitionReplica) -> Target:
         """Raises KafkaError with a reason that tells an operator what to do."""
@@ -72,13 +72,8 @@ class Targets(Protocol):
     def is_deleted(self, group: int) -> bool:
         """False if this broker's metadata may only be too old to have it."""
 
-    def screen(
-        self,
-        group: int,
-        records: list[Waiting],
-        done: Callable[[dict[int, str] | KafkaError], None],
-    ) -> None:
-        """Find the records that the target refuses: reasons by offset."""
+    async def screen(self, group: int, records: list[Waiting]) -> dict[int, str]:
+        """Find the records that the target refuses: reasons by offset. Raises KafkaError."""
 
     def send(
         self,
@@ -127,13 +122,16 @@ class Delivery:
         self._unsent = self._step.plan
         """The plan, until the target has its batch."""
         self._bodies: list[bytes] | None = None
-        self._duty = Duty(reactor, "delivery of delayed records", self._turn)
-        self._is_busy = self._is_closed = False
-        self._began_us = self._not_before_us = self._failed_us = self._failures = 0
+        self._is_closed = False
+        self._began_us = self._not_before_us = self._failed_us = 0
         self._failure = ""
-        self._is_logged = False
+        """The reason of failures that have lasted for PATIENCE_US."""
+        self._backoff = Backoff(AGAIN_US, AGAIN_MAX_US)
+        self._news = Wakeup(reactor)
         index.advance(self._step.done)
-        self.wake()
+        self._task = Task(
+            reactor, "delivery of delayed records", self._run, as_long_as=lambda: self.is_current
+        )
 
     @property
     def is_current(self) -> bool:
@@ -148,75 +146,70 @@ class Delivery:
             self._targets.find(self._replica)
         except KafkaError as error:
             return error.message
-        return self._failure if self._is_logged else self._index.problem
+        return self._failure or self._index.problem
 
     def wake(self) -> None:
         """There may be something new to do."""
-        if not self._is_busy and not self._is_closed:
-            self._duty.after(max(0, self._not_before_us - self._reactor.now_us()))
+        self._news.set()
 
     def close(self) -> None:
         """The leadership has ended."""
         self._is_closed = True
-        self._duty.cancel()
+        self._task.cancel()
 
-    # --- turns
+    async def _run(self) -> None:
+        while True:
+            try:
+                await unblocked(self._deliver_step)
+                pause_us = max(0, self._not_before_us - self._reactor.now_us())
+            except KafkaError as error:
+                pause_us = self._failed(error.message)
+            except ReadFailed as failure:
+                pause_us = self._failed(f"its records cannot be read: {failure}")
+            await sleep(self._reactor, pause_us)
 
-    def _turn(self) -> None:
-        if self._is_busy or not self.is_current:
+    async def _deliver_step(self) -> None:
+        """After a failure or a change of leader, this goes on with the plan that the log has."""
+        while self._unsent is None:
+            group, due, now_ms = await self._take_due()
+            wanted = [each for each in due.records if each.offset not in self.cancelled]
+            reasons = await self._targets.screen(group, wanted)
+            await self._commit(self._plan(group, due, now_ms, reasons))
+        plan, number = self._unsent, self._step.number
+        if self._targets.is_deleted(plan.group):
+            await self._abandon(number)
             return
-        try:
-            if self._unsent is None:
-                self._begin()
-            else:
-                self._send(self._unsent)
-        except KafkaError as error:
-            self._failed(error.message)
-        except WouldBlock as blocked:
-            blocked.wait(self._await(self._read_ended))
-        except Exception:
-            self._is_busy = False  # The duty tries again.
-            raise
-
-    def _await(self, then: Callable[..., None]) -> Callable[..., None]:
-        """No turn is taken until the result is called."""
-        self._is_busy = True
-        return self._duty.later(partial(self._resume, then))
-
-    def _resume(self, then: Callable[..., None], result: object) -> None:
-        self._is_busy = False
-        if not self.is_current:
-            return
-        if isinstance(result, KafkaError):
-            self._failed(result.message)
-            return
-        try:
-            then(result)
-        except KafkaError as error:
-            self._failed(error.message)
-
-    def _read_ended(self, failure: ReadFailed | None) -> None:
-        if failure is None:
-            self._turn()
+        bodies, mark = await self._bodies_of(plan), number
+        if bodies:
+            room_id, time_ms = self._replica.topic_id, max(plan.time_ms, self._reactor.wall_ms())
+            send = partial(self._targets.send, plan.group, room_id, number, bodies, time_ms)
+            mark = await Call[int](send)
+        if mark > number:
+            # Either another leader has gone on, and no note of this one is committed any more, or
+            # a forced recovery has taken entries from the room's log.
+            await self._abandon(mark)
         else:
-            self._failed(f"its records cannot be read: {failure}")
+            self._sent(plan, len(bodies))
 
-    def _failed(self, reason: str) -> None:
+    # --- failures
+
+    def _failed(self, reason: str) -> int:
+        """Return the pause before the next attempt."""
         now_us = self._reactor.now_us()
-        if not self._failures:
+        if not self._backoff.failures:
             self._failed_us = now_us
-        self._not_before_us = now_us + min(AGAIN_US << min(self._failures, 16), AGAIN_MAX_US)
-        self._is_busy, self._failure = False, reason
-        self._failures += 1
-        if not self._is_logged and now_us - self._failed_us >= PATIENCE_US:
-            self._is_logged = True
-            log.error("delayed records cannot be delivered, and wait", **self._place, reason=reason)
-        self.wake()
+        if now_us - self._failed_us >= PATIENCE_US:
+            if not self._failure:
+                text = "delayed records cannot be delivered, and wait"
+                log.error(text, **self._place, reason=reason)
+            self._failure = reason
+        return self._backoff.next()
 
     def _solved(self) -> None:
-        if self._is_logged:
+        if self._failure:
             log.info("delayed records are delivered again", **self._place)
-        self._failures, self._is_logged = 0, False
+        self._failure = ""
+        self._backoff.reset()
 
     @property
     def _place(self) -> dict[str, object]:
@@ -224,37 +217,45 @@ class Delivery:
 
     # --- planning a step
 
-    def _begin(self) -> None:
-        now_ms, now_us = self._reactor.wall_ms(), self._reactor.now_us()
-        next_ms, plan = self._index.next_due_ms(), self._step.plan
-        is_due = next_ms is not None and next_ms <= now_ms
-        if plan is not None and (self._failures or not is_due):
-            if now_us - self._began_us >= CONCLUDE_US:
-                self._note_step(DeliveryStep(self._step.number, plan.after), self._noted)
-                return
-        if not is_due:
-            self._solved()
-            sleep_us = SLEEP_MAX_US if plan is None else CONCLUDE_US
-            if next_ms is not None:
-                self._duty.after(min(1000 * (next_ms - now_ms), sleep_us))
-            elif plan is not None:
-                self._duty.after(sleep_us)
-            return
-        target = self._targets.find(self._replica)
-        bytes_max = min(target.bytes_max, STEP_BYTES_MAX)
-        due = self._index.due(now_ms, STEP_RECORDS_MAX, bytes_max)
-        if due is None or not due.records:
-            self._duty.after(GAP_US)
-            return
+    async def _until_due(self) -> int:
+        """Return the time as soon as a record is due. If the next step takes a while, a note says
+        meanwhile that the last one is done."""
+        while True:
+            now_ms, next_ms, plan = (
+                self._reactor.wall_ms(),
+                self._index.next_due_ms(),
+                self._step.plan,
+            )
+            is_due = next_ms is not None and next_ms <= now_ms
+            is_old = self._reactor.now_us() - self._began_us >= CONCLUDE_US
+            if plan is not None and is_old and (self._backoff.failures or not is_due):
+                await self._commit(DeliveryStep(self._step.number, plan.after))
+            elif is_due:
+                return now_ms
+            else:
+                self._solved()
+                limits_us = [] if plan is None else [CONCLUDE_US]
+                if next_ms is not None:
+                    limits_us += [1000 * (next_ms - now_ms), SLEEP_MAX_US]
+                await self._news.wait(min(limits_us, default=None))
+
+    async def _take_due(self) -> tuple[int, Due, int]:
+        """Return the target's group, the records of the next step, and the time."""
+        while True:
+            now_ms = await self._until_due()
+            now_us, target = self._reactor.now_us(), self._targets.find(self._replica)
+            bytes_max = min(target.bytes_max, STEP_BYTES_MAX)
+            due = self._index.due(now_ms, STEP_RECORDS_MAX, bytes_max)
+            if due is not None and due.records:
+                break
+            await self._news.wait(GAP_US)
         due = due._replace(records=_fitting(due.records, bytes_max))
         is_behind = due.records[-1].due_ms < now_ms - GAP_US // 1000
         self._began_us = now_us
         self._not_before_us = 0 if is_behind else now_us + GAP_US
-        wanted = [each for each in due.records if each.offset not in self.cancelled]
-        screened = self._await(partial(self._plan, target.group, due, now_ms))
-        self._targets.screen(target.group, wanted, screened)
+        return target.group, due, now_ms
 
-    def _plan(self, group: int, due: Due, now_ms: int, reasons: dict[int, str]) -> None:
+    def _plan(self, group: int, due: Due, now_ms: int, reasons: dict[int, str]) -> DeliveryStep:
         wanted = [each for each in due.records if each.offset not in self.cancelled]
         refused = [
             Refusal(each.offset, each.due_ms, reasons[each.offset][: notes.REASON_CHARACTERS_MAX])
@@ -263,13 +264,12 @@ class Delivery:
         ]
         if refused:
             self._refuse(refused)
-        bodies = [each.body for each in wanted if each.offset not in reasons]
+        self._bodies = [each.body for each in wanted if each.offset not in reasons]
         # The log may have lost all notes to retention, but its indices never begin anew.
         number = max(self._step.number, self._replica.log.last().index) + 1
         offsets = tuple([each.offset for each in refused])
         plan = DeliveryPlan(group, now_ms, due.progress(), offsets)
-        self._note_step(DeliveryStep(number, due.before, plan), self._noted)
-        self._unsent, self._bodies = plan, bodies
+        return DeliveryStep(number, due.before, plan)
 
     def _refuse(self, refused: list[Refusal]) -> None:
         refusals = self.refusals.with_more(refused)
@@ -283,53 +283,38 @@ class Delivery:
             reason=refused[0].reason,
         )
 
-    def _note_step(self, step: DeliveryStep, then: Callable[[bool], None]) -> None:
-        self._replica.write_note(notes.STEP, notes.encode_step(step), self._await(then))
-        self._step = step
+    async def _commit(self, step: DeliveryStep) -> None:
+        """Write a step to the room's log. If it is not committed, this leadership is over."""
 
-    def _noted(self, is_committed: bool) -> None:
-        if is_committed:
-            self._turn()
-        else:
-            self.close()
+        def propose(done: Callable[[None], None]) -> None:
+            note = notes.encode_step(step)
+            self._replica.write_note(
+                notes.STEP, note, lambda ok: done(None) if ok else self.close()
+            )
+            self._step, self._unsent = step, step.plan
+
+        await Call[None](propose)
 
     # --- carrying it out
 
-    def _send(self, plan: DeliveryPlan) -> None:
-        if self._targets.is_deleted(plan.group):
-            self._abandon(self._step.number)
-            return
+    async def _bodies_of(self, plan: DeliveryPlan) -> list[bytes]:
         if self._bodies is None:  # An earlier leader has made the plan.
-            records = self._index.covered(plan.after)
-            if records is None:
-                self._duty.after(SLEEP_MAX_US)
-                return
+            while (records := self._index.covered(plan.after)) is None:
+                await self._news.wait(SLEEP_MAX_US)
             left_out = {*plan.refused, *self.cancelled}
             self._bodies = [each.body for each in records if each.offset not in left_out]
-        bodies, number = self._bodies, self._step.number
-        if not bodies:
-            self._sent(plan, 0, number)
-            return
-        time_ms = max(plan.time_ms, self._reactor.wall_ms())
-        sent = self._await(partial(self._sent, plan, len(bodies)))
-        self._targets.send(plan.group, self._replica.topic_id, number, bodies, time_ms, sent)
+        return self._bodies
 
-    def _sent(self, plan: DeliveryPlan, count: int, mark: int) -> None:
-        if mark > self._step.number:
-            # Either another leader has gone on, and no note of this one is committed any more, or
-            # a forced recovery has taken entries from the room's log.
-            self._abandon(mark)
-            return
+    def _sent(self, plan: DeliveryPlan, count: int) -> None:
         self._solved()
         self._totals.delivered += count
         self._index.advance(plan.after)
         self._unsent = self._bodies = None
-        self.wake()
 
-    def _abandon(self, number: int) -> None:
+    async def _abandon(self, number: int) -> None:
         """No call can deliver the plan any more: its records wait as before."""
-        self._note_step(DeliveryStep(number, self._step.done), self._noted)
-        self._unsent = self._bodies = None
+        await self._commit(DeliveryStep(number, self._step.done))
+        self._bodies = None
 
     # --- cancelling
 

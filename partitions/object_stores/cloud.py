@@ -36,6 +36,7 @@ from partitions.object_stores.seam import (
     ObjectStoreUnavailable,
     is_key,
 )
+from raftlog.backoff import Backoff
 
 if TYPE_CHECKING:
     from obstore.store import (
@@ -132,10 +133,8 @@ class Cloud:
     def _await_copy(self, source: str, key: str) -> None:
         """Azure may answer while the copy is pending, and the library does not tell. Until it is
         finished, and if it fails, the new object is empty."""
-        give_up_s, (pause_s, longest_s) = (
-            time.monotonic() + COPY_TIMEOUT.total_seconds(),
-            COPY_PAUSES_S,
-        )
+        give_up_s = time.monotonic() + COPY_TIMEOUT.total_seconds()
+        backoff = Backoff(*COPY_PAUSES_S)
         with self._errors(source):
             size = self._store.head(self._start + source)["size"]
         while True:
@@ -146,8 +145,7 @@ class Cloud:
                 raise ObjectStoreUnavailable(
                     f"{self._server} has not finished the copy of {source}"
                 )
-            time.sleep(pause_s)
-            pause_s = min(2 * pause_s, longest_s)
+            time.sleep(backoff.next())
 
     def list(self, folder: str, after: str) -> Listing:
         """The library follows the store's pages, also short and empty ones, until ours is full."""

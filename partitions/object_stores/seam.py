@@ -14,7 +14,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import NamedTuple, Protocol
+
+from raftlog.tasks import Call
 
 PAGE_OBJECTS_MAX = 1000
 """Objects in a page of a listing, and keys in one removal: S3's limit of both."""
@@ -142,3 +145,9 @@ class ObjectStore(Protocol):
 
     def delete(self, keys: Sequence[str], done: Done) -> None:
         """Remove up to PAGE_OBJECTS_MAX objects. Missing ones are no error."""
+
+
+async def page_of(store: ObjectStore, folder: str, after: str) -> tuple[list[str], bool]:
+    """The keys of a page of a listing, and whether there are more."""
+    page = await Call[Listing](partial(store.list, folder, after))
+    return [each.key for each in page.objects], page.more

@@ -29,6 +29,7 @@ from metadata.rpc import Answer, OnAnswer, Rpc
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.preferred_leaders import obstacle
 from partitions.replicas.replica import PartitionReplica
+from raftlog.backoff import Backoff
 from raftlog.boundary import Duty
 from raftlog.cbor_schema import BOOL, Int, Items, tuple_of
 from raftlog.core import members_of
@@ -130,7 +131,7 @@ class _Move:
         self._shared = shared
         self._replica = replica
         self._stopped = False
-        self._pause_us = PAUSE_MIN_US
+        self._backoff = Backoff(PAUSE_MIN_US, PAUSE_MAX_US)
         self._timer: Timer | None = None
         self._duty = Duty(shared.reactor, "reassignment", self._check)
         """After a step that has failed, the move begins again."""
@@ -167,8 +168,7 @@ class _Move:
                 self._duty.step(callback)
 
         reactor = self._shared.reactor
-        self._timer = reactor.call_at(reactor.now_us() + self._pause_us, call)
-        self._pause_us = min(2 * self._pause_us, PAUSE_MAX_US)
+        self._timer = reactor.call_at(reactor.now_us() + self._backoff.next(), call)
 
     def _missing(self) -> Iterator[ReplicaId]:
         """Replicas to add that are not confirmed yet."""
@@ -180,7 +180,7 @@ class _Move:
     def _begin(self) -> None:
         missing = list(self._missing())
         if not missing:
-            self._pause_us = PAUSE_MIN_US
+            self._backoff.reset()
             self._steps.want(self.partition.replicas)
         elif self.term <= self.partition.settled_term:
             self._start_term()

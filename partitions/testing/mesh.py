@@ -12,6 +12,7 @@ from functools import partial
 from typing import Protocol
 
 from partitions.testing.world import PEER_PORT, World
+from raftlog.backoff import pause_after
 from raftlog.disk.known_peers import KnownPeers
 from raftlog.engine.network.dialing import dials
 from raftlog.engine.network.handshake import (
@@ -58,7 +59,7 @@ class _Dial:
 
     node: int
     lane: int
-    backoff_us: int = BACKOFF_MIN_US
+    failures: int = 0
 
 
 @dataclass(slots=True)
@@ -158,8 +159,9 @@ class SimMesh:
         self._world.streams.connect(self._process, self._address, dial.node, PEER_PORT, ended)
 
     def _again(self, dial: _Dial) -> None:
-        self._process.call_at(self._process.now_us() + dial.backoff_us, lambda: self._dial(dial))
-        dial.backoff_us = min(dial.backoff_us * 2, BACKOFF_MAX_US)
+        dial.failures += 1
+        pause_us = pause_after(dial.failures, BACKOFF_MIN_US, BACKOFF_MAX_US)
+        self._process.call_at(self._process.now_us() + pause_us, lambda: self._dial(dial))
 
     def _connected(self, dial: _Dial, stream: Stream[bytes] | None) -> None:
         if stream is None:
@@ -186,7 +188,7 @@ class SimMesh:
             stream.close()
             self._again(dial)
             return
-        dial.backoff_us = BACKOFF_MIN_US
+        dial.failures = 0
         self._established(theirs, stream, dial)
 
     def _accepted(self, stream: Stream[bytes]) -> None:

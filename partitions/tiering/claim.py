@@ -19,9 +19,8 @@ from typing import Final, NamedTuple
 
 from crc32c import crc32c
 
-from partitions.object_stores.seam import BytesContent
+from partitions.object_stores.seam import BytesContent, page_of
 from partitions.replicas.replica import PartitionReplica
-from partitions.storage.remote.calls import Call, page_of
 from partitions.storage.remote.folders import keep_key
 from partitions.storage.remote.manifest import (
     HEADS,
@@ -36,6 +35,7 @@ from partitions.storage.remote.segments import RemoteSegment, parse_key
 from partitions.tiering.restore import TERM, waiting_restore
 from partitions.tiering.surroundings import Surroundings
 from raftlog.logs import get_logger
+from raftlog.tasks import Call
 
 log = get_logger()
 

@@ -16,13 +16,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from partitions.storage.remote.calls import page_of
+from partitions.object_stores.seam import page_of
 from partitions.storage.remote.folders import KEEP
 from partitions.storage.remote.manifest import parse_head
 from partitions.storage.remote.segments import parse_key
 from partitions.tiering.restore import waiting_restore
 from partitions.tiering.scheduler import Job, grace_us
 from partitions.tiering.surroundings import Surroundings
+from raftlog.backoff import Backoff
 from raftlog.logs import get_logger
 
 log = get_logger()
@@ -44,7 +45,7 @@ class DeletedTopic:
         self._around = around
         self._forget = forget
         self._due_us = 0
-        self._intervals = 1
+        self._intervals = Backoff(1, LISTING_INTERVALS)
         self._after = ""
         """The last key of a listing that has not ended."""
         self._has_removed = False
@@ -110,6 +111,5 @@ class DeletedTopic:
 
     def _pause(self) -> bool:
         interval_us = self._around.queues.limits().interval_us
-        self._due_us = self._around.reactor.now_us() + self._intervals * interval_us
-        self._intervals = min(2 * self._intervals, LISTING_INTERVALS)
+        self._due_us = self._around.reactor.now_us() + self._intervals.next() * interval_us
         return False

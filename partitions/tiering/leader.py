@@ -16,10 +16,10 @@ from partitions.object_stores.seam import (
     ContentFailed,
     Done,
     ObjectStoreError,
+    page_of,
 )
 from partitions.object_stores.seam import Upload as Transfer
 from partitions.replicas.replica import PartitionReplica
-from partitions.storage.remote.calls import Call, page_of
 from partitions.storage.remote.folders import keep_key
 from partitions.storage.remote.manifest import Head, ManifestWriter, TopicFacts, head_key
 from partitions.storage.remote.objects import Packer, Upload
@@ -30,8 +30,10 @@ from partitions.tiering.restore import Restore
 from partitions.tiering.scheduler import Job
 from partitions.tiering.scrub import Scrub
 from partitions.tiering.surroundings import OnDone, Surroundings
-from raftlog.errors import CorruptLog, ReadFailed, WouldBlock
+from raftlog.backoff import Backoff
+from raftlog.errors import CorruptLog, ReadFailed
 from raftlog.logs import get_logger
+from raftlog.tasks import Call, unblocked
 
 log = get_logger()
 
@@ -95,7 +97,7 @@ class TierLeader:
         self._trimmed = ""
         """The last key of a listing of those that has not ended."""
         self._sweep_us = 0
-        self._sweep_intervals = SWEEP_INTERVALS_MIN
+        self._sweep_intervals = Backoff(SWEEP_INTERVALS_MIN, SWEEP_INTERVALS_MAX)
         self._after: str | None = None
         """The last key of a listing of the whole folder that has not ended."""
 
@@ -172,8 +174,8 @@ class TierLeader:
         except ObjectStoreError:
             if not self.leads:
                 return False
-            self._sweep_intervals = SWEEP_INTERVALS_MIN
-            self._sweep_us = min(self._sweep_us, self._next_sweep_us())
+            self._sweep_intervals.reset()
+            self._sweep_us = min(self._sweep_us, self._time_after(SWEEP_INTERVALS_MIN))
             raise
 
     async def _commit(self, propose: Callable[[OnDone], None]) -> bool:
@@ -293,16 +295,16 @@ class TierLeader:
         return self._copies if segment is None else await self._name([segment], serial)
 
     async def _read(self, plan: Callable[[], Upload | None]) -> Upload | None:
-        while self._may_upload:
-            try:
-                with self.replica.nowait():
-                    return plan()
-            except KafkaError:
-                break  # the replica has gone offline
-            except WouldBlock as blocked:
-                if (failure := await Call[ReadFailed | None](blocked.wait)) is not None:
-                    raise ContentFailed(f"the data to upload cannot be read: {failure}") from None
-        return None
+        async def attempt() -> Upload | None:
+            with self.replica.nowait():
+                return plan() if self._may_upload else None
+
+        try:
+            return await unblocked(attempt)
+        except KafkaError:
+            return None  # the replica has gone offline
+        except ReadFailed as failure:
+            raise ContentFailed(f"the data to upload cannot be read: {failure}") from None
 
     async def _counted(self, plan: Upload, former: RemoteSegment | None) -> RemoteSegment | None:
         """None if the upload was cancelled, or retention has removed the file."""
@@ -376,16 +378,15 @@ class TierLeader:
 
     # --- removing
 
-    def _next_sweep_us(self) -> int:
+    def _time_after(self, intervals: int) -> int:
         interval_us = self._around.queues.limits().interval_us
-        return self._around.reactor.now_us() + self._sweep_intervals * interval_us
+        return self._around.reactor.now_us() + intervals * interval_us
 
     def _is_sweep_due(self) -> bool:
         return self._around.reactor.now_us() >= self._sweep_us
 
     def _swept(self) -> None:
-        self._sweep_us = self._next_sweep_us()
-        self._sweep_intervals = min(2 * self._sweep_intervals, SWEEP_INTERVALS_MAX)
+        self._sweep_us = self._time_after(self._sweep_intervals.next())
 
     async def _remove(self) -> bool:
         heads, self._former_heads = self._former_heads, []

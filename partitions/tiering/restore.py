@@ -19,12 +19,13 @@ from partitions.object_stores.seam import (
     ObjectStore,
     ObjectStoreError,
     ObjectStoreUnavailable,
+    page_of,
 )
 from partitions.replicas.replica import PartitionReplica
-from partitions.storage.remote.calls import Call, page_of, run
 from partitions.storage.remote.manifest import HEADS, Manifest, parse_head, read_manifest
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.tiering.surroundings import Surroundings
+from raftlog.tasks import Call, run
 
 AT_ONCE: Final = 3
 """Segments that a partition copies at the same time."""
@@ -110,7 +111,7 @@ class Restore:
                 done(results[0] or min(failed, default=len(sources)))
 
         for at, (source, copy) in enumerate(zip(sources, copies, strict=True)):
-            run(self._copy(source, copy), partial(copied, at))
+            run(self._copy(source, copy), partial(copied, at), ObjectStoreError)
         if not sources:
             done(0)
 

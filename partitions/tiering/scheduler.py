@@ -18,10 +18,11 @@ from partitions.object_stores.seam import (
     ObjectStoreError,
     ObjectStoreUnavailable,
 )
-from partitions.storage.remote.calls import Call, run
+from raftlog.backoff import pause_after
 from raftlog.boundary import boundary_of
 from raftlog.logs import WarningLimit, get_logger
 from raftlog.seams import Reactor, Timer
+from raftlog.tasks import Call, run, sleep
 
 log = get_logger()
 
@@ -138,11 +139,8 @@ class Scheduler:
     async def pace(self, size: int) -> None:
         """The same inside a long turn, which waits here for what it has spent before."""
         while wait_us := min(self._repay(), self._queues.limits().interval_us):
-            await Call[None](partial(self._wake_after, wait_us))
+            await sleep(self._reactor, wait_us)
         self.spend(size)
-
-    def _wake_after(self, delay_us: int, done: Callable[[None], None]) -> None:
-        self._reactor.call_at(self._reactor.now_us() + delay_us, partial(done, None))
 
     def _repay(self) -> int:
         """The time until nothing is owed."""
@@ -152,8 +150,7 @@ class Scheduler:
         return self._owed // rate if rate else 0
 
     def _pause_us(self, failures: int) -> int:
-        longest_us = self._queues.limits().interval_us
-        return min(FIRST_PAUSE_US << (failures - 1), longest_us) if failures else 0
+        return pause_after(failures, FIRST_PAUSE_US, self._queues.limits().interval_us)
 
     def _start_after(self, delay_us: int) -> None:
         when_us = self._reactor.now_us() + delay_us
@@ -174,7 +171,7 @@ class Scheduler:
         if job is not None:
             del self._waiting[job.failures][job]
             self._running[job], job.is_wanted = True, False
-            run(self._contained(job), partial(self._ended, job))
+            run(self._contained(job), partial(self._ended, job), ObjectStoreError)
             self._start_after(0)
 
     def _next_retry(self) -> Job | None:

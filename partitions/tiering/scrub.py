@@ -11,13 +11,18 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from partitions.object_stores.seam import Listing, ObjectMissing, ObjectStore
+from partitions.object_stores.seam import (
+    Listing,
+    ObjectMissing,
+    ObjectStore,
+)
 from partitions.replicas.replica import PartitionReplica
-from partitions.storage.remote.calls import Call
 from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex, chunks_of
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.tiering.scheduler import Job
 from partitions.tiering.surroundings import Surroundings
+from raftlog.backoff import Backoff
+from raftlog.tasks import Call
 
 FIRST_INTERVALS: Final = 20
 """From the beginning of a term to the first audit and the first scrub."""
@@ -64,7 +69,8 @@ class Scrub:
         self._bad = bad
         self._found_bad = found_bad
         self._audit_us = self._scrub_us = self._after(FIRST_INTERVALS)
-        self._recheck_us, self._recheck_intervals = 0, RECHECK_INTERVALS
+        self._recheck_us = 0
+        self._recheck_intervals = Backoff(2 * RECHECK_INTERVALS, AUDIT_INTERVALS)
         self._listed = 0
         """The offset up to which this pass of the audit has come."""
         self._ranges: list[tuple[int, int]] = []
@@ -80,7 +86,7 @@ class Scrub:
         now_us = self._around.reactor.now_us()
         self._chunks = {each: at for each, at in self._chunks.items() if each in self._bad}
         if not self._bad:
-            self._recheck_intervals = RECHECK_INTERVALS
+            self._recheck_intervals.reset()
             self._recheck_us = self._after(RECHECK_INTERVALS)
         if self._replica.log.tier.segments:
             if now_us >= min(self._audit_us, self._recheck_us):
@@ -124,8 +130,7 @@ class Scrub:
             chunks = self._chunks.get(segment)
             if chunks is None or not await self._damage_in(segment, chunks, self._leads):
                 self._bad.pop(segment, None)
-        self._recheck_intervals = min(2 * self._recheck_intervals, AUDIT_INTERVALS)
-        self._recheck_us = self._after(self._recheck_intervals)
+        self._recheck_us = self._after(self._recheck_intervals.next())
 
     async def _scrub(self) -> bool:
         """Read one segment."""

@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from typing import Final
 
+from raftlog.backoff import Backoff
 from raftlog.core.node import Node
 from raftlog.engine.group import Group
 from raftlog.errors import GroupOffline, Misconfigured
@@ -116,7 +117,7 @@ class Reconfiguration:
         self._on_done = on_done
         self._wanted: frozenset[ReplicaId] = frozenset()
         self._observers: frozenset[ReplicaId] = frozenset()
-        self._pause_us = PAUSE_MIN_US
+        self._backoff = Backoff(PAUSE_MIN_US, PAUSE_MAX_US)
         self._timer: Timer | None = None
         self._impossible: Configuration | None = None
         """The last step that can never be made. It is logged once."""
@@ -128,7 +129,7 @@ class Reconfiguration:
 
     def resume(self) -> None:
         """Continue at once. To be called when this replica becomes leader."""
-        self._pause_us = PAUSE_MIN_US
+        self._backoff.reset()
         self._step()
 
     def _step(self) -> None:
@@ -147,13 +148,14 @@ class Reconfiguration:
             return
         step = next_step(node, sorted(self._wanted), sorted(self._observers), is_move=self._is_move)
         if step is not None and step != self._impossible and self._is_current():
-            self._pause_us = PAUSE_MIN_US
+            self._backoff.reset()
             refusal = group.try_change(step.voters, step.learners)
             if isinstance(refusal, Misconfigured):  # other refusals pass with time
                 self._impossible = step
                 log.error("the members cannot be changed as wanted", reason=str(refusal))
-        self._timer = self._reactor.call_at(self._reactor.now_us() + self._pause_us, self._step)
-        self._pause_us = min(2 * self._pause_us, PAUSE_MAX_US)
+        self._timer = self._reactor.call_at(
+            self._reactor.now_us() + self._backoff.next(), self._step
+        )
 
     def _is_there(self, node: Node) -> bool:
         active = node.configuration

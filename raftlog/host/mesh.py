@@ -18,6 +18,7 @@ from trio.lowlevel import wait_readable
 
 from raftlog import former_names, system
 from raftlog.addresses import join
+from raftlog.backoff import Backoff
 from raftlog.disk.known_peers import KnownPeers
 from raftlog.engine.network.dialing import dials
 from raftlog.engine.network.handshake import (
@@ -379,7 +380,7 @@ class Mesh:
             await self._serve(met.sock, met.theirs)
 
     async def _keep_connected(self, node: int, lane: int) -> None:
-        backoff, patience = DIAL_BACKOFF_MIN_S, Patience()
+        backoff, patience = Backoff(DIAL_BACKOFF_MIN_S, DIAL_BACKOFF_MAX_S), Patience()
         while True:
             link = self._links.get(node)
             if link is not None and link.up:
@@ -393,11 +394,11 @@ class Mesh:
             if met is not None and isinstance(met.theirs, Hello):
                 patience.succeeded()
                 await self._serve(met.sock, met.theirs)
-                began, backoff = trio.current_time(), DIAL_BACKOFF_MIN_S
+                began = trio.current_time()
+                backoff.reset()
             else:
                 patience.failed(trio.current_time() - began)
-            await trio.sleep_until(began + backoff)
-            backoff = min(backoff * 2, DIAL_BACKOFF_MAX_S)
+            await trio.sleep_until(began + backoff.next())
 
     # --- one connection
 

@@ -9,6 +9,7 @@ import trio
 
 from raftlog import system
 from raftlog.addresses import is_name, join
+from raftlog.backoff import Backoff
 from raftlog.disk.known_peers import KnownPeers
 from raftlog.disk.properties import Properties
 from raftlog.engine.network.handshake import hello_of
@@ -56,7 +57,7 @@ async def listen(
             with trio.move_on_after(REMINDER_S):
                 await changed.wait()
 
-    pause_s = RETRY_MIN_S
+    backoff = Backoff(RETRY_MIN_S, RETRY_MAX_S)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(remind)
         while True:
@@ -66,8 +67,7 @@ async def listen(
             except Unresolved as error:
                 if reason != (reason := str(error)):
                     changed.set()
-            await trio.sleep(pause_s)
-            pause_s = min(2 * pause_s, RETRY_MAX_S)
+            await trio.sleep(backoff.next())
         nursery.cancel_scope.cancel()
     return bind(own, port, setting)
 

@@ -9,22 +9,25 @@ record may come in between. It waits like any other, counted from its own timest
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from typing import Any, Final
+from collections.abc import Callable, Iterable, Sequence
+from typing import Final
 
 from metadata.cluster.errors import MetadataError
 from metadata.cluster.feature_levels import WAITING_ROOMS, require_level
 from metadata.cluster.image import Topic
-from metadata.rpc import Answer, OnAnswer, Rpc
+from metadata.rpc import Rpc
 from metadata.settings.delays import DELAY_TARGET
 from metadata.settings.kinds import WAITING_ROOM, kind_of
 from partitions.api.framework.context import RequestContext
+from partitions.api.framework.leader_calls import (
+    LeaderOperation,
+    Reply,
+)
 from partitions.api.framework.leadership import Leadership, asked_topic
 from partitions.api.framework.services import BaseServices
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, topic_resource
-from raftlog.cbor_schema import BOOL, Id, Int, Items, OneOf, Text, tuple_of
-from raftlog.types import ReplicaId
+from raftlog.cbor_schema import BOOL, Id, Int, Items, tuple_of
 
 OPERATION: Final = "close_if_empty"
 TIMEOUT_US: Final = 3_000_000
@@ -32,7 +35,6 @@ CLOSED_US: Final = 5_000_000
 _ARGUMENTS: Final = tuple_of(
     topic_id=Id(16), partitions=Items(Int(0, 2**31 - 1), 200_000), closes=BOOL
 )
-_ANSWER: Final = tuple_of(error=OneOf(ErrorCode), message=Text(10_000))
 
 
 def require_rights(
@@ -54,8 +56,14 @@ class NewRooms:
     def __init__(self, *, services: BaseServices, leadership: Leadership, rpc: Rpc) -> None:
         self._services = services
         self._leadership = leadership
-        self._rpc = rpc
-        rpc.serve(OPERATION, _ARGUMENTS, self._serve)
+        self._operation = LeaderOperation(
+            OPERATION,
+            rpc=rpc,
+            leadership=leadership,
+            arguments=_ARGUMENTS,
+            timeout_us=TIMEOUT_US,
+            serve=self._serve,
+        )
 
     def check(self, name: str, closes: bool, done: Callable[[KafkaError | None], None]) -> None:
         """Call `done` once: with None if the topic is a room already, or empty."""
@@ -76,37 +84,28 @@ class NewRooms:
         except KafkaError as error:
             done(error)
             return
-        answers: list[tuple[ErrorCode, str]] = []
+        answers: list[Sequence[int] | KafkaError] = []
 
-        def answered(answer: Answer) -> None:
-            failure = (ErrorCode.LEADER_NOT_AVAILABLE, answer.message)
-            answers.append(answer.value if answer.error is None else failure)
+        def answered(answer: Sequence[int] | KafkaError) -> None:
+            answers.append(answer)
             if len(answers) == len(led):
-                errors = [KafkaError(*each) for each in answers if each[0] is not ErrorCode.NONE]
-                done(errors[0] if errors else None)
+                done(next((each for each in answers if isinstance(each, KafkaError)), None))
 
-        for node, numbers in led.items():
-            arguments = [topic.topic_id, numbers, closes]
-            self._rpc.call(node, OPERATION, arguments, answered, TIMEOUT_US, answer=_ANSWER)
+        for numbers in led.values():
+            self._operation.call(topic, numbers[0], [numbers, closes], answered)
 
     def _by_leader(self, topic: Topic) -> dict[int, list[int]]:
         led: dict[int, list[int]] = {}
         for number in range(len(topic.partitions)):
-            leader = self._leadership.current_leader(topic, number)
-            if leader is None:
-                text = f"{topic.name}-{number} has no leader, who could tell that it is empty"
-                raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, text)
-            led.setdefault(leader.node, []).append(number)
+            led.setdefault(self._operation.leader_of(topic, number), []).append(number)
         return led
 
-    def _serve(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
-        topic_id, numbers, closes = arguments
+    def _serve(self, reply: Reply, topic_id: bytes, numbers: Sequence[int], closes: bool) -> None:
         try:
             topic = asked_topic(self._services.image(), "", topic_id)
             led = [self._leadership.leading_replica(topic, number) for number in numbers]
         except KafkaError as error:
-            on_answer(Answer([int(ErrorCode.LEADER_NOT_AVAILABLE), error.message]))
-            return
+            raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, error.message) from error
         plain = [each for each in led if each.config.kind is not WAITING_ROOM]
         for replica in plain:
             if replica.end_offset > replica.log_start_offset:
@@ -114,9 +113,8 @@ class NewRooms:
                     f"{DELAY_TARGET}: only an empty topic can become a waiting room, and "
                     f"{replica.topic}-{replica.partition} has records"
                 )
-                on_answer(Answer([int(ErrorCode.INVALID_CONFIG), text]))
-                return
+                raise KafkaError(ErrorCode.INVALID_CONFIG, text)
         if closes:
             for replica in plain:
                 replica.close_for(CLOSED_US)
-        on_answer(Answer([int(ErrorCode.NONE), ""]))
+        reply(())

@@ -24,7 +24,6 @@ from partitions.object_stores.seam import (
 )
 from partitions.replicas.tier_state import PartitionTiers
 from partitions.security import CLUSTER, Operation, topic_resource
-from partitions.storage.remote.calls import run
 from partitions.storage.remote.manifest import BadManifest, Manifest, Page, newest_head
 from partitions.wire import (
     describe_stored_topic,
@@ -32,6 +31,7 @@ from partitions.wire import (
     list_stored_folders,
     resume_tiering,
 )
+from raftlog.tasks import run
 
 PARTITIONS_MAX: Final = 32
 """In one request."""
@@ -94,7 +94,7 @@ def read_manifests(
     for number in sorted(unread):
         gather.expect()
         told = guarded(context, partial(_summed_up, gather, body, number, unread))
-        run(newest_head(store, f"{request.folder}/{number}"), told)
+        run(newest_head(store, f"{request.folder}/{number}"), told, ObjectStoreError)
     return body
 
 

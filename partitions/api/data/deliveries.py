@@ -9,16 +9,23 @@ the step has the same records. The target's leader only compares the step's numb
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
-from typing import Any, Final
+from collections.abc import Callable, Sequence
+from typing import Final
 
 from metadata.cluster.image import MetadataImage, Topic
-from metadata.rpc import FRAME_BYTES_MAX, Answer, OnAnswer, Rpc
+from metadata.rpc import Rpc
 from metadata.settings import BrokerLayers, TopicConfig, topic_config
 from metadata.settings.kinds import WAITING_ROOM, Writer
 from partitions.api.data.recompression import recompressed
 from partitions.api.data.record_checks import NO_KEY, RecordChecks, RecordsRefused
 from partitions.api.data.schema_checks import SchemaChecks
+from partitions.api.framework.leader_calls import (
+    APPEND,
+    BATCH_BYTES_MAX,
+    LeaderOperation,
+    Reply,
+    appended,
+)
 from partitions.api.framework.leadership import Leadership, asked_topic
 from partitions.delays.batches import check_times, delivery_batch
 from partitions.delays.delivery import Target
@@ -26,25 +33,16 @@ from partitions.delays.index import Waiting
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import HEADER_BYTES, Codec, encode_batch, parse_header, validate_batch
 from partitions.replicas.admission import check_writer
-from partitions.replicas.interface import AppendOutcome
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.states.deliveries import epoch_and_sequence, room_producer_id
-from raftlog.cbor_schema import Bytes, Id, Int, OneOf, Text, tuple_of
 from raftlog.seams import Reactor
-from raftlog.types import ReplicaId
+from raftlog.tasks import Call
 
 OPERATION: Final = "deliver"
 TIMEOUT_US: Final = 3_000_000
-BATCH_BYTES_MAX: Final = FRAME_BYTES_MAX - 1024
-_ARGUMENTS: Final = tuple_of(
-    topic_id=Id(16), partition=Int(0, 2**31 - 1), batch=Bytes(BATCH_BYTES_MAX)
-)
-_ANSWER: Final = tuple_of(error=OneOf(ErrorCode), message=Text(10_000), mark=Int(0))
 _NULL_KEY: Final = b"\x01"
 _NUMBERED: Final = re.compile(r"^record \d+ of the batch")
 _NO_CONNECTION: Final = -1
-
-Screened = Callable[[dict[int, str] | KafkaError], None]
 
 
 class Deliveries:
@@ -61,12 +59,19 @@ class Deliveries:
         schemas: SchemaChecks,
     ) -> None:
         self._reactor = reactor
-        self._rpc = rpc
         self._image = image
         self._layers = layers
         self._leadership = leadership
         self._schemas = schemas
-        rpc.serve(OPERATION, _ARGUMENTS, self._serve)
+        self._operation = LeaderOperation(
+            OPERATION,
+            rpc=rpc,
+            leadership=leadership,
+            arguments=APPEND,
+            results=["mark"],
+            timeout_us=TIMEOUT_US,
+            serve=self._serve,
+        )
 
     def find(self, room: PartitionReplica) -> Target:
         name, image = room.config.delay_target_topic, self._image()
@@ -98,48 +103,50 @@ class Deliveries:
 
     # --- the target's rules
 
-    def screen(self, group: int, records: list[Waiting], done: Screened) -> None:
+    async def screen(self, group: int, records: list[Waiting]) -> dict[int, str]:
         topic, _ = self._partition(group)
         config, now_ms = self._config(topic), self._reactor.wall_ms()
         reasons = {}
         if config.compacts or config.kind is WAITING_ROOM or len(records) == 1:
             found = [(each.offset, _reason(each.body, config, now_ms)) for each in records]
             reasons = {offset: reason for offset, reason in found if reason}
-        self._screen_schemas(group, records, reasons, done)
+        # A check ends at the first unknown schemas, so it is repeated without their records.
+        while more := await self._screen_schemas(group, records, reasons):
+            reasons |= more
+        return reasons
 
-    def _screen_schemas(
-        self, group: int, records: list[Waiting], reasons: dict[int, str], done: Screened
-    ) -> None:
-        """A check ends at the first unknown schemas, so it is repeated without their records."""
+    async def _screen_schemas(
+        self, group: int, records: list[Waiting], refused: dict[int, str]
+    ) -> dict[int, str]:
         topic, _ = self._partition(group)
         config, now_ms = self._config(topic), self._reactor.wall_ms()
         checks = config.confluent_key_schema_validation or config.confluent_value_schema_validation
-        rest = [each for each in records if each.offset not in reasons] if checks else []
+        rest = [each for each in records if each.offset not in refused] if checks else []
+        if not rest:
+            return {}
+        batch = memoryview(delivery_batch([each.body for each in rest], now_ms))
+        record_checks = RecordChecks()
+        try:
+            record_checks.check(batch, parse_header(batch), config, now_ms)
+        except KafkaError as error:
+            if len(rest) > 1:  # The settings have changed since `screen`.
+                raise
+            return {rest[0].offset: _of_one(error.message)}
 
-        def checked(_: memoryview, error: KafkaError | None) -> None:
-            if not isinstance(error, RecordsRefused):
-                done(error or reasons)
-                return
-            reasons.update({rest[at].offset: _of_one(text) for at, text in error.records})
-            try:
-                self._screen_schemas(group, rest, reasons, done)
-            except KafkaError as failure:
-                done(failure)
+        def check(done: Callable[[KafkaError | None], None]) -> None:
+            origin, starts = (_NO_CONNECTION, group), record_checks.starts
+            if not self._schemas.holds(
+                origin, topic, config, batch, starts, lambda _, error: done(error)
+            ):
+                done(None)
 
-        if rest:
-            batch = memoryview(delivery_batch([each.body for each in rest], now_ms))
-            record_checks = RecordChecks()
-            try:
-                record_checks.check(batch, parse_header(batch), config, now_ms)
-            except KafkaError as error:
-                if len(rest) > 1:  # The settings have changed since `screen`.
-                    raise
-                done(reasons | {rest[0].offset: _of_one(error.message)})
-                return
-            origin = (_NO_CONNECTION, group)
-            if self._schemas.holds(origin, topic, config, batch, record_checks.starts, checked):
-                return
-        done(reasons)
+        try:
+            await Call[None](check)
+        except RecordsRefused as refusal:
+            if not refusal.records:
+                raise
+            return {rest[at].offset: _of_one(text) for at, text in refusal.records}
+        return {}
 
     # --- appending
 
@@ -153,42 +160,29 @@ class Deliveries:
         done: Callable[[int | KafkaError], None],
     ) -> None:
         topic, partition = self._partition(group)
-        leader = self._leadership.current_leader(topic, partition)
-        if leader is None:
-            text = f"its target {topic.name} has a partition without a leader"
-            raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, text)
         epoch, sequence = epoch_and_sequence(number)
         producer = (room_producer_id(room_id), epoch, sequence)
         batch = _batch(bodies, time_ms, _bytes_max(self._config(topic)), producer)
 
-        def answered(answer: Answer) -> None:
-            failure = (ErrorCode.LEADER_NOT_AVAILABLE, answer.message, 0)
-            code, message, mark = answer.value if answer.error is None else failure
-            text = f"its target {topic.name} takes no records: {message}"
-            done(mark if code is ErrorCode.NONE else KafkaError(code, text))
+        def answered(result: Sequence[int] | KafkaError) -> None:
+            if isinstance(result, KafkaError):
+                text = f"its target {topic.name} takes no records: {result.message}"
+                done(KafkaError(result.code, text))
+            else:
+                done(result[0])
 
-        arguments = [topic.topic_id, partition, bytes(batch)]
-        self._rpc.call(leader.node, OPERATION, arguments, answered, TIMEOUT_US, answer=_ANSWER)
+        self._operation.call(topic, partition, [partition, bytes(batch)], answered)
 
-    def _serve(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
-        topic_id, number, data = arguments
-
-        def written(outcome: AppendOutcome) -> None:
-            on_answer(Answer([int(outcome.error), outcome.message or outcome.error.name, mark]))
-
-        try:
-            topic = asked_topic(self._image(), "", topic_id)
-            replica = self._leadership.leading_replica(topic, number)
-            batch = memoryview(bytearray(data))
-            header = parse_header(batch)
-            validate_batch(batch, header)
-            if replica.config.compression_type != "producer":
-                anew = recompressed(batch, header, replica.config)
-                if anew is not None and len(anew) <= replica.max_message_bytes:
-                    batch = memoryview(anew)
-            mark = replica.append_delivered(batch, written)
-        except KafkaError as error:
-            on_answer(Answer([int(error.code), error.message, 0]))
+    def _serve(self, reply: Reply, topic_id: bytes, number: int, data: bytes) -> None:
+        replica = self._leadership.leading_replica(asked_topic(self._image(), "", topic_id), number)
+        batch = memoryview(bytearray(data))
+        header = parse_header(batch)
+        validate_batch(batch, header)
+        if replica.config.compression_type != "producer":
+            anew = recompressed(batch, header, replica.config)
+            if anew is not None and len(anew) <= replica.max_message_bytes:
+                batch = memoryview(anew)
+        mark: int = replica.append_delivered(batch, lambda outcome: reply(appended(outcome, mark)))
 
 
 def _bytes_max(config: TopicConfig) -> int:

@@ -7,28 +7,29 @@ The leader handles the batch like one of a producer.
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Sequence
 
-from metadata.cluster.image import Topic
-from metadata.rpc import FRAME_BYTES_MAX, Answer, OnAnswer, Rpc
+from metadata.rpc import Rpc
 from partitions.api.data.produce import ALL, accepted
 from partitions.api.data.record_checks import RecordChecks
 from partitions.api.framework.controller_calls import ControllerCalls
+from partitions.api.framework.leader_calls import (
+    APPEND,
+    BATCH_BYTES_MAX,
+    LeaderOperation,
+    Reply,
+    appended,
+)
 from partitions.api.framework.leadership import Leadership, asked_topic
 from partitions.api.framework.services import BaseServices
 from partitions.api.framework.topic_creation import TopicCreation, new_topic
 from partitions.coordinators.groups.share.dead_letters import Destination, OnWritten
 from partitions.errors import ErrorCode, KafkaError
-from partitions.replicas.interface import AppendOutcome, Replica
-from raftlog.cbor_schema import Bytes, Id, Int, OneOf, Text, tuple_of
-from raftlog.types import ReplicaId
+from partitions.replicas.interface import Replica
 
 OPERATION = "write_dead_letters"
 TIMEOUT_US = 10_000_000
-BATCH_BYTES_MAX = FRAME_BYTES_MAX - 1024
 ENABLED = "errors.deadletterqueue.group.enable"
-_ARGUMENTS = tuple_of(topic_id=Id(16), partition=Int(0, 2**31 - 1), batch=Bytes(BATCH_BYTES_MAX))
-_ANSWER = tuple_of(error=OneOf(ErrorCode), message=Text(10_000))
 
 
 class DeadLetterAccess:
@@ -41,9 +42,15 @@ class DeadLetterAccess:
         self._services = services
         self._leadership = leadership
         self._configs = calls.configs
-        self._rpc = rpc
         self._creation = TopicCreation(calls, "cannot create a topic for dead letters")
-        rpc.serve(OPERATION, _ARGUMENTS, self._serve)
+        self._operation = LeaderOperation(
+            OPERATION,
+            rpc=rpc,
+            leadership=leadership,
+            arguments=APPEND,
+            timeout_us=TIMEOUT_US,
+            serve=self._serve,
+        )
 
     def find(self, topic: str, source: Replica) -> Destination:
         """The partition with the number of the source's, modulo their number, as in Kafka."""
@@ -55,15 +62,8 @@ class DeadLetterAccess:
         if not configs[ENABLED].value:
             text = f"topic {topic} does not accept dead letters: set its {ENABLED}=true"
             raise KafkaError(ErrorCode.INVALID_CONFIG, text)
-        return self._place(found, source.partition % len(found.partitions), configs)
-
-    def _place(self, topic: Topic, number: int, configs: Any) -> Destination:
-        leader = self._leadership.current_leader(topic, number)
-        if leader is None:
-            text = f"topic {topic.name} has a partition without a leader"
-            raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, text)
-        size = min(configs["max.message.bytes"].value, BATCH_BYTES_MAX)
-        return Destination(topic.topic_id, number, leader.node, size)
+        size = min(int(str(configs["max.message.bytes"].value)), BATCH_BYTES_MAX)
+        return Destination(found, source.partition % len(found.partitions), size)
 
     def _check_name(self, topic: str, source: Replica) -> None:
         prefix = self._services.settings.dead_letters_prefix
@@ -94,28 +94,15 @@ class DeadLetterAccess:
     def write(self, place: Destination, batch: bytes, done: OnWritten) -> None:
         """Ask the leader to write it."""
 
-        def answered(answer: Answer) -> None:
-            if answer.error is not None:
-                done(KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, answer.message))
-                return
-            error, message = answer.value
-            done(None if error is ErrorCode.NONE else KafkaError(error, message))
+        def answered(result: Sequence[int] | KafkaError) -> None:
+            done(result if isinstance(result, KafkaError) else None)
 
-        arguments = [place.topic_id, place.partition, batch]
-        self._rpc.call(place.node, OPERATION, arguments, answered, TIMEOUT_US, answer=_ANSWER)
+        self._operation.call(place.topic, place.partition, [place.partition, batch], answered)
 
-    def _serve(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
-        topic_id, number, batch = arguments
-
-        def written(outcome: AppendOutcome) -> None:
-            on_answer(Answer([int(outcome.error), outcome.message or outcome.error.name]))
-
-        try:
-            topic = asked_topic(self._services.image(), "", topic_id)
-            replica = self._leadership.leading_replica(topic, number)
-            now_ms = self._services.reactor.wall_ms()
-            records = memoryview(bytearray(batch))
-            records, header = accepted(replica, records, RecordChecks(), now_ms, lambda: True)
-            replica.append(records, header, acks=ALL, on_done=written)
-        except KafkaError as error:
-            on_answer(Answer([int(error.code), error.message]))
+    def _serve(self, reply: Reply, topic_id: bytes, number: int, batch: bytes) -> None:
+        topic = asked_topic(self._services.image(), "", topic_id)
+        replica = self._leadership.leading_replica(topic, number)
+        now_ms = self._services.reactor.wall_ms()
+        records = memoryview(bytearray(batch))
+        records, header = accepted(replica, records, RecordChecks(), now_ms, lambda: True)
+        replica.append(records, header, acks=ALL, on_done=lambda outcome: reply(appended(outcome)))

@@ -14,6 +14,7 @@ import structlog
 import trio
 
 from raftlog import system
+from raftlog.backoff import Backoff
 from raftlog.host.threads import in_thread
 
 if TYPE_CHECKING:
@@ -67,7 +68,7 @@ async def fetch_keys(key_sets: Sequence[Keys]) -> None:
 
 
 async def _refresh(keys: Keys) -> NoReturn:
-    retry_ms = keys.retry_ms
+    backoff = Backoff(keys.retry_ms, keys.retry_ms_max)
     while True:
         try:
             text = await in_thread(partial(fetch, keys.url))
@@ -75,11 +76,10 @@ async def _refresh(keys: Keys) -> NoReturn:
         except (OSError, HTTPException, ValueError) as error:
             reason = f"HTTP status {error.code}" if isinstance(error, HTTPError) else str(error)
             log.warning("cannot fetch the keys of OAUTHBEARER", url=keys.url, reason=reason)
-            await trio.sleep(retry_ms / 1000)
-            retry_ms = min(retry_ms * 2, keys.retry_ms_max)
+            await trio.sleep(backoff.next() / 1000)
             continue
         log.info("keys of OAUTHBEARER fetched", url=keys.url, keys=count)
-        retry_ms = keys.retry_ms
+        backoff.reset()
         wanted = trio.Event()
         keys.on_unknown = wanted.set
         await trio.sleep(min(keys.retry_ms_max, keys.refresh_ms) / 1000)

@@ -56,6 +56,7 @@ from partitions.server.request_budget import RequestBudget
 from partitions.storage import FileLimits
 from raftlog import log_writer, system
 from raftlog.addresses import split
+from raftlog.backoff import Backoff
 from raftlog.boundary import Boundary
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import DirectoryLock, Properties, read_properties
@@ -461,9 +462,9 @@ async def _listen_when_ready(
 async def _say_why(broker: Broker, mesh: Mesh, notifier: Notifier) -> NoReturn:
     """Log why clients are not served yet, with growing intervals."""
     notifier.status("waiting for the metadata quorum")
-    wait_s = READY_LOG_S
+    backoff = Backoff(READY_LOG_S, READY_LOG_MAX_S)
     while True:
-        await trio.sleep(wait_s)
+        await trio.sleep(backoff.next())
         log.warning(
             "not serving clients yet: the metadata quorum does not respond",
             reason="; ".join(mesh.unresolved())
@@ -473,7 +474,6 @@ async def _say_why(broker: Broker, mesh: Mesh, notifier: Notifier) -> NoReturn:
             connected=mesh.connected(),
             looks_at=mesh.unanswered(),
         )
-        wait_s = min(wait_s * 2, READY_LOG_MAX_S)
 
 
 def _set_peers(mesh: Mesh, addresses: Mapping[int, str]) -> None:

@@ -29,8 +29,8 @@ from partitions.object_stores.seam import (
     ObjectMissing,
     ObjectStore,
     ObjectStoreError,
+    page_of,
 )
-from partitions.storage.remote.calls import Call, page_of, run
 from partitions.storage.remote.segments import (
     PAGE_BYTES_MAX,
     RemoteList,
@@ -39,6 +39,7 @@ from partitions.storage.remote.segments import (
     encode_page,
 )
 from raftlog.cbor_schema import BOOL, Bytes, Id, Int, Map, Table, Text
+from raftlog.tasks import Call, run
 from raftlog.untrusted_cbor import decode_stored
 
 MAGIC: Final = b"QTier\x00\x00\x01"
@@ -197,7 +198,7 @@ def read_manifest(
     store: ObjectStore, prefix: str, done: Callable[[Manifest | ObjectStoreError], None]
 ) -> None:
     """Read the manifest in a partition's folder. The error is ObjectMissing if it has none."""
-    run(_whole(store, prefix), done)
+    run(_whole(store, prefix), done, ObjectStoreError)
 
 
 async def _whole(store: ObjectStore, prefix: str) -> Manifest:

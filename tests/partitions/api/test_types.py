@@ -13,7 +13,7 @@ from partitions import api
 
 UNTYPED = re.compile(r"(?<!\[str, )\bAny\b")
 """The items of calls to the controller are mappings from names to anything."""
-FOR_PEERS = {"dead_letters.py", "deliveries.py", "new_rooms.py"}
+FOR_PEERS = {"leader_calls.py"}
 """These serve calls of other brokers, which are CBOR without a schema."""
 
 

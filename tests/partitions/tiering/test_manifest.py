@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from partitions.object_stores.seam import ObjectMissing, ObjectStoreError
-from partitions.storage.remote.calls import run
 from partitions.storage.remote.manifest import (
     BadManifest,
     Manifest,
@@ -18,6 +17,7 @@ from partitions.storage.remote.manifest import (
 from partitions.storage.remote.segments import NO_SEGMENTS, RemoteList, RemoteSegment
 from partitions.testing.object_store import MemoryObjectStore
 from partitions.tiering.garbage import Garbage
+from raftlog.tasks import run
 from raftlog.testing.reactor import VirtualReactor
 
 PREFIX = "cluster/topic/1"
@@ -45,7 +45,7 @@ class Rig:
 
     def write(self, writer: ManifestWriter, log_start: int, rows: RemoteList) -> None:
         ended: list[ObjectStoreError | None] = []
-        run(writer.write(FACTS, log_start, rows), ended.append)
+        run(writer.write(FACTS, log_start, rows), ended.append, ObjectStoreError)
         assert self.reactor.run_until(lambda: bool(ended), limit_us=1 << 40)
         assert ended == [None]
 

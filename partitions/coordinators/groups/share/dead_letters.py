@@ -11,20 +11,22 @@ move on meanwhile, which limits the number of such records.
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple, Protocol
 
-from partitions.coordinators.groups.share.dead_letter_batch import Letters, build_letters
+from metadata.cluster.image import Topic
+from partitions.coordinators.groups.share.dead_letter_batch import build_letters
 from partitions.coordinators.groups.share.leader import GroupRules, LedSharePartition
-from partitions.coordinators.groups.share.share_partition import Failed
 from partitions.errors import KafkaError
 from partitions.replicas.interface import Replica
 from partitions.replicas.offline import read_error
-from raftlog.deadlines import Deadlines
-from raftlog.errors import ReadFailed, WouldBlock
+from raftlog.backoff import Backoff
+from raftlog.errors import ReadFailed
 from raftlog.logs import get_logger
 from raftlog.seams import Reactor
+from raftlog.tasks import Call, Task, sleep, unblocked
 from raftlog.time_slices import TimeSlices
 
 log = get_logger()
@@ -43,10 +45,8 @@ REPEAT_US = 60_000_000
 class Destination(NamedTuple):
     """A partition of a dead-letter topic."""
 
-    topic_id: bytes
+    topic: Topic
     partition: int
-    node: int
-    """Its leader."""
     bytes_max: int
     """The largest batch that it accepts."""
 
@@ -73,8 +73,7 @@ class _Trouble:
         self.since_us = since_us
         self.logged_us: int | None = None
         self.reason: str | None = None
-        self.tries: dict[LedSharePartition, int] = {}
-        """Failures by partition."""
+        self.partitions: set[LedSharePartition] = set()
 
     def is_news(self, reason: str | None, now_us: int) -> bool:
         """Is it time to log this reason?"""
@@ -97,12 +96,12 @@ class DeadLetterWriter:
         self._reactor = reactor
         self._rules = rules
         self._topics = topics
-        self._waiting: dict[LedSharePartition, None] = {}
-        """In order."""
+        self._busy: set[LedSharePartition] = set()
+        """These partitions have a task."""
+        self._waiting: deque[tuple[LedSharePartition, Callable[[None], None]]] = deque()
         self._writing: set[LedSharePartition] = set()
         self._goes_on = False
         self._slices = TimeSlices(reactor)
-        self._again = Deadlines[LedSharePartition](reactor, self._repeat, AGAIN_MAX_US)
         self._troubles: dict[str, _Trouble] = {}
         """By group."""
         self.written = 0
@@ -112,51 +111,39 @@ class DeadLetterWriter:
 
     def write(self, led: LedSharePartition) -> None:
         """Write the letters of `led.failed`, unless that is under way or fails."""
-        trouble = self._troubles.get(led.key.group_id)
-        if led not in self._writing and (trouble is None or led not in trouble.tries):
-            self._enqueue(led)
+        if led not in self._busy:
+            self._busy.add(led)
+            Task(
+                self._reactor,
+                "dead letters",
+                partial(self._write_until_durable, led),
+                as_long_as=lambda: led.closed is None,
+                on_end=partial(self._ended, led),
+            )
 
-    def _enqueue(self, led: LedSharePartition) -> None:
-        self._waiting[led] = None
-        self._go_on()
-
-    def _go_on(self) -> None:
-        if self._waiting and len(self._writing) < WRITES_MAX and not self._goes_on:
-            self._goes_on = True
-            self._slices.later(self._next)
-
-    def _next(self) -> None:
-        self._goes_on = False
-        led = next(iter(self._waiting))
-        del self._waiting[led]
-        self._try(led)
-
-    def _try(self, led: LedSharePartition) -> None:
-        failed, rules = led.failed, self._rules(led.key.group_id)
-        if led.closed is not None or not failed:
-            self._solved(led)
-        elif not rules.dead_letter_topic:
-            self._solved(led)
-            led.archive(failed, failed[-1].last + 1)
-        else:
+    async def _write_until_durable(self, led: LedSharePartition) -> None:
+        backoff = Backoff(AGAIN_US, AGAIN_MAX_US)
+        while True:
+            await Call[None](partial(self._enqueue, led))
             try:
-                self._begin(led, failed, rules)
+                return await unblocked(partial(self._write_batch, led))
             except KafkaError as error:
                 self._failed(led, error)
-            except WouldBlock as blocked:
-                self._writing.add(led)
-                blocked.wait(partial(self._read_ended, led))
-        self._go_on()
+            except ReadFailed as failure:
+                self._failed(led, read_error(failure))
+            self._release(led)
+            await sleep(self._reactor, backoff.next())
+            if led.rests:
+                led.check()  # Without members, the group may have been deleted: this closes `led`.
 
-    def _read_ended(self, led: LedSharePartition, failure: ReadFailed | None) -> None:
-        self._writing.discard(led)
-        if failure is None:
-            self._try(led)
-        else:
-            self._failed(led, read_error(failure))
-            self._go_on()
-
-    def _begin(self, led: LedSharePartition, failed: list[Failed], rules: GroupRules) -> None:
+    async def _write_batch(self, led: LedSharePartition) -> None:
+        """If letters are left, `write` is called again when the archived state is durable."""
+        failed, rules = led.failed, self._rules(led.key.group_id)
+        if not failed:
+            return
+        if not rules.dead_letter_topic:
+            led.archive(failed, failed[-1].last + 1)
+            return
         place = self._topics.find(rules.dead_letter_topic, led.replica)
         with led.replica.nowait():
             letters = build_letters(
@@ -167,28 +154,36 @@ class DeadLetterWriter:
                 bytes_max=place.bytes_max,
                 now_ms=self._reactor.wall_ms(),
             )
-        self._writing.add(led)
-        done = partial(self._written, led, failed, letters)
         if letters.records:
-            self._topics.write(place, bytes(letters.batch), done)
-        else:
-            done(None)
+            await Call[None](partial(self._topics.write, place, bytes(letters.batch)))
+        self.written += letters.records
+        led.archive(failed, letters.end)
 
-    def _written(
-        self,
-        led: LedSharePartition,
-        failed: list[Failed],
-        letters: Letters,
-        error: KafkaError | None,
-    ) -> None:
+    def _ended(self, led: LedSharePartition) -> None:
+        self._busy.discard(led)
+        self._release(led)
+        self._solved(led)
+
+    # --- taking turns: one batch is built in each slice of time
+
+    def _enqueue(self, led: LedSharePartition, begin: Callable[[None], None]) -> None:
+        self._waiting.append((led, begin))
+        self._go_on()
+
+    def _release(self, led: LedSharePartition) -> None:
         self._writing.discard(led)
-        if error is not None:
-            self._failed(led, error)
-        else:
-            self.written += letters.records
-            self._solved(led)
-            if led.closed is None:
-                led.archive(failed, letters.end)
+        self._go_on()
+
+    def _go_on(self) -> None:
+        if self._waiting and len(self._writing) < WRITES_MAX and not self._goes_on:
+            self._goes_on = True
+            self._slices.later(self._next)
+
+    def _next(self) -> None:
+        self._goes_on = False
+        led, begin = self._waiting.popleft()
+        self._writing.add(led)
+        begin(None)
         self._go_on()
 
     # --- failures
@@ -197,9 +192,7 @@ class DeadLetterWriter:
         self.failures += 1
         now_us, group_id = self._reactor.now_us(), led.key.group_id
         trouble = self._troubles.setdefault(group_id, _Trouble(now_us))
-        tries = trouble.tries.get(led, 0)
-        trouble.tries[led] = tries + 1
-        self._again.set(led, now_us + min(AGAIN_US << min(tries, 16), AGAIN_MAX_US))
+        trouble.partitions.add(led)
         if trouble.is_news(error.message, now_us):
             log.error(
                 "dead letters cannot be written",
@@ -209,19 +202,13 @@ class DeadLetterWriter:
                 "errors.deadletterqueue.topic.name",
             )
 
-    def _repeat(self, led: LedSharePartition, passed_us: int) -> None:
-        """Without members, the group may have been deleted: then this closes `led`."""
-        if led.closed is None and led.rests:
-            led.check()
-        self._enqueue(led)
-
     def _solved(self, led: LedSharePartition) -> None:
         """The partition's letters are written, or another broker's business."""
         trouble = self._troubles.get(led.key.group_id)
         if trouble is None:
             return
-        trouble.tries.pop(led, None)
-        if not trouble.tries:
+        trouble.partitions.discard(led)
+        if not trouble.partitions:
             del self._troubles[led.key.group_id]
             if trouble.logged_us is not None:
                 log.info("no dead letters wait on this broker any more", group=led.key.group_id)

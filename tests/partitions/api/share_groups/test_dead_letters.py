@@ -8,6 +8,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from metadata.settings import BrokerLayers, topic_config
+from partitions.api.share_groups.dead_letters import TIMEOUT_US
 from partitions.coordinators.groups.share import dead_letter_batch
 from partitions.coordinators.groups.share.dead_letters import AGAIN_MAX_US, PATIENCE_US, REPEAT_US
 from partitions.coordinators.groups.share.share_partition import (
@@ -338,3 +339,16 @@ def test_headers_are_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     assert [len(list(iter_records(batch))) for batch in letters.batches] == [2, 2]
     assert [each.key for each in found(letters)] == [None, b"key", b"key", b"key"]
     assert b"too many headers" in (about(found(letters)[0])["message"] or b"")
+
+
+def test_a_write_to_this_broker_has_a_time_limit_too(monkeypatch: pytest.MonkeyPatch) -> None:
+    services, _, _ = burying()
+    append = FakeReplica.append
+
+    def stuck(replica: FakeReplica, *batch: Any, **how: Any) -> Any:
+        return None if replica.topic == LETTERS else append(replica, *batch, **how)
+
+    monkeypatch.setattr(FakeReplica, "append", stuck)
+    reject(services, 0, 0)
+    services.reactor.advance(TIMEOUT_US + 1)
+    assert services.dead_letters.failures == 1

@@ -1,0 +1,98 @@
+"""Calls to the leader of a partition, on whichever broker it is.
+
+operation  [topic id, *arguments]  ->  [error, message, *results]
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Any, Final
+
+from metadata.cluster.image import Topic
+from metadata.rpc import FRAME_BYTES_MAX, Answer, OnAnswer, Rpc
+from partitions.api.framework.leadership import Leadership
+from partitions.errors import ErrorCode, KafkaError
+from partitions.replicas.interface import AppendOutcome
+from raftlog.cbor_schema import Bytes, Id, Int, Kind, OneOf, Text, tuple_of
+from raftlog.types import ReplicaId
+
+BATCH_BYTES_MAX: Final = FRAME_BYTES_MAX - 1024
+APPEND: Final = tuple_of(topic_id=Id(16), partition=Int(0, 2**31 - 1), batch=Bytes(BATCH_BYTES_MAX))
+"""The arguments of an operation that appends a batch."""
+
+Reply = Callable[[Sequence[int] | KafkaError], None]
+"""It gets an operation's results, or its error."""
+
+
+class LeaderOperation:
+    """Both ends of one operation. There are no retries: only the caller knows if they are safe."""
+
+    def __init__(
+        self,
+        name: str,
+        *,
+        rpc: Rpc,
+        leadership: Leadership,
+        arguments: Kind,
+        results: Sequence[str] = (),
+        timeout_us: int,
+        serve: Callable[..., None],
+    ) -> None:
+        """`serve(reply, topic_id, *arguments)` runs on the leader, and may raise KafkaError instead
+        of replying. `results` names the numbers that it replies."""
+        self._name = name
+        self._rpc = rpc
+        self._leadership = leadership
+        self._results = results
+        numbers = dict.fromkeys(results, Int(0))
+        self._answer = tuple_of(error=OneOf(ErrorCode), message=Text(10_000), **numbers)
+        self._timeout_us = timeout_us
+        self._serve = serve
+        rpc.serve(name, arguments, self._called)
+
+    def leader_of(self, topic: Topic, partition: int) -> int:
+        """Return the leader's node id, or raise LEADER_NOT_AVAILABLE."""
+        leader = self._leadership.current_leader(topic, partition)
+        if leader is None:
+            text = f"topic {topic.name} has a partition without a leader"
+            raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, text)
+        return leader.node
+
+    def call(self, topic: Topic, partition: int, arguments: Sequence[object], done: Reply) -> None:
+        """`done` is called once, at once or within the time limit. After an error, the operation
+        may still take effect."""
+
+        def answered(answer: Answer) -> None:
+            failure = (ErrorCode.LEADER_NOT_AVAILABLE, answer.message)
+            code, message, *results = answer.value if answer.error is None else failure
+            done(results if code is ErrorCode.NONE else KafkaError(code, message))
+
+        try:
+            node = self.leader_of(topic, partition)
+        except KafkaError as error:
+            done(error)
+            return
+        sent = [topic.topic_id, *arguments]
+        self._rpc.call(
+            node, self._name, sent, answered, self._timeout_us, self._answer, expires_here=True
+        )
+
+    def _called(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
+        try:
+            self._serve(partial(self._reply, on_answer), *arguments)
+        except KafkaError as error:
+            self._reply(on_answer, error)
+
+    def _reply(self, on_answer: OnAnswer, result: Sequence[int] | KafkaError) -> None:
+        if isinstance(result, KafkaError):
+            on_answer(Answer([int(result.code), result.message, *[0 for _ in self._results]]))
+        else:
+            on_answer(Answer([int(ErrorCode.NONE), "", *result]))
+
+
+def appended(outcome: AppendOutcome, *results: int) -> Sequence[int] | KafkaError:
+    """Return the reply of an operation that has appended a batch."""
+    if outcome.error:
+        return KafkaError(outcome.error, outcome.message or outcome.error.name)
+    return results
