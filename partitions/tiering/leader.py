@@ -30,7 +30,7 @@ from partitions.tiering.restore import Restore
 from partitions.tiering.scheduler import Job
 from partitions.tiering.scrub import Scrub
 from partitions.tiering.surroundings import OnDone, Surroundings
-from raftlog.backoff import Backoff
+from raftlog.backoff import Backoff, pause_after
 from raftlog.errors import CorruptLog, ReadFailed
 from raftlog.logs import get_logger
 from raftlog.tasks import Call, unblocked
@@ -41,6 +41,9 @@ SWEEP_INTERVALS_MIN: Final = 4
 SWEEP_INTERVALS_MAX: Final = 128
 """The whole folder is listed when a term begins and after a failure, and then at growing distances:
 requests that have failed, or are a former leader's, may still take effect."""
+REPAIR_INTERVALS_MIN: Final = 2
+REPAIR_INTERVALS_MAX: Final = 128
+"""An object that is bad again after its repair waits for the next one, longer each time."""
 BAD_MAX: Final = 1000
 """Segments with a bad object that a leader remembers: the newest, which it may still have."""
 
@@ -53,6 +56,13 @@ class _Description(NamedTuple):
     segments: RemoteList
     serial: int
     is_off: bool
+
+
+class _Repairs(NamedTuple):
+    """How often a segment was uploaded again, and when that may be done next."""
+
+    times: int = 0
+    not_before_us: int = 0
 
 
 class TierLeader:
@@ -92,6 +102,7 @@ class TierLeader:
         self._garbage: Garbage | None = None
         self._former_heads: list[Head] = []
         self._beyond_repair: set[RemoteSegment] = set()
+        self._repairs: dict[RemoteSegment, _Repairs] = {}
         self._swept_start = 0
         """The log start below which objects were removed."""
         self._trimmed = ""
@@ -362,9 +373,9 @@ class TierLeader:
 
     def _to_repair(self) -> RemoteSegment | None:
         named = self.replica.log.tier.segments
-        return min(
-            [x for x in self.bad if self.can_repair(x) and named.names(x.data_key)], default=None
-        )
+        now_us = self._around.reactor.now_us()
+        due = [x for x in self.bad if self._repairs.get(x, _Repairs()).not_before_us <= now_us]
+        return min([x for x in due if self.can_repair(x) and named.names(x.data_key)], default=None)
 
     async def _repair(self, bad: RemoteSegment) -> None:
         """Replicas compact on their own, so this one's files may differ from the uploader's."""
@@ -372,6 +383,11 @@ class TierLeader:
         sent = None if plan is None or plan.size != bad.size else await self._counted(plan, bad)
         if sent is not None and sent.index_crc == bad.index_crc:
             self.bad.pop(bad, None)
+            times = self._repairs.get(bad, _Repairs()).times + 1
+            pause = pause_after(times, REPAIR_INTERVALS_MIN, REPAIR_INTERVALS_MAX)
+            self._repairs[bad] = _Repairs(times, self._time_after(pause))
+            if len(self._repairs) > BAD_MAX:
+                del self._repairs[min(self._repairs)]
             log.warning("a bad object was uploaded again", partition=self.name, key=bad.data_key)
         elif self._may_upload:
             self._beyond_repair.add(bad)

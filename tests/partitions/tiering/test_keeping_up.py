@@ -9,7 +9,7 @@ from partitions.ops import tiering
 from partitions.ops.collector import TABLE
 from partitions.records import Record, build_batch
 from partitions.testing.network import US
-from partitions.testing.object_store import Fate
+from partitions.testing.object_store import Fate, MemoryObjectStore
 from partitions.testing.tiering import check_deleted, check_objects
 from partitions.tiering.scheduler import AT_ONCE, Job, Limits, Queues
 from raftlog.metrics.exposition import pieces
@@ -213,3 +213,26 @@ def test_the_scrub_keeps_its_rate_and_has_damage_repaired_from_the_disk() -> Non
         assert rig.cluster.reactor.now_us() - began_us > 5 * US // 4
 
     rig.run(story(), 20 * US)
+
+
+def test_an_object_that_the_store_keeps_damaging_is_uploaded_ever_more_rarely(monkeypatch) -> None:
+    rig, write, cut = Rig(), MemoryObjectStore._write, []
+
+    def damaging(store, key, data):
+        if key.endswith(".log") and cut[:1] in ([], [key]):
+            cut.append(key)
+            data = data[:-1]
+        write(store, key, data)
+
+    async def story() -> None:
+        monkeypatch.setattr(MemoryObjectStore, "_write", damaging)
+        await rig.create()
+        await rig.write(5)
+        await rig.cluster.sleep(10 * US)
+        assert 2 < len(cut) < 10
+        assert (rig.leader.local_start_offset, rig.leader.tiered_end_offset) == (0, 4)
+        assert cut[0] in state(rig).problem
+        monkeypatch.setattr(MemoryObjectStore, "_write", write)
+        await rig.until(lambda: rig.leader.local_start_offset == 4)
+
+    rig.run(story(), 40 * US)
