@@ -40,11 +40,12 @@ from raftlog.boundary import Duty
 from raftlog.logs import get_logger
 from raftlog.ready import SoftState
 from raftlog.seams import Reactor
+from raftlog.thresholds import threshold
 from raftlog.types import Role
 
 log = get_logger()
 
-BATCH = 50
+BATCH = threshold(50, tiny=(1, 3))
 """Maximum number of partitions that are copied at the same time."""
 TIMEOUT_US = 10_000_000
 RETRY_US = 10_000_000

@@ -57,6 +57,7 @@ from raftlog.boundary import Duty
 from raftlog.logs import get_logger
 from raftlog.ready import SoftState
 from raftlog.seams import Reactor
+from raftlog.thresholds import threshold
 from raftlog.types import ReplicaId, Role
 
 log = get_logger()
@@ -64,9 +65,9 @@ Result = TypeVar("Result")
 
 STARTING_US = 2_000_000
 """How long a new topic waits for a broker that is starting."""
-MOVES_PER_ENTRY = 1_000
+MOVES_PER_ENTRY = threshold(1_000, tiny=(1, 3))
 """Reassignments in one entry, which has a limited size."""
-ITEMS_AT_ONCE = 20
+ITEMS_AT_ONCE = threshold(20, tiny=(1,))
 """Of other requests: one takes up to half a millisecond."""
 
 

@@ -18,13 +18,14 @@ from partitions.storage.tables.repair import Repair, repair_of
 from raftlog.boundary import Duty, boundary_of
 from raftlog.errors import CorruptLog
 from raftlog.seams import Reactor
+from raftlog.thresholds import threshold
 
 log = structlog.get_logger()
 
-CHECK_US = 10_000_000
+CHECK_US = threshold(10_000_000, tiny=(1000000,))
 BUSY_CHECK_US = 1_000_000
 """While catalogs are incomplete."""
-LOGS_MAX = 16
+LOGS_MAX = threshold(16, tiny=(1,))
 """Logs that are synced for their catalog at one time."""
 
 

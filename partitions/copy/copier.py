@@ -26,12 +26,13 @@ from partitions.copy.model import (
     offsets_text,
 )
 from partitions.copy.pace import Pace
+from raftlog.thresholds import threshold
 
 T = TypeVar("T")
 
-READ_BYTES: Final = 8 * 1024 * 1024
+READ_BYTES = threshold(8 * 1024 * 1024, tiny=(2000,))
 """What each half of the partitions reads at once. As much is being written meanwhile."""
-READ_PARTITIONS: Final = 256
+READ_PARTITIONS = threshold(256, tiny=(1, 3))
 STALL_S: Final = 30.0
 """Partitions of which nothing can be read for this long are left to the next round."""
 PAUSE_S: Final = 0.1

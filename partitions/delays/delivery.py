@@ -30,11 +30,12 @@ from raftlog.errors import ReadFailed
 from raftlog.logs import get_logger
 from raftlog.seams import Reactor
 from raftlog.tasks import Call, Task, Wakeup, sleep, unblocked
+from raftlog.thresholds import threshold
 
 log = get_logger()
 
-STEP_RECORDS_MAX: Final = 2000
-STEP_BYTES_MAX: Final = 512 * 1024
+STEP_RECORDS_MAX = threshold(2000, tiny=(1, 3))
+STEP_BYTES_MAX = threshold(512 * 1024, tiny=(500,))
 CANCELLED_MAX: Final = 10_000
 """Cancelled records of a partition whose time has not come."""
 CANCELLED_KEPT: Final = 1000

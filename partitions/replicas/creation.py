@@ -20,6 +20,7 @@ from raftlog.disk.access import NO_ROOM
 from raftlog.engine import Engine
 from raftlog.errors import CorruptLog
 from raftlog.seams import FileSystem, Reactor
+from raftlog.thresholds import threshold
 from raftlog.types import (
     ZERO_POSITION,
     Configuration,
@@ -32,7 +33,7 @@ from raftlog.untrusted_cbor import InvalidCbor, decode_stored
 from raftlog.wal.wal import RecoveredGroup
 
 PARTITIONS_DIRECTORY = "partitions"
-CREATIONS_PER_TURN = 16
+CREATIONS_PER_TURN = threshold(16, tiny=(1,))
 """Creating a replica's files takes up to a millisecond."""
 _BETWEEN_TURNS_US = 1_000
 _NAME_CHARACTERS = 200

@@ -26,12 +26,13 @@ from raftlog.cbor_schema import BOOL
 from raftlog.engine import Engine, Group
 from raftlog.engine.network.links import MANY_GROUPS
 from raftlog.seams import Reactor
+from raftlog.thresholds import threshold
 from raftlog.types import ReplicaId, Role
 
 log = structlog.get_logger()
 
 TOPIC = "draining"
-MOVES_MAX = 50
+MOVES_MAX = threshold(50, tiny=(1, 3))
 """Concurrent transfers."""
 LAG_ENTRIES_MAX = 1_000
 """A replica at most this many entries behind can take over: there are no writes during a transfer,

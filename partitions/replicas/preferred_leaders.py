@@ -25,24 +25,25 @@ from raftlog.core.progress import ProgressState
 from raftlog.engine import Engine, Group
 from raftlog.engine.network.links import MANY_GROUPS
 from raftlog.seams import Reactor
+from raftlog.thresholds import threshold
 from raftlog.types import ReplicaId, Role
 
 log = structlog.get_logger()
 
-MOVES_PER_CHECK_MAX = 100
+MOVES_PER_CHECK_MAX = threshold(100, tiny=(1,))
 """Transfers at the same time."""
 MORE_US = 250_000
 """Interval to the next check if there are more leaderships to transfer than allowed at once."""
 RETURN_US = 1_000_000
 """Interval of the checks for brokers that have connected."""
-SETTLE_US = 20_000_000
+SETTLE_US = threshold(20_000_000, tiny=(1000000,))
 """They go on for this long after the last partition was returned: elections may follow."""
 SCAN_US = 200
 """The search for partitions to return pauses this long for each partition of the broker. A start
 takes longer with more of them, so searches at a fixed interval would cost the square."""
 LAG_ENTRIES_MAX = 64
 """A preferred replica at most this many entries behind catches up with the appends in flight."""
-CLIENTS_BACK_US = 10_000_000
+CLIENTS_BACK_US = threshold(10_000_000, tiny=(500000,))
 """Clients reconnect to a failed broker after up to this time (`reconnect.backoff.max.ms` of
 librdkafka). Until then they could not write to partitions that it leads."""
 

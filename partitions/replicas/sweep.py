@@ -13,8 +13,9 @@ from partitions.replicas.offline import offline_if_damaged
 from partitions.replicas.replica import PartitionReplica
 from raftlog.boundary import Duty, boundary_of
 from raftlog.seams import Reactor
+from raftlog.thresholds import threshold
 
-REPLICAS_PER_TURN = 250
+REPLICAS_PER_TURN = threshold(250, tiny=(1, 3))
 PAUSE_US = 1_000
 """Between two turns."""
 

@@ -19,10 +19,11 @@ from crc32c import crc32c
 
 from raftlog.errors import CorruptLog
 from raftlog.seams import File, FileSystem
+from raftlog.thresholds import threshold
 from raftlog.types import Buffer
 
 READ_BYTES = 1024 * 1024
-ENDS_MAX = 256
+ENDS_MAX = threshold(256, tiny=(1,))
 
 
 class _Mark(NamedTuple):

@@ -12,16 +12,17 @@ import errno
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from threading import Lock
-from typing import Final, cast
+from typing import cast
 
 from partitions.storage.late_truncation import LateFile, LateTruncations
 from partitions.storage.write_queue import WriteQueue
 from raftlog.disk.access import DENIED, cure
 from raftlog.errors import CorruptLog, Inaccessible
 from raftlog.seams import DirectFile, File, FileSystem
+from raftlog.thresholds import threshold
 from raftlog.types import Buffer
 
-CACHED_AFTER_READ: Final = 64
+CACHED_AFTER_READ = threshold(64, tiny=(1,))
 """After a read of a file, so many of its large appends go to the page cache: a follower may have
 consumers too."""
 

@@ -25,10 +25,11 @@ from raftlog.disk.cold_reads import TRANSIENT
 from raftlog.engine.pacing.write_back import UNSYNCED_BYTES
 from raftlog.errors import WouldBlock
 from raftlog.seams import File, FileSystem, Reactor
+from raftlog.thresholds import threshold
 
 OPEN_FILES_MAX = 8
 """Enough for one log; a shared cache should get a limit that suits the process."""
-KNOWN_MAX = 16_384
+KNOWN_MAX = threshold(16_384, tiny=(8,))
 """Files that were opened lately. Opening any other may have to wait for the disk."""
 
 

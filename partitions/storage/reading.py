@@ -14,19 +14,20 @@ from partitions.records import BatchHeader, find_record, iter_records
 from partitions.records.header import ATTRIBUTES_AT, HEADER_BYTES, LENGTH_PREFIX_BYTES, MAGIC
 from partitions.storage.segment import CHUNK_BYTES, BatchFile, Place, Segment
 from partitions.storage.states.transactions import AbortedTransaction
+from raftlog.thresholds import threshold
 from raftlog.types import Buffer
 
 _SKIP_BYTES = 8192
 """Additional bytes to read if the first batch's position is only known approximately."""
-_EXACT_BYTES = 512 * 1024
+_EXACT_BYTES = threshold(512 * 1024, tiny=(500,))
 """Larger reads end soon after the last batch that fits: the next read would copy the rest again."""
-_BATCHES_MAX = 2048
+_BATCHES_MAX = threshold(2048, tiny=(3,))
 """Limit of batches per read: each takes half a microsecond to check, on the event loop."""
 MISLEADING_MAX = 2
 """Batches that are decoded for nothing, in one search by time."""
 RECORDS_MAX = 100_000
 """Batches with more records are found by time, but not the records in them."""
-_SEARCH_BYTES = 256 * 1024
+_SEARCH_BYTES = threshold(256 * 1024, tiny=(500,))
 """What a search by time reads in one turn."""
 _FOREVER = 1 << 63
 _FIELDS = Struct(">qiibIxxi").unpack_from

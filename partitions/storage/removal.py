@@ -19,11 +19,12 @@ import structlog
 
 from raftlog.errors import CorruptLog
 from raftlog.seams import FileSystem, Reactor
+from raftlog.thresholds import threshold
 
 log = structlog.get_logger()
 
 STEP_US = 20_000
-STEP_FILES = 64
+STEP_FILES = threshold(64, tiny=(1,))
 """A job ends after this time, or after so many files."""
 
 

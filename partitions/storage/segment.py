@@ -33,10 +33,11 @@ from partitions.storage.sidecar import Record, Seal, Start, ZeroEntry, encode, s
 from partitions.storage.tables.segment_tables import SegmentTables
 from raftlog.errors import CorruptLog
 from raftlog.seams import File
+from raftlog.thresholds import threshold
 from raftlog.types import Entry, EntryKind
 
-TAIL_ENTRIES = 1024
-CHUNK_BYTES = 32 * 1024
+TAIL_ENTRIES = threshold(1024, tiny=(2, 8))
+CHUNK_BYTES = threshold(32 * 1024, tiny=(512,))
 
 
 class Place(NamedTuple):

@@ -13,9 +13,10 @@ from partitions.records.scan import hides_time, latest_timestamp
 from partitions.storage.compaction.files import CompactedFile
 from partitions.storage.segment import BatchFile, Segment
 from raftlog.seams import File
+from raftlog.thresholds import threshold
 
-STEP_BYTES = 256 * 1024
-STEP_RECORDS = 20_000
+STEP_BYTES = threshold(256 * 1024, tiny=(500,))
+STEP_RECORDS = threshold(20_000, tiny=(2,))
 
 
 class TimeCheck:

@@ -33,13 +33,14 @@ from raftlog.disk.snapshot_file import (
 from raftlog.errors import Compacted, CorruptLog, DiskFailed
 from raftlog.seams import File, FileSystem, Reactor
 from raftlog.storage import Checkpoint
+from raftlog.thresholds import threshold
 from raftlog.types import Configuration, Entry, EntryKind, LogPosition, SnapshotMeta
 
 SEGMENT_BYTES: Final = 16 * 1024 * 1024
-AHEAD_BYTES: Final = 2 * 1024 * 1024
+AHEAD_BYTES = threshold(2 * 1024 * 1024, tiny=(4096,))
 """A read that had to wait brings this much more into the page cache."""
 _DETAIL: Final = struct.Struct("<QQ")
-TAIL_BYTES: Final = 1024 * 1024
+TAIL_BYTES = threshold(1024 * 1024, tiny=(500,))
 """The minimum size of a full `Tail`; the maximum is twice as much (or one entry)."""
 
 _ENTRY_BYTES: Final = 160

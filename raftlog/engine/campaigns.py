@@ -21,11 +21,12 @@ from heapq import heappop, heappush
 
 from raftlog.core import Timing
 from raftlog.engine.group import NEVER_US, Group
+from raftlog.thresholds import threshold
 from raftlog.types import METADATA_GROUP, Role
 
 ROOM_MIN, ROOM, ROOM_MAX = 16, 32, 512
 """The limit's lowest, first and highest value."""
-HOPELESS_MAX = 16
+HOPELESS_MAX = threshold(16, tiny=(1,))
 """Groups that campaign although no majority answers."""
 _LAST = 1 - NEVER_US
 

@@ -17,10 +17,11 @@ from typing import TypeGuard
 from raftlog.engine.group import Group
 from raftlog.ready import Ready
 from raftlog.storage import DirectLog, FileEnd, GroupLog, ReferableLog
+from raftlog.thresholds import threshold
 from raftlog.types import Entry, EntryKind, Role
 from raftlog.wal.wal import PART_BYTES, Wal
 
-PARALLEL_SYNCS = 8
+PARALLEL_SYNCS = threshold(8, tiny=(1, 2))
 """Files that hosts sync at the same time, besides the write-ahead log."""
 ENTRY_BYTES_MIN = 1024
 """A smaller payload is hardly longer than a reference."""

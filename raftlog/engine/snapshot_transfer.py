@@ -13,11 +13,12 @@ from raftlog.errors import CorruptLog, PeerFault, WouldBlock
 from raftlog.messages import SnapshotChunk
 from raftlog.ready import SnapshotInstall, SnapshotWanted
 from raftlog.seams import Reactor
+from raftlog.thresholds import threshold
 from raftlog.types import ReplicaId, SnapshotMeta
 from raftlog.wal.wal import Wal
 
-SNAPSHOT_CHUNK_BYTES = 256 * 1024
-SPOOLED_BYTES = 1024 * 1024
+SNAPSHOT_CHUNK_BYTES = threshold(256 * 1024, tiny=(300,))
+SPOOLED_BYTES = threshold(1024 * 1024, tiny=(600,))
 """Received chunks are written when they have this size..."""
 WAITING_BYTES_MAX = 8 * 1024 * 1024
 """...and no more are accepted while this much waits for the disk."""

@@ -16,13 +16,14 @@ from raftlog.engine.group import Group
 from raftlog.engine.snapshot_transfer import SNAPSHOT_CHUNK_BYTES
 from raftlog.engine.snapshots import PAUSE_US, Snapshots
 from raftlog.errors import CorruptLog, ReadFailed, WouldBlock
+from raftlog.thresholds import threshold
 from raftlog.types import Entry
 
 SLICE_US: Final = 8_000
-SLICE_STEPS: Final = 16
+SLICE_STEPS = threshold(16, tiny=(1,))
 """A slice also ends after so many steps, so that simulations have slices too."""
-READ_BYTES: Final = 256 * 1024
-CHUNKS_AHEAD: Final = 8
+READ_BYTES = threshold(256 * 1024, tiny=(512,))
+CHUNKS_AHEAD = threshold(8, tiny=(1,))
 """A step takes the chunks of a snapshot that it needs, and cannot wait. So they are read before."""
 
 

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import closing
-from typing import Final, NoReturn
+from typing import NoReturn
 
 from raftlog.seams import FileSystem
+from raftlog.thresholds import threshold
 from raftlog.types import Buffer
 from raftlog.wal.state import Part
 
-OPEN_PARTS: Final = 4
+OPEN_PARTS = threshold(4, tiny=(1,))
 """The newest parts stay open, and so do those with rounds that are not durable."""
 
 

@@ -10,14 +10,15 @@ from typing import Final, NamedTuple
 from raftlog import former_names
 from raftlog.errors import CorruptLog
 from raftlog.storage import Checkpoint
+from raftlog.thresholds import threshold
 from raftlog.types import NO_HARD_STATE, Entry, EntryKind, HardState, LogPosition
 from raftlog.wal.format import FLAG_TORN, RecordKind, decode_reference
 from raftlog.wal.recovered_groups import Cuts, ScannedGroups
 from raftlog.wal.scan import Row, rounds_of
 from raftlog.wal.state import Part
 
-BATCH_BYTES: Final = 1 << 20
-BATCH_ENTRIES: Final = 1024
+BATCH_BYTES = threshold(1 << 20, tiny=(500,))
+BATCH_ENTRIES = threshold(1024, tiny=(1, 3))
 
 _ENTRIES: Final = (RecordKind.ENTRY, RecordKind.REFERENCE)
 

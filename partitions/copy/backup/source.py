@@ -5,16 +5,16 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
-from typing import Final
 
 from partitions.copy.backup.layout import Segment
 from partitions.copy.backup.repository import Repository
 from partitions.copy.batches import chunk_of
 from partitions.copy.model import Cause, Chunk, Damaged, Kind, Place, Survey, Wanted, offsets_text
 from partitions.errors import KafkaError
+from raftlog.thresholds import threshold
 
-CHUNK_BYTES: Final = 4 * 1024 * 1024
-SEGMENTS_MAX: Final = 256
+CHUNK_BYTES = threshold(4 * 1024 * 1024, tiny=(2000,))
+SEGMENTS_MAX = threshold(256, tiny=(1,))
 """Of one read."""
 
 

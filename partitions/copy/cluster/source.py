@@ -31,8 +31,9 @@ from partitions.copy.model import (
 )
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import parse_header, split_batches
+from raftlog.thresholds import threshold
 
-PARTITION_BYTES: Final = 4 * 1024 * 1024
+PARTITION_BYTES = threshold(4 * 1024 * 1024, tiny=(2000,))
 """The size of a chunk, unless one batch is larger."""
 WAIT_MS: Final = 250
 _FETCH_VERSIONS: Final = range(4, 14)

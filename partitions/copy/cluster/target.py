@@ -47,8 +47,9 @@ from partitions.copy.model import (
 from partitions.errors import ErrorCode
 from partitions.internal_topics import INTERNAL_TOPICS
 from partitions.records import split_batches
+from raftlog.thresholds import threshold
 
-CALL_BYTES: Final = 8 * 1024 * 1024
+CALL_BYTES = threshold(8 * 1024 * 1024, tiny=(2000,))
 _TOO_NEW: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
 
 

@@ -9,10 +9,11 @@ from operator import itemgetter
 from partitions.delays.batches import Entry
 from partitions.delays.index.run import Found
 from partitions.delays.progress import DeliveryProgress, Key
+from raftlog.thresholds import threshold
 
 _ENTRY_BYTES = 180
 """What Python needs for an entry, besides the body."""
-_INSERTED_MAX = 64
+_INSERTED_MAX = threshold(64, tiny=(1,))
 """It is faster to sort the list than to insert more entries one by one."""
 _due_of = itemgetter(0)
 _body_of = itemgetter(2)

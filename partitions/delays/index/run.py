@@ -28,11 +28,12 @@ from partitions.delays.index.run_format import (
 from partitions.delays.progress import FIRST_KEY, UNBOUNDED, DeliveryProgress, Key
 from partitions.storage.files import FileCache
 from raftlog.errors import CorruptLog
+from raftlog.thresholds import threshold
 
 Found = tuple[int, int, int, Callable[[int], bytes]]
 """A waiting record's due time and offset, a number, and what returns its body for that number."""
 
-_TALLIES_PER_TURN = 32
+_TALLIES_PER_TURN = threshold(32, tiny=(1,))
 _stop_of = attrgetter("stop")
 _last_of = attrgetter("last")
 

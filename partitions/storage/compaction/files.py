@@ -21,10 +21,11 @@ from partitions.storage.offset_index import SparseIndex
 from partitions.storage.segment import BatchFile, Place
 from raftlog.errors import CorruptLog
 from raftlog.seams import File
+from raftlog.thresholds import threshold
 
 _NEAR_BYTES = 2 * INTERVAL_BYTES
 """Additional bytes to read, as they have most of the headers to check."""
-_HEADERS_MAX = 2048
+_HEADERS_MAX = threshold(2048, tiny=(2,))
 """Checked headers after which a read ends: each takes half a microsecond, on the event loop."""
 
 

@@ -13,8 +13,9 @@ from partitions.storage.compaction.pace import Pace
 from partitions.storage.errors import ADVICE
 from raftlog.errors import CorruptLog
 from raftlog.seams import File, FileSystem
+from raftlog.thresholds import threshold
 
-CHUNK_BYTES = 1024 * 1024
+CHUNK_BYTES = threshold(1024 * 1024, tiny=(512,))
 
 
 class Reader:

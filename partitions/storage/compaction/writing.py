@@ -9,9 +9,10 @@ from partitions.storage.compaction.names import compacted_name
 from partitions.storage.compaction.pace import Pace
 from partitions.storage.config import SPAN_MAX
 from raftlog.seams import File, FileSystem
+from raftlog.thresholds import threshold
 from raftlog.types import Buffer
 
-BUFFER_BYTES = 256 * 1024
+BUFFER_BYTES = threshold(256 * 1024, tiny=(300,))
 """Bytes that are written and synced together: larger syncs delay those of the write-ahead log."""
 GAP_MAX = SPAN_MAX // 8
 """Offsets without a batch, approximately. A file's offsets include the gap before the next file."""

@@ -56,15 +56,16 @@ from raftlog.core import decode_configuration, encode_configuration
 from raftlog.errors import Compacted, CorruptLog
 from raftlog.seams import FileSystem
 from raftlog.storage import Checkpoint, FileEnd
+from raftlog.thresholds import threshold
 from raftlog.types import Buffer, Configuration, Entry, EntryKind, LogPosition, SnapshotMeta
 
-POINTS_PER_RECORD = 64
-ABORTED_PER_TURN = 2000
-UNSAVED_TIERING_MAX = 64
+POINTS_PER_RECORD = threshold(64, tiny=(2,))
+ABORTED_PER_TURN = threshold(2000, tiny=(1,))
+UNSAVED_TIERING_MAX = threshold(64, tiny=(2,))
 """Entries about the remote tier after which a manifest is due, so that they leave memory."""
-DIRECT_BYTES_MIN = 256 * 1024
+DIRECT_BYTES_MIN = threshold(256 * 1024, tiny=(1, 1000))
 """A smaller append is no cheaper without the page cache."""
-DIRECT_ROOM_BYTES = 64 * 1024 * 1024
+DIRECT_ROOM_BYTES = threshold(64 * 1024 * 1024, tiny=(0,))
 """Near the end of a segment nothing is queued, so that its seal finds no write to wait for."""
 _DATA = EntryKind.DATA
 

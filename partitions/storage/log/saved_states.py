@@ -27,13 +27,14 @@ from partitions.storage.snapshot_manifest import (
 from partitions.storage.states.log_states import LogStates, StatesSnapshot
 from raftlog.errors import CorruptLog, ReadDone, ReadFailed, WouldBlock
 from raftlog.seams import File, Reactor
+from raftlog.thresholds import threshold
 from raftlog.types import LogPosition
 
 T = TypeVar("T")
 
-READ_BYTES = 32 * 1024
+READ_BYTES = threshold(32 * 1024, tiny=(512,))
 """The thread holds the interpreter between two reads: for a millisecond, with tiny batches."""
-READS_PER_STEP = 64
+READS_PER_STEP = threshold(64, tiny=(1,))
 
 
 class _Source(NamedTuple):

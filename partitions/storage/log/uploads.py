@@ -10,8 +10,9 @@ from partitions.storage.remote.objects import Upload
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.storage.segment import BatchFile, Segment
 from partitions.storage.states.transactions import AbortedTransaction
+from raftlog.thresholds import threshold
 
-ABORTED_MAX = 50_000
+ABORTED_MAX = threshold(50_000, tiny=(1,))
 """A remote segment ends with the marker of so many aborted transactions: its index is one read."""
 
 

@@ -10,8 +10,9 @@ from collections import deque
 from collections.abc import Callable
 
 from raftlog.seams import Reactor
+from raftlog.thresholds import threshold
 
-TURN_BYTES = 512 * 1024
+TURN_BYTES = threshold(512 * 1024, tiny=(20000,))
 CALL_BYTES = 8 * 1024
 """What a callback counts, apart from its reads."""
 

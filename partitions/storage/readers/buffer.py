@@ -12,11 +12,12 @@ from collections.abc import Iterator
 
 from partitions.storage.readers.waits import Awaited, Eviction
 from raftlog.errors import CorruptLog
+from raftlog.thresholds import threshold
 
-STREAMS_MAX = 8192
+STREAMS_MAX = threshold(8192, tiny=(2,))
 """Ends of blocks that are remembered, to notice who reads on."""
-MARK_CHUNKS = 16
-MARKS_MAX = 1024
+MARK_CHUNKS = threshold(16, tiny=(1,))
+MARKS_MAX = threshold(1024, tiny=(2,))
 """Every so many chunks are remembered, and so many of them, to notice what is read twice."""
 
 

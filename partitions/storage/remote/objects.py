@@ -22,9 +22,10 @@ from partitions.storage.remote.segments import ObjectName, RemoteSegment
 from partitions.storage.states.transactions import AbortedTransaction
 from raftlog.errors import CorruptLog
 from raftlog.seams import FileSystem
+from raftlog.thresholds import threshold
 from raftlog.types import Buffer
 
-POINT_INTERVAL_BYTES = 64 * 1024
+POINT_INTERVAL_BYTES = threshold(64 * 1024, tiny=(200,))
 
 
 class Upload(NamedTuple):

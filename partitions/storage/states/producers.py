@@ -25,10 +25,11 @@ from partitions.errors import ErrorCode, KafkaError
 from partitions.records import BatchHeader
 from partitions.storage.errors import InvalidProducerEpoch, OutOfOrderSequence
 from partitions.storage.states.deliveries import ROOM_ID_BITS, ROOM_ID_PREFIX, step_of
+from raftlog.thresholds import threshold
 
 BATCHES_KEPT = 5
 """Kafka clients have at most five requests in flight (KIP-98)."""
-UNDO_MAX = 256
+UNDO_MAX = threshold(256, tiny=(2,))
 """Batches that a truncation can revert without reading the log again."""
 _SEQUENCE_MASK = 0x7FFF_FFFF
 

@@ -33,13 +33,14 @@ from partitions.storage.segment import Segment
 from partitions.storage.sidecar import Record, Seal, Start, Term, ZeroEntry
 from raftlog.errors import CorruptLog
 from raftlog.seams import File
+from raftlog.thresholds import threshold
 
 CATALOG_NAME = "log.catalog"
-UNDESCRIBED_BYTES = 32 * 1024
+UNDESCRIBED_BYTES = threshold(32 * 1024, tiny=(100,))
 """Bytes of the active segment's sidecar after which it gets another row."""
-ROWS_MAX = 64
+ROWS_MAX = threshold(64, tiny=(1,))
 """Rows of sealed segments in one sync job: each keeps a file open."""
-SLACK_BYTES = 16 * 1024
+SLACK_BYTES = threshold(16 * 1024, tiny=(0,))
 """The file is written anew when it is by this larger than twice its useful rows."""
 _MAGIC = b"QCatl\x00\x00\x01"
 _FRAME = Struct("<8sII")

@@ -25,11 +25,12 @@ from partitions.storage.tables.pages import (
     decode_page,
 )
 from raftlog.errors import CorruptLog
+from raftlog.thresholds import threshold
 from raftlog.types import EntryKind
 
-FRESH_BYTES = 16 * 1024
+FRESH_BYTES = threshold(16 * 1024, tiny=(200,))
 """Bytes of the sidecar after which their records leave memory."""
-PAGE_BYTES = 128 * 1024
+PAGE_BYTES = threshold(128 * 1024, tiny=(500,))
 """They join the last page, up to this size."""
 _INDEX, _OFFSET, _POSITION, _MAX_BEFORE = range(4)
 

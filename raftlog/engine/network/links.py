@@ -24,12 +24,13 @@ from raftlog.histogram import Histogram
 from raftlog.messages import HeartbeatReply, Message, TimeoutNow
 from raftlog.ready import SoftState
 from raftlog.seams import Reactor
+from raftlog.thresholds import threshold
 from raftlog.types import Buffer, ReplicaId, Role
 
 STOPPED_FACTOR = 10
 """A silent peer is disconnected this many times later if its machine still acknowledges data: a new
 connection would only add work for a process that is late."""
-MANY_GROUPS = 256
+MANY_GROUPS = threshold(256, tiny=(1, 4))
 """With so many groups, leaders are told which followers have no connection, and hibernate without
 them. Otherwise each would keep a timer for heartbeats that are dropped. And they are not all
 woken for a difference between the lists of covered groups, or for a peer that is late."""

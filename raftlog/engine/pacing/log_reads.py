@@ -16,6 +16,7 @@ from functools import partial
 from raftlog.engine.callbacks import GuardedReactor
 from raftlog.errors import ReadDone, ReadFailed, WouldBlock
 from raftlog.storage import GroupLog
+from raftlog.thresholds import threshold
 from raftlog.types import (
     METADATA_GROUP,
     Configuration,
@@ -24,11 +25,11 @@ from raftlog.types import (
     SnapshotMeta,
 )
 
-TURN_BYTES = 2 * 1024 * 1024
+TURN_BYTES = threshold(2 * 1024 * 1024, tiny=(8192,))
 """Once a pass has read this much, further reads wait for their turn."""
 ENTRY_BYTES = 2048
 """What an entry counts beside its payload, for the time to check and encode it."""
-RESUMED_PER_TURN = 16
+RESUMED_PER_TURN = threshold(16, tiny=(1,))
 
 
 class LogReads:
