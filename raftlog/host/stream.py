@@ -34,7 +34,7 @@ from raftlog.types import Buffer
 
 RECEIVE_BYTES: Final = 256 * 1024
 _SHARED_BUFFER_BYTES: Final = poller.SHARED_BYTES + RECEIVE_BYTES
-SEND_BYTES = 1024 * 1024
+SEND_BYTES = 2 * 1024 * 1024
 """After so much, other tasks run first, even if the socket would take more."""
 GROWTH = 8
 """A frame's buffer is at most this many times as large as the data received (and at least

@@ -39,6 +39,10 @@ def handle(
     unsure = bool(plan.doubtful(context.received_us))
     found = None
     if not (may_wait and plan.idle) and not unsure:
+        linger_us = plan.linger_us() if may_wait and request.min_bytes == 1 else 0
+        if linger_us:
+            until_us = context.received_us + min(linger_us, request.max_wait * 1000)
+            return FetchWait(services, context, plan, 1, until_us, address, watches=False)
         found = plan.read()
         if not isinstance(found, Reading):
             answers, total, failed = found

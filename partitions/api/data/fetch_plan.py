@@ -37,6 +37,7 @@ from partitions.records.header import end_of
 from partitions.replicas.interface import NO_OFFSET, Replica
 from partitions.replicas.offline import read_error
 from partitions.security import Operation, topic_resource
+from partitions.storage.readers.budget import TURN_BYTES
 from partitions.storage.remote.reader import RemoteWouldBlock
 from partitions.wire import fetch as schema
 from raftlog.errors import ReadFailed, WouldBlock
@@ -50,18 +51,23 @@ retry, as from Kafka."""
 RACK_CHARACTERS_MAX = 255
 """Limit of `broker.rack`: no replica is in a rack with a longer name."""
 READ_BYTES_MAX = 4 * 1024 * 1024
-"""Of one partition in one response, unless `min_bytes` is more: they are read in one turn."""
+"""A response has at most so much of one partition, unless `min_bytes` is more. Its first partitions
+share one turn while their limits fit into this, because further turns cost as much as the reads."""
 FEW_RECORDS, FEW_BYTES = 16, 64 * 1024
 """A consumer that lacks no more does not wait for its turn."""
 PATIENCE_US = 50_000
 """A response that has enough waits so long for its other partitions. Their reads go on."""
 OVERDUE_US = 500_000
 """The same for the object store, if the last response was without that partition too, long ago."""
-
+WIDE_PARTITIONS = 64
+"""A Fetch without a session may linger if so many of its partitions have no news."""
+LINGER_US, LINGER_US_MAX = 40, 100_000
+"""It lingers so long for each of them, which is about ten times what that partition costs."""
 
 _NO_BYTES = b""
 _NO_END = 1 << 63
 _Part = schema.PartitionData
+_new = object.__new__
 _UNREAD = _Part()
 """Holds the place of an answer."""
 _HINTED = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
@@ -220,10 +226,29 @@ class FetchPlan:
             replica = target.replica
             if replica is None or target.last_epoch != NO_EPOCH or target.elsewhere is not None:
                 return False
-            end = readable_end(replica, self.isolation)
-            if not end <= target.offset <= replica.end_offset:
-                return False
+            if target.offset != replica.high_watermark:
+                end = readable_end(replica, self.isolation)
+                if not end <= target.offset <= replica.end_offset:
+                    return False
         return True
+
+    def linger_us(self) -> int:
+        """How long a Fetch that has found a few records should collect more.
+
+        Without a session, each request and each response names all partitions. A consumer that
+        follows a trickle over hundreds of them would ask again at once, and so fill the event loop
+        with the partitions that have no news. A consumer that is behind never lingers.
+        """
+        if self._session is not None or len(self.targets) <= WIDE_PARTITIONS:
+            return 0
+        quiet = 0
+        for target in self.targets:
+            lacking = target.lacking()
+            if not 0 <= lacking <= FEW_RECORDS:
+                return 0
+            if not lacking:
+                quiet += 1
+        return min(quiet * LINGER_US, LINGER_US_MAX) if quiet >= WIDE_PARTITIONS else 0
 
     def read(self) -> Result[_Part] | Reading:
         """Read once, or begin to. Without news for a session, there are no answers."""
@@ -239,11 +264,17 @@ class FetchPlan:
         start = self._context.sequence if self._rotates or room < self.max_bytes else 0
         total, failed = 0, False
         postponed: list[tuple[int, WouldBlock | None]] = []
+        turn_bytes = 0 if self._services.readers.budget.is_over else READ_BYTES_MAX
         for step in range(count):
             at = (start + step) % count
             target = targets[at]
+            if target.replica is not None and not target.lacking():
+                answers[at] = self._found(target, target.replica, _NO_BYTES)
+                continue
+            turn_bytes -= max(target.max_bytes, TURN_BYTES)
+            first, until = not total and available > 0, _NO_END if turn_bytes >= 0 else None
             try:
-                answer = self._read_target(target, room - total, not total and available > 0)
+                answer = self._read_target(target, room - total, first, until)
             except (WouldBlock, _NoTurn) as error:
                 error.__traceback__ = None
                 postponed.append((at, error if isinstance(error, WouldBlock) else None))
@@ -315,7 +346,7 @@ class FetchPlan:
     def _read_target(
         self, target: Target, room: int, first: bool, until: int | None = None
     ) -> _Part:
-        """Without `until` it is the first attempt, which may raise _NoTurn."""
+        """Raises _NoTurn if the turn is over, unless there is an offset `until` which to read."""
         replica = target.replica
         if target.error is not None:
             return self.failed(target, target.error)
@@ -362,25 +393,27 @@ class FetchPlan:
             return self._found(target, replica, records)
 
     def _found(self, target: Target, replica: Replica, records: Buffer) -> _Part:
-        return _Part(
-            partition_index=target.index,
-            error_code=0,
-            high_watermark=replica.high_watermark,
-            last_stable_offset=replica.last_stable_offset,
-            log_start_offset=replica.log_start_offset,
-            aborted_transactions=self._aborted(target, replica, records),
-            preferred_read_replica=NO_NODE if target.elsewhere is None else target.elsewhere,
-            records=records,
-        )
+        answer: _Part = _new(_Part)  # The constructor is never compiled, and has 11 keywords.
+        answer.partition_index = target.index
+        answer.error_code = 0
+        answer.high_watermark = replica.high_watermark
+        answer.last_stable_offset = replica.last_stable_offset
+        answer.log_start_offset = replica.log_start_offset
+        answer.diverging_epoch = answer.current_leader = answer.snapshot_id = None
+        answer.preferred_read_replica = NO_NODE if target.elsewhere is None else target.elsewhere
+        answer.records = records
+        if self.isolation != READ_COMMITTED:
+            answer.aborted_transactions = None
+        elif len(records):
+            answer.aborted_transactions = self._aborted(target, replica, records)
+        else:
+            answer.aborted_transactions = ()
+        return answer
 
     def _aborted(
         self, target: Target, replica: Replica, records: Buffer
-    ) -> Sequence[schema.AbortedTransaction] | None:
+    ) -> Sequence[schema.AbortedTransaction]:
         """The aborted transactions that the consumer has to skip in `records`."""
-        if self.isolation != READ_COMMITTED:
-            return None
-        if not len(records):
-            return ()
         aborted = replica.aborted_transactions(target.offset, records)
         if not aborted:
             return []

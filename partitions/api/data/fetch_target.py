@@ -52,6 +52,14 @@ class Target:
         """In a session: high watermark, last stable offset and log start offset in the last
         response."""
 
+    def lacking(self) -> int:
+        """The number of committed records from the client's offset on. It is negative if the client
+        is ahead, or may have to be told something else."""
+        replica = self.replica
+        if replica is None or self.last_epoch != NO_EPOCH or self.elsewhere is not None:
+            return -1
+        return replica.high_watermark - self.offset
+
     def is_quiet(self, isolation: int) -> bool:
         """True if a session's client has read everything, and knows the offsets."""
         replica, sent = self.replica, self.sent

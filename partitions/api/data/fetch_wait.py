@@ -103,8 +103,10 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
         min_bytes: int,
         until_us: int,
         address: str,
+        *,
+        watches: bool = True,
     ) -> None:
-        """`address`: the client's address."""
+        """`address` is the client's. Without `watches`, the plan is first read at `until_us`."""
         super().__init__()
         self._context = context
         self._address = address
@@ -119,7 +121,8 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
         """Has a partition changed since `_reading` began?"""
         self._watches: list[Callable[[], None]] = []
         self._timer = services.reactor.call_at(until_us, self._expire)
-        self._watch()
+        if watches:
+            self._watch()
 
     def cancel(self) -> None:
         """The client has left: forget watches and timer."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from partitions import wire
-from partitions.api.data.fetch_plan import PATIENCE_US
+from partitions.api.data.fetch_plan import PATIENCE_US, READ_BYTES_MAX
 from partitions.api.data.list_offsets import SEARCH_US, WAITING_MAX
 from partitions.errors import ErrorCode
 from partitions.storage.readers.budget import TURN_BYTES
@@ -151,7 +151,8 @@ def test_a_client_that_leaves_gives_its_memory_back():
     assert rig.services.response_budget.used == rig.services.poll_budget.used == 0
 
 
-def test_a_large_response_is_made_in_turns_and_a_small_one_at_once():
+@pytest.mark.parametrize("at_once", [1, 2])
+def test_a_large_response_is_made_in_turns_and_a_small_one_at_once(at_once):
     rig, reads = Rig(4, cold=[]), []
     reactor = rig.services.reactor
 
@@ -164,12 +165,12 @@ def test_a_large_response_is_made_in_turns_and_a_small_one_at_once():
     for replica in rig.replicas[:3]:
         replica.high_watermark = replica.end_offset = 1000
         replica.read = read
-    rig.fetch([0, 0, 0], part_bytes=TURN_BYTES, max_bytes=3 * TURN_BYTES)
-    assert reads == ["read"]
+    rig.fetch([0, 0, 0], part_bytes=READ_BYTES_MAX // at_once, max_bytes=3 * TURN_BYTES)
+    assert reads == ["read"] * at_once
     small = Client(rig.services).ask(1, 12, fetch(("t", 3, 0)))
     assert len(small.responses[0].partitions[0].records) == rig.size
     assert rig.response() == [TURN_BYTES] * 3
-    assert reads.index("other work") < 3
+    assert reads.index("other work") <= at_once + 1
 
 
 def test_look_ups_by_time_wait_for_the_disk_a_few_at_a_time():

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from partitions import wire
+from partitions.api.data.fetch_plan import FEW_RECORDS, LINGER_US
 from partitions.errors import ErrorCode
 from partitions.replicas.interface import EpochEnd
 from partitions.security import Operation
@@ -418,3 +419,35 @@ def test_a_read_that_ends_before_the_backlog_does_not_wait_for_min_bytes(
     assert sizes(body) == [len(replica.batches[0])]
     client.send(1, 12, fetch(("t", 0, 1), min_bytes=1_000))
     assert client.receive() == []
+
+
+def wide(services: FakeServices, **fields: Any) -> tuple[list[FakeReplica], Any]:
+    return services.add_topic("t", 101), fetch(*[("t", n, 0) for n in range(101)], **fields)
+
+
+@pytest.mark.parametrize(("max_wait", "lingers_us"), [(500, 100 * LINGER_US), (1, 1000)])
+def test_a_wide_fetch_collects_a_trickle_for_a_moment(services, max_wait, lingers_us) -> None:
+    (replicas, request), client = wide(services, max_wait=max_wait), Client(services)
+    replicas[0].store(1)
+    client.send(1, 12, request)
+    replicas[1].store(1)
+    services.reactor.advance(lingers_us - 1)
+    assert client.receive() == []
+    services.reactor.advance(1)
+    ((_, body),) = client.receive()
+    assert list(map(bool, sizes(body))) == [True] * 2 + [False] * 99
+    assert services.reactor.armed == services.poll_budget.used == 0
+
+
+@pytest.mark.parametrize("why", ["backlog", "error", "session", "no wait", "was idle"])
+def test_other_wide_fetches_do_not_linger(services, why) -> None:
+    fields = {"session": {"session_epoch": 0}, "no wait": {"max_wait": 0}}.get(why, {})
+    (replicas, request), client = wide(services, **fields), Client(services)
+    replicas[50].is_leader = why != "error"
+    if why != "was idle":
+        replicas[0].store(FEW_RECORDS + (why == "backlog"))
+    client.send(1, 12, request)
+    replicas[1].store(1)
+    services.reactor.settle()
+    ((_, body),) = client.receive()
+    assert any(sizes(body))
