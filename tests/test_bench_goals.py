@@ -28,11 +28,11 @@ def test_a_rate_has_to_reach_its_goal_and_a_time_has_to_stay_below_it():
         *("at least 1.5 x", "yes, **no**", "360/s", "2.00 x, 2.57 x", "", ""),
     ]
     times = {"compiled": [800], "plain": [1000], "Kafka": [2000], "floor": [400]}
-    times |= {SYNCING_KAFKA: [4000], builds.RELEASE: [1100]}
+    times |= {SYNCING_KAFKA: [4000], builds.RELEASE: [900]}
     assert cells("latency", "p50_us", **times) == [
         *("Kafka: 2.00 ms", "800 us", "0.40 x", "1.00 ms", "0.50 x"),
-        *("at most 0.8 x b1acba00", "yes, **no**", "400 us", "2.00 x, 2.50 x"),
-        *("4.00 ms; 0.20 x, 0.25 x", "1.10 ms; 0.73 x, 0.91 x"),
+        *(f"at most 1 x {builds.RELEASE}", "yes, **no**", "400 us", "2.00 x, 2.50 x"),
+        *("4.00 ms; 0.20 x, 0.25 x", "900 us; 0.89 x, 1.11 x"),
     ]
 
 
@@ -57,6 +57,20 @@ def test_the_kafka_that_syncs_is_the_same_one_and_is_warmed_with_its_own_load(
         run.measure("only")
     assert starts == [KAFKA]
     assert turns == [KAFKA] * 3 + [SYNCING_KAFKA] * 3 + [KAFKA] * 2 + [SYNCING_KAFKA] * 2
+
+
+def test_only_the_counted_rounds_at_a_fixed_rate_are_long(monkeypatch, tmp_path):
+    lengths = []
+    row = ROWS["fixed-rate"]._replace(
+        start=lambda side, directory: nullcontext(System(directory)),
+        measure=lambda turn: lengths.append(turn.seconds) or {"p50_us": 1},
+    )
+    monkeypatch.setitem(ROWS, "only", row)
+    monkeypatch.setattr(Run, "_heat", lambda self, key: None)
+    options = Options((), peers=True, rounds=5, round_s=1, warm_up_s=1, others=False)
+    with closing(Run(["only"], options, tmp_path)) as run:
+        run.measure("only")
+    assert lengths == [1] * 3 + [1, 20] * 3
 
 
 def test_a_failure_and_a_missing_peer_are_named_and_lose_nothing_else(monkeypatch, tmp_path):

@@ -13,12 +13,12 @@ from typing import NamedTuple
 
 from jepsen.clients.client import Unsuitable
 from jepsen.systems.kafka_jars import CACHE
-from tests.releases import ROOT, check_out, released_code
+from tests.releases import RELEASES, ROOT, check_out, released_code
 
 COMPILED, PLAIN = "compiled", "plain"
 EARLIER = "322b3de"
 """The last commit without a compiled build."""
-RELEASE = "b1acba00"
+RELEASE = RELEASES[-1].commit
 """This release is measured in its compiled build."""
 PLAIN_RELEASE = f"{RELEASE}-plain"
 VARIABLE = "QUORATE_COMPILED"

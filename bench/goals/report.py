@@ -60,7 +60,7 @@ def shown(figure: str, value: float | None) -> str:
         return f"{_digits(value / 1000)} ms" if value >= 1000 else f"{_digits(value)} us"
     if figure.endswith("_mib"):
         return f"{_digits(value)} MiB"
-    return _digits(value) + (" x" if figure.startswith("simulated") else "/s")
+    return _digits(value) + (" x" if figure.startswith(("simulated", "tail")) else "/s")
 
 
 def _digits(value: float) -> str:
@@ -88,7 +88,7 @@ def _cells(line: Line, peer: str, found: dict[str, float | None]) -> Iterator[st
         yield from ("", "")
     else:
         goal = f"at {'least' if is_rate(figure) else 'most'} {line.goal:g} x"
-        yield f"{goal} {'real time' if line.is_absolute else line.against}".rstrip()
+        yield f"{goal} {line.against}".rstrip()
         base = found.get(line.against or peer)
         judged = ours if line.is_absolute else [_ratio(each, base) for each in ours]
         yield ", ".join(_verdict(each, line.goal, figure) for each in judged)

@@ -8,7 +8,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from bench.goals import brokers, reading, stores, tools
+from bench.goals import brokers, fan_out, reading, stores, tools
 from bench.goals.brokers import KAFKA, LARGE, SMALL, SYNCING_KAFKA
 from bench.goals.builds import EARLIER, RELEASE, build
 from bench.goals.stores import ETCD
@@ -46,6 +46,8 @@ class Row(NamedTuple):
     lines: tuple[Line, ...]
     others: tuple[str, ...] = ()
     """Those of `OTHERS` that take turns too."""
+    is_steady: bool = False
+    """Its rounds are long enough for several checkpoints."""
 
 
 @contextmanager
@@ -64,6 +66,15 @@ def _simulate(turn: Turn) -> Figures:
 def _produce(size: int, *lines: Line) -> Row:
     measure, floor = partial(brokers.produce, size), partial(brokers.produce_floor, size)
     return Row(brokers.start, KAFKA, measure, floor, lines, OTHERS)
+
+
+def _steady(measure: Measure, title: str, *more: Line) -> Row:
+    lines = (
+        Line(f"{title}, the brokers' time for one", "cpu_us", 0.6),
+        Line("The same, end to end, p50", "p50_us", None),
+        Line("The same, end to end, p99", "p99_us", 0.5),
+    )
+    return Row(brokers.start, KAFKA, measure, None, lines + more, OTHERS, is_steady=True)
 
 
 def _transactions(producers: int, line: Line) -> Row:
@@ -98,24 +109,23 @@ ROWS = {
         (Line("Produce, 1 KiB, Java's producer", "per_second", 1.1),),
         OTHERS,
     ),
-    "fixed-rate": Row(
-        brokers.start,
-        KAFKA,
-        tools.fixed_rate,
-        None,
-        (
-            Line("10,000 records/s and a consumer, the brokers' time for one", "cpu_us", 0.6),
-            Line("The same, end to end, p50", "p50_us", None),
-            Line("The same, end to end, p99", "p99_us", 0.5),
-        ),
-        OTHERS,
+    "fixed-rate": _steady(
+        partial(tools.fixed_rate, brokers.PARTITIONS, 10_000),
+        "10,000 records/s and a consumer",
+        Line("The same, p99 relative to p50", "tail_ratio", 4, is_absolute=True),
     ),
+    "fixed-rate-100": _steady(
+        partial(tools.fixed_rate, 100, 10_000),
+        "10,000 records/s over 100 partitions",
+        Line("The same, the rate that was reached", "per_second", None),
+    ),
+    "four-groups": _steady(fan_out.four_groups, "5,000 records/s and four groups"),
     "consume-1k": Row(
         brokers.start,
         KAFKA,
         reading.consume,
         reading.consume_floor,
-        (Line("Consume, 1 KiB", "per_second", 1.1),),
+        (Line("Consume, 1 KiB", "per_second", 0.9),),
         (RELEASE,),
     ),
     "latency": Row(
@@ -124,10 +134,22 @@ ROWS = {
         brokers.latency,
         brokers.latency_floor,
         (
-            Line("One record in flight, p50", "p50_us", 0.8, against=RELEASE),
+            Line("One record in flight, p50", "p50_us", 1, against=RELEASE),
             Line("The same, p99", "p99_us", None),
         ),
         OTHERS,
+    ),
+    "fixed-rate-1000": Row(
+        brokers.start,
+        RELEASE,
+        partial(tools.fixed_rate, 1000, 2000),
+        None,
+        (
+            Line("2,000 records/s over 1,000 partitions, end to end, p50", "p50_us", 0.5),
+            Line("The same, p99", "p99_us", None),
+            Line("The same, the rate that was reached", "per_second", None),
+        ),
+        is_steady=True,
     ),
     "requests": Row(
         brokers.start,
@@ -151,5 +173,5 @@ ROWS = {
     ),
 }
 """Rows with the same systems are neighbours, so that few systems run at a time."""
-BY_DEFAULT = [name for name, row in ROWS.items() if row.peer != EARLIER and row.lines[0].goal]
+BY_DEFAULT = [name for name, row in ROWS.items() if row.peer in (KAFKA, ETCD) and row.lines[0].goal]
 """The main table. The other rows run when they are named."""

@@ -28,6 +28,8 @@ from jepsen.clients.client import Unsuitable
 SHORT = 0.4
 """The length of floors' rounds and of our own warm-up, as a share of a round."""
 JVM_ROUNDS_MAX = 6
+STEADY_S = 20.0
+"""At 10 MB/s, this fills three parts of the write-ahead log."""
 ROUND_FACTOR = 4
 """No load is meant to take longer than so many rounds."""
 OVERDUE_S = 90
@@ -43,6 +45,10 @@ class Options(NamedTuple):
     rounds: int
     round_s: float
     warm_up_s: float
+    steady_rounds: int = 3
+    steady_s: float = STEADY_S
+    warm_rounds: int = JVM_ROUNDS_MAX
+    others: bool = True
 
 
 class Overdue(Exception):
@@ -72,7 +78,8 @@ class Run:
             self._note(f"a system has not stopped properly:\n{traceback.format_exc()}")
 
     def _keys(self, row: Row) -> dict[str, Key | None]:
-        sides = [*self._options.builds, *([row.peer, *row.others] if self._options.peers else [])]
+        peers = [row.peer, *(row.others if self._options.others else ())]
+        sides = [*self._options.builds, *(peers if self._options.peers else [])]
         keys: dict[str, Key | None] = {
             side: (row.start, KAFKA if side == SYNCING_KAFKA else side) for side in sides
         }
@@ -89,7 +96,7 @@ class Run:
                 with self._guarded(name, side):
                     self._prepare(row, key, side, sides[side])
         order = list(keys)
-        for number in range(options.rounds):
+        for number in range(options.steady_rounds if row.is_steady else options.rounds):
             for side in order[number % len(order) :] + order[: number % len(order)]:
                 if not (sides[side].missing or sides[side].failure):
                     with self._guarded(name, side):
@@ -105,7 +112,8 @@ class Run:
     def _counted(self, row: Row, key: Key | None, side: str) -> Figures:
         if key is None and row.floor is not None:
             return self._round(row.floor, None, side, SHORT * self._options.round_s)
-        return self._round(row.measure, key, side, self._options.round_s)
+        seconds = self._options.steady_s if row.is_steady else self._options.round_s
+        return self._round(row.measure, key, side, seconds)
 
     def _prepare(self, row: Row, key: Key, side: str, results: Side) -> None:
         """A JVM repeats the load until it gets no faster. For the others, once is enough."""
@@ -120,8 +128,9 @@ class Run:
         if name != KAFKA:
             results.warming = [self._round(row.measure, key, side, SHORT * options.round_s)]
             return
-        results.warming = warm_up(partial(self._counted, row, key, side), JVM_ROUNDS_MAX)
-        results.still_rising = not is_warm(results.warming)
+        once = partial(self._round, row.measure, key, side, options.round_s)
+        results.warming = warm_up(once, options.warm_rounds)
+        results.still_rising = bool(results.warming) and not is_warm(results.warming)
 
     def _heat(self, key: Key) -> None:
         """A new JVM gets all its loads in turn, so that its compiler has seen every path. Code is
@@ -169,7 +178,8 @@ class Run:
         click.echo(f"  {minutes}:{seconds:02} {text}", err=True)
 
 
-def _option(name: str, meaning: str, **more: Any) -> Callable[[Command], Command]:
+def option(name: str, meaning: str, **more: Any) -> Callable[[Command], Command]:
+    """An option that a variable of `make` can set too."""
     variable = name.upper().replace("-", "_")
     shown: dict[str, Any] = {"show_default": True, "show_envvar": True}
     return click.option(f"--{name}", envvar=variable, help=meaning, **shown, **more)
@@ -177,17 +187,26 @@ def _option(name: str, meaning: str, **more: Any) -> Callable[[Command], Command
 
 @click.command(epilog='Example: make bench ROWS="put gets" BUILDS=plain ROUNDS=3')
 @click.argument("rows", nargs=-1, type=click.Choice(list(ROWS)), envvar="ROWS")
-@_option("builds", "Ours.", type=click.Choice(BUILDS), multiple=True, default=BUILDS)
-@_option("peers", "Measure Kafka, etcd and the earlier commits.", type=bool, default=True)
-@_option("rounds", "Rounds for each median.", type=click.IntRange(1), default=5)
-@_option("round-s", "The length of a round.", type=click.FloatRange(0.1, 60), default=2.0)
-@_option(
+@option("builds", "Ours.", type=click.Choice(BUILDS), multiple=True, default=BUILDS)
+@option("peers", "Measure Kafka, etcd and the earlier commits.", type=bool, default=True)
+@option("rounds", "Rounds for each median.", type=click.IntRange(1), default=5)
+@option("round-s", "The length of a round.", type=click.FloatRange(0.1, 60), default=2.0)
+@option("steady-rounds", "Rounds at a fixed rate.", type=click.IntRange(1), default=3)
+@option("steady-s", "Their length.", type=click.FloatRange(0.1, 600), default=STEADY_S)
+@option("others", "Also measure a Kafka that syncs, and the last release.", type=bool, default=True)
+@option(
+    "warm-rounds",
+    "Kafka repeats each row until it gets no faster, at most so often.",
+    type=click.IntRange(0),
+    default=JVM_ROUNDS_MAX,
+)
+@option(
     "warm-up-s",
     "How long a new Kafka is loaded before its first row. 0: no side warms up at all.",
     type=click.FloatRange(0, 3600),
     default=240.0,
 )
-@_option(
+@option(
     "results",
     "The folder for table.md and rounds.json, which are written after each row.",
     type=click.Path(file_okay=False, path_type=Path),
@@ -206,7 +225,8 @@ def main(rows: tuple[str, ...], results: Path, **given: Any) -> None:
     options, names = Options(**given), [name for name in ROWS if name in (rows or BY_DEFAULT)]
     about = (
         f"Commit {builds.commit()} on {len(os.sched_getaffinity(0))} cores; medians of "
-        f"{options.rounds} rounds of {options.round_s:g} s; {options.warm_up_s:g} s of load to "
+        f"{options.rounds} rounds of {options.round_s:g} s, and at fixed rates "
+        f"{options.steady_rounds} of {options.steady_s:g} s; {options.warm_up_s:g} s of load to "
         f"warm up Kafka.\n{builds.about_python()}"
     )
     results.mkdir(parents=True, exist_ok=True)

@@ -14,33 +14,34 @@ from bench.rounds import Figures
 from jepsen.clients.client import Unsuitable
 from jepsen.systems import kafka_jars as jars
 
-FIXED_PER_SECOND = 10_000
-FIXED_ROUNDS = 3
-"""The fixed rate is counted for the length of so many rounds, so that its p99 means something."""
-FIXED_WARM_UP = 0.5
-"""In rounds too."""
+WARM_UP_S_MAX = 2.0
 JAVA_PER_SECOND = 30_000
 """Kafka's tool sends a number of records: so many for each second of a round."""
 _JAVA_RESULT = re.compile(r"(\d+) steady state records sent, ([\d.]+) records/sec")
 
 
-def fixed_rate(turn: Turn) -> Figures:
+def warm_up_s(turn: Turn) -> float:
+    """A round at a fixed rate begins with this time, whose latencies are not counted."""
+    return min(turn.seconds / 4, WARM_UP_S_MAX)
+
+
+def fixed_rate(partitions: int, per_second: int, turn: Turn) -> Figures:
     """Records are due at a fixed rate, and a consumer waits for them, as in OpenMessaging's
     benchmark. The brokers' time is for all records, also those of the warm-up."""
-    found = on_new_topic(turn, PARTITIONS, partial(_paced, turn))
-    records = found["records"] + FIXED_PER_SECOND * FIXED_WARM_UP * turn.seconds
+    found = on_new_topic(turn, partitions, partial(_paced, per_second, turn))
+    records = found["records"] + per_second * warm_up_s(turn)
     return found | {"cpu_us": 1e6 * turn.figures["cpu_s"] / records}
 
 
-def _paced(turn: Turn, topic: str) -> Figures:
+def _paced(per_second: int, turn: Turn, topic: str) -> Figures:
     """A side that falls behind is no failure: its latencies show it."""
     options = {
         "--bootstrap-server": turn.system.address,
         "--topic": topic,
         "--record-size": LARGE,
-        "--throughput": FIXED_PER_SECOND,
-        "--duration": f"{FIXED_ROUNDS * turn.seconds:f}",
-        "--warmup": f"{FIXED_WARM_UP * turn.seconds:f}",
+        "--throughput": per_second,
+        "--duration": f"{turn.seconds:f}",
+        "--warmup": f"{warm_up_s(turn):f}",
         "--rounds": 1,
         "--output": "json",
     }
@@ -51,7 +52,11 @@ def _paced(turn: Turn, topic: str) -> Figures:
     if lost := latency["failed"] + latency["unread"]:
         raise SystemExit(f"{lost} records were not acknowledged, or not read")
     end_to_end = {f"{name}_us": 1000 * latency["end_to_end_ms"][name] for name in ("p50", "p99")}
-    return {"records": latency["records"], **end_to_end}
+    return end_to_end | {
+        "records": latency["records"],
+        "per_second": latency["records_per_second"],
+        "tail_ratio": end_to_end["p99_us"] / end_to_end["p50_us"],
+    }
 
 
 def java_producer(turn: Turn) -> Figures:
