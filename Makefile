@@ -8,7 +8,7 @@ COMPILE = $(BIN)/python packaging/compiler/build.py --install-mypy
 # An editable installation compiles nothing. Without the variable, pip would fetch the compiler for it.
 INSTALL = QUORATE_COMPILED=0 $(BIN)/python -m pip install --quiet --disable-pip-version-check --editable
 
-.PHONY: quorum compiled compiled-test test guards verify fix unit sim mutants brokers-sim live soak fuzz rolling matrix groups-soak interop jepsen bench clean
+.PHONY: quorum compiled compiled-test test guards verify fix unit sim mutants brokers-sim live soak fuzz rolling matrix groups-soak interop jepsen bench endurance clean
 .DELETE_ON_ERROR:
 
 quorum: $(VENV)/.installed$(if $(findstring --registry,$(ARGS)),-registry) ## install what is missing, run a cluster on loopback, and compile meanwhile for the next start; ARGS=options of `quorate dev`
@@ -92,6 +92,9 @@ endif
 
 bench: $(VENV)/.installed-dev       ## the table beside Apache Kafka and etcd (PARTS=goals ROWS= BUILDS= ROUNDS=5 ROUND_S=2), then other PARTS, which `python -m bench.run --help` lists
 	@$(BIN)/python -m bench.run $(PARTS)
+
+endurance: $(VENV)/.installed-dev   ## all features at once on slow disks; nothing may be lost or grow: MINUTES=60 PARTITIONS=1000 RATE=300, LEAK=heap plants a leak
+	@$(BIN)/python -m bench.endurance
 
 clean:                              ## remove what the tools left behind, .venv included
 	rm -rf $(VENV) build dist .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache

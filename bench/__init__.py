@@ -7,6 +7,7 @@ run more than once.
 - `run`: all parts; `python -m bench.run --help` lists them.
 - `goals`: the table beside Apache Kafka, etcd and the last release, for both builds.
 - `counts`: calls, passes, messages, system calls and copies for one operation.
+- `endurance`: all features at once for an hour; it fails if something is lost or grows.
 - `start`: how soon a new cluster serves.
 - `cluster` and `kafka`: three brokers of ours, and of Apache Kafka.
 - `large`: terabytes, old data on slow disks, and starts with many partitions.

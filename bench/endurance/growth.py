@@ -1,0 +1,102 @@
+"""Decides whether a measurement grows in the second half of a run.
+
+That half is cut into three windows. A measurement grows if its median rises from each window to the
+next, in all by more than its tolerance. So neither a sawtooth nor a burst counts, and a single step
+only if it ends far above the whole first half.
+"""
+
+from __future__ import annotations
+
+from fnmatch import fnmatchcase
+from statistics import median
+from typing import Literal, NamedTuple
+
+Points = list[tuple[float, float]]
+"""Seconds since the start of the load, and values."""
+Status = Literal["steady", "has a cause", "expected failure", "grows", "too few samples"]
+
+WINDOWS, SAMPLES_MIN = 3, 3
+STEP_FACTOR = 1.5
+LATENCY, CORES, HEAP = "latency (ms)", "processor (cores)", "heap (MiB)"
+DESCRIPTORS, THREADS, BYTES, FILES = "descriptors", "threads", "disk (MiB)", "files"
+TOLERANCES = {
+    LATENCY: (1.0, 100.0),
+    CORES: (0.5, 0.1),
+    HEAP: (0.03, 4.0),
+    DESCRIPTORS: (0.1, 30.0),
+    THREADS: (0.0, 8.0),
+    BYTES: (0.1, 1.0),
+    FILES: (0.1, 50.0),
+}
+"""A rise is tolerated up to this share of the first window, or up to this amount."""
+CAUSES = {
+    "*: broker [23]": "it warms up after each restart",
+    "*: p99": "it follows the restarts",
+    "*: object store, checked topics": "the checkers read these topics whole at the end",
+    "*: backup, checked topics": "the checkers read these topics whole at the end",
+    "*, dead letters": "the checkers read this topic whole at the end",
+    "*: backup, compacted topics": "a backup keeps their history until `--full`",
+    "*, room with records for the next hour": "retention stops at a record that waits",
+}
+"""Growth that is as it should be, by patterns of names."""
+EXPECTED_FAILURES = {
+    "disk*: brokers, waiting room": "each cancellation writes the room's whole state, and "
+    "retention does not count it",
+    "heap*: backup": "`backup create --follow` costs more with each recovery point",
+    "processor*: backup": "`backup create --follow` costs more with each recovery point",
+}
+"""Known faults, which are reported and do not fail a run. Remove a row with its fault."""
+
+
+class Series(NamedTuple):
+    """What is measured, and of what."""
+
+    measure: str
+    subject: str
+
+    def __str__(self) -> str:
+        return f"{self.measure}: {self.subject}"
+
+
+class Trend(NamedTuple):
+    """The judgement of one series."""
+
+    status: Status
+    medians: tuple[float, ...] = ()
+    reason: str = ""
+
+    @property
+    def fails(self) -> bool:
+        return self.status in ("grows", "too few samples")
+
+    @property
+    def course(self) -> str:
+        """The medians as text."""
+        return " → ".join(f"{each:,.{0 if each >= 100 else 2}f}" for each in self.medians)
+
+
+def judge(series: Series, points: Points, seconds: float) -> Trend:
+    """Judge a series of a run whose load has lasted so long."""
+    half = seconds / 2
+    windows = [
+        [value for at, value in points if (at - half) * WINDOWS // half == number]
+        for number in range(WINDOWS)
+    ]
+    if min(map(len, windows)) < SAMPLES_MIN:
+        return Trend("too few samples")
+    first, middle, last = medians = tuple(map(median, windows))
+    share, amount = TOLERANCES[series.measure]
+    tolerance = max(share * first, amount)
+    rises = last - first > tolerance and min(middle - first, last - middle) > tolerance / 4
+    peak = max((value for at, value in points if at < half), default=0)
+    if not rises and last <= STEP_FACTOR * peak + amount:
+        return Trend("steady", medians)
+    if cause := _reason(CAUSES, series):
+        return Trend("has a cause", medians, cause)
+    if fault := _reason(EXPECTED_FAILURES, series):
+        return Trend("expected failure", medians, fault)
+    return Trend("grows", medians)
+
+
+def _reason(reasons: dict[str, str], series: Series) -> str:
+    return next((why for names, why in reasons.items() if fnmatchcase(str(series), names)), "")

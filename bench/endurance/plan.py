@@ -1,0 +1,76 @@
+"""The size of a run, and the intervals that follow from it."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+EVENTS, STATES, ARCHIVE = "events", "states", "archive"
+RECORD_BYTES = 2048
+CYCLES = 24
+CYCLE_S_MIN, CYCLE_S_MAX = 4.0, 150.0
+ROLLS_PER_SECOND_MAX = 50
+RETENTION_S_MIN = 20.0
+"""The consumer and the backup must outlast a restart."""
+RESTARTS_MAX, RESTART_S_MIN = 8, 90.0
+
+
+class Plan(NamedTuple):
+    """The options of the command."""
+
+    seconds: float
+    partitions: int
+    rate: int
+    leak: str = ""
+
+    @property
+    def cycle_s(self) -> float:
+        """Each partition gets a new segment so often, and the backup is pruned."""
+        least = max(CYCLE_S_MIN, self.partitions / ROLLS_PER_SECOND_MAX)
+        return max(least, min(self.seconds / CYCLES, CYCLE_S_MAX))
+
+    @property
+    def retention_s(self) -> float:
+        return max(2 * self.cycle_s, RETENTION_S_MIN)
+
+    @property
+    def filling_s(self) -> float:
+        """After this time, retention and the backup's prune remove as much as is written."""
+        return self.retention_s + 4 * self.cycle_s
+
+    @property
+    def sample_s(self) -> float:
+        """It is no simple fraction of a cycle, so that samples meet all its phases."""
+        return self.cycle_s / 4.3
+
+    def restarts_s(self) -> list[float]:
+        """The times of the restarts. The first one is in the first half."""
+        count = max(1, min(RESTARTS_MAX, int(self.seconds / RESTART_S_MIN)))
+        return [(number + 0.4) * self.seconds / count for number in range(count)]
+
+    def topics(self) -> dict[str, int]:
+        """The partitions of the topics with keyed records."""
+        few = max(1, self.partitions // 40)
+        return {EVENTS: self.partitions - 3 * few, STATES: few, ARCHIVE: 2 * few}
+
+    def configs(self, topic: str) -> dict[str, str]:
+        """Every record stays for `retention_s`, so the consumer has to get them all."""
+        kept = ms(self.retention_s)
+        own = {
+            EVENTS: {"retention.ms": kept},
+            STATES: {"cleanup.policy": "compact", "min.compaction.lag.ms": kept},
+            ARCHIVE: {"retention.ms": kept, **self.tiered()},
+        }
+        return {"segment.ms": ms(self.cycle_s), **own[topic]}
+
+    def tiered(self) -> dict[str, str]:
+        """The settings of a topic whose segments leave the disks soon."""
+        return {
+            "remote.storage.enable": "true",
+            "segment.ms": ms(self.cycle_s),
+            "local.retention.ms": ms(self.cycle_s / 2),
+        }
+
+
+def ms(seconds: float) -> str:
+    """A time as the value of a setting."""
+    return str(round(1000 * seconds))

@@ -1,0 +1,113 @@
+"""The result of a run, and its page."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from itertools import cycle
+from xml.etree.ElementTree import Element
+
+from bench.endurance import growth
+from bench.endurance.growth import Points, Series, Trend
+from bench.endurance.plan import RECORD_BYTES, Plan
+from jepsen.checkers.verdict import Verdict
+from jepsen.reports.charts import Scale, TimeChart, line, outline, ticks
+from jepsen.reports.fault_windows import Window
+from jepsen.reports.markup import brief, element, page, table
+
+COLOURS = ("#0969da", "#1a7f37", "#bc4c00", "#8250df", "#bf3989", "#57606a")
+HEIGHT = 110
+SPREAD_MAX = 10
+"""Lines share a plot while their peaks differ by no more than this factor."""
+
+
+@dataclass(slots=True)
+class Result:
+    """It is filled during the run, so one that ends early has a page too."""
+
+    plan: Plan
+    series: dict[Series, Points] = field(default_factory=dict)
+    verdicts: dict[str, Verdict] = field(default_factory=dict)
+    duties: Counter[str] = field(default_factory=Counter)
+    restarts: list[Window] = field(default_factory=list)
+    errors: list[str] = field(default_factory=list)
+
+    def trends(self) -> dict[Series, Trend]:
+        seconds = self.plan.seconds
+        return {it: growth.judge(it, self.series[it], seconds) for it in sorted(self.series)}
+
+    def failures(self) -> list[str]:
+        """The run has passed if there are none."""
+        found = [*self.errors]
+        for name, verdict in self.verdicts.items():
+            if not verdict.valid:
+                details = brief(verdict.anomalies or verdict.doubts(), 400)
+                found.append(f"workload {name}: {verdict.counts() or 'undecided'} {details}")
+        found += [f"there were no {duty}" for duty, count in self.duties.items() if not count]
+        failing = [(name, it) for name, it in self.trends().items() if it.fails]
+        found += [f"{name} grows: {it.course}" for name, it in failing if it.medians]
+        if unknown := [name for name, it in failing if not it.medians]:
+            found.append(f"{len(unknown)} series have too few samples, such as {unknown[0]}")
+        return found
+
+    def expected_failures(self) -> list[str]:
+        known = [
+            (name, it) for name, it in self.trends().items() if it.status == "expected failure"
+        ]
+        return [f"{name} grows: {it.course}; {it.reason}" for name, it in known]
+
+
+def html(result: Result) -> bytes:
+    """The verdict, the plots, and then the figures behind the verdict."""
+    plan, failures = result.plan, result.failures()
+    word, style = ("failed", "INVALID") if failures else ("passed", "valid")
+    about = (
+        f"{plan.seconds / 60:g} minutes of {plan.rate:,} records of {RECORD_BYTES:,} B a second to "
+        f"{plan.partitions:,} partitions. Growth is judged to the right of the vertical line."
+    )
+    verdicts = [
+        (name, "yes" if it.valid else "no", brief(it.figures.get("succeeded", ""), 120))
+        for name, it in result.verdicts.items()
+    ]
+    trends = [(str(name), it.course, it.status, it.reason) for name, it in result.trends().items()]
+    return page(
+        "Endurance",
+        element("h1", "Endurance ", element("span", word, class_=f"word {style}")),
+        element("p", about, f" Planted leak: {plan.leak}." if plan.leak else ""),
+        *(element("pre", each) for each in failures),
+        *(element("pre", f"expected failure: {each}") for each in result.expected_failures()),
+        *_plots(result),
+        element("h2", "Workloads"),
+        table(("Workload", "Valid", "Operations that succeeded"), verdicts),
+        element("h2", "Duties"),
+        table(("Duty", "Count"), [(duty, f"{n:,}") for duty, n in result.duties.items()]),
+        element("h2", "Growth"),
+        table(("Series", "Medians in the second half", "Verdict", "Reason"), trends),
+    )
+
+
+def _plots(result: Result) -> Iterator[Element]:
+    peaks = {name: max(value for _, value in it) for name, it in result.series.items() if it}
+    for measure in growth.TOLERANCES:
+        yield element("h2", measure[0].upper() + measure[1:])
+        left = sorted((it for it in peaks if it.measure == measure), key=lambda it: -peaks[it])
+        while left:
+            top = peaks[left[0]]
+            shown = [it for it in left[: len(COLOURS)] if peaks[it] * SPREAD_MAX >= top]
+            del left[: len(shown)]
+            yield from _plot(result, sorted(shown), top or 1)
+
+
+def _plot(result: Result, shown: list[Series], top: float) -> Iterator[Element]:
+    last_ns = round(result.plan.seconds * 1e9)
+    chart = TimeChart(result.restarts, last_ns, HEIGHT)
+    up, half = Scale(0, top, chart.bottom, chart.top), chart.across(last_ns / 2)
+    marks, keys = [line(half, chart.top, half, chart.bottom, "#8c959f")], []
+    for name, colour in zip(shown, cycle(COLOURS)):
+        places = [f"{chart.across(at * 1e9):.1f} {up(y):.1f}" for at, y in result.series[name]]
+        marks.append(outline("M" + "L".join(places), colour))
+        dot = element("i", style=f"background: {colour}")
+        keys.append(element("span", dot, name.subject, class_="key"))
+    yield element("div", *keys, class_="panels")
+    yield chart.draw([(up(level), f"{level:,g}") for level in ticks(top, 5)], *marks)

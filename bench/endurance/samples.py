@@ -1,0 +1,119 @@
+"""What the operating system counts of the processes and their files. No broker is asked for it."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from pathlib import Path
+
+from bench import frames
+from bench.cluster import cpu_of
+from bench.endurance import growth
+from bench.endurance.cluster import CHECKED, LASTING, MIB, Cluster
+from bench.endurance.growth import Points, Series
+from bench.endurance.plan import STATES
+from jepsen.clients.delays import ROOM
+from jepsen.workloads import delay
+from partitions.client import ClientError
+
+BACKUP = "backup"
+_PLAIN = "topics with retention"
+_FOLDERS = {"wal": "write-ahead log", "metadata": "metadata", "store": "store"}
+_REPLICA = re.compile(r"\d+-(.+)-(\d+)")
+
+
+def _kind_of_partition(topic: str, partition: str) -> str:
+    if topic == ROOM:
+        is_held = partition == str(delay.KEYS[-1])
+        return "room with records for the next hour" if is_held else "waiting room"
+    if topic.startswith("__"):
+        return "internal topics"
+    if topic.startswith("dlq."):
+        return "dead letters"
+    if topic == STATES or topic.endswith("-table"):
+        return "compacted topics"
+    return "checked topics" if topic.startswith(CHECKED) else _PLAIN
+
+
+def kind_of(folder: tuple[str, ...], topics: Mapping[str, str]) -> str:
+    """The kind of the files in a folder of a run. `topics` has the names by hexadecimal id."""
+    match folder:
+        case ("backup", "records", topic, part, *_):
+            return f"backup, {_kind_of_partition(topics.get(topic, ''), part.partition('_')[0])}"
+        case ("backup", *_):
+            return "backup, recovery points"
+        case ("bucket", _, topic, part, *_):
+            return f"object store, {_kind_of_partition(topics.get(topic, ''), part)}"
+        case ("bucket", *_):
+            return "object store, other"
+        case (_, "partitions", name, *_) if replica := _REPLICA.fullmatch(name):
+            return f"brokers, {_kind_of_partition(replica[1], replica[2])}"
+        case (_, name, *_) if name in _FOLDERS:
+            return f"brokers, {_FOLDERS[name]}"
+    return "brokers, other"
+
+
+def _walk(path: str, folder: tuple[str, ...]) -> Iterator[tuple[tuple[str, ...], int, int]]:
+    """Each folder with its number of entries and their allocated bytes. Any may go meanwhile."""
+    count = size = 0
+    with suppress(FileNotFoundError), os.scandir(path) as entries:
+        for entry in entries:
+            count += 1
+            if entry.is_dir():
+                yield from _walk(entry.path, (*folder, entry.name))
+            else:
+                with suppress(FileNotFoundError):
+                    size += 512 * entry.stat().st_blocks
+    yield folder, count, size
+
+
+class Sampler:
+    """Adds a point to every series at each call."""
+
+    def __init__(self, cluster: Cluster, series: dict[Series, Points]) -> None:
+        self._cluster, self._series = cluster, series
+        self._topics: dict[str, str] = {}
+        self._kinds: set[str] = set()
+        self._times_s: list[float] = []
+        self._cpu: dict[int, tuple[float, float]] = {}
+
+    def take(self, at_s: float, processes: Mapping[str, int]) -> int:
+        """Returns the bytes of all files."""
+        for name, pid in processes.items():
+            with suppress(OSError, KeyError):  # The process has ended.
+                for measure, value in self._of_process(at_s, pid):
+                    self._series.setdefault(Series(measure, name), []).append((at_s, value))
+        files, sizes = self._of_files()
+        self._kinds.update(files)
+        for kind in self._kinds:
+            for measure, value in (growth.FILES, files[kind]), (growth.BYTES, sizes[kind] / MIB):
+                before = [(at, 0.0) for at in self._times_s]
+                self._series.setdefault(Series(measure, kind), before).append((at_s, value))
+        self._times_s.append(at_s)
+        return sizes.total()
+
+    def _of_process(self, at_s: float, pid: int) -> Iterator[tuple[str, float]]:
+        status = dict(re.findall(r"(\w+):\s+(\d+)", Path(f"/proc/{pid}/status").read_text()))
+        yield growth.HEAP, (int(status["RssAnon"]) + int(status["VmSwap"])) / 1024
+        yield growth.THREADS, int(status["Threads"])
+        yield growth.DESCRIPTORS, len(os.listdir(f"/proc/{pid}/fd"))
+        used_s = cpu_of(pid)
+        if pid in self._cpu:
+            then_s, before_s = self._cpu[pid]
+            yield growth.CORES, (used_s - before_s) / (at_s - then_s)
+        self._cpu[pid] = at_s, used_s
+
+    def _of_files(self) -> tuple[Counter[str], Counter[str]]:
+        with suppress(ClientError):  # The next sample asks again.
+            topics = frames.metadata(self._cluster.address(LASTING)).topics
+            self._topics |= {each.topic_id.hex(): each.name or "" for each in topics}
+        files, sizes = Counter[str](), Counter[str]()
+        for folder, count, size in _walk(str(self._cluster.directory), ()):
+            if folder:  # The run's own logs and histories are at the top.
+                kind = kind_of(folder, self._topics)
+                files[kind] += count
+                sizes[kind] += size
+        return files, sizes

@@ -1,0 +1,122 @@
+"""`make endurance` tells growth from noise, and misses no lost record."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from collections import Counter
+from random import Random
+
+import pytest
+
+from bench.endurance import growth, report
+from bench.endurance.growth import BYTES, FILES, HEAP, Series
+from bench.endurance.ledger import Ledger
+from bench.endurance.plan import Plan
+from bench.endurance.samples import kind_of
+from jepsen.checkers.verdict import Verdict
+from tests.releases import ROOT
+
+PLAN = Plan(900, 1000, 300)
+LASTING = Series(HEAP, "broker 1")
+
+
+def sampled(shape, seed=0):
+    random = Random(seed)
+    times = [n * PLAN.sample_s for n in range(int(PLAN.seconds / PLAN.sample_s))]
+    return [(at, 100 + shape(at) + random.uniform(-1, 1)) for at in times]
+
+
+SHAPES = {
+    "flat": (lambda at: 0, "steady"),
+    "fills in the first half": (lambda at: min(at, 440), "steady"),
+    "sawtooth": (lambda at: at % PLAN.cycle_s / 2, "steady"),
+    "burst at the end": (lambda at: 500 * (at > 860), "steady"),
+    "small step": (lambda at: 20 * (at > 610), "steady"),
+    "shrinks": (lambda at: -at / 20, "steady"),
+    "slow leak": (lambda at: at / 50, "grows"),
+    "leak under a sawtooth": (lambda at: at / 15 + at % PLAN.cycle_s / 2, "grows"),
+    "leak below an early peak": (lambda at: at / 50 + 900 * (at < 50), "grows"),
+    "leak at each restart": (lambda at: at // 112 * 4, "grows"),
+    "late runaway": (lambda at: 2 * max(0, at - 740), "grows"),
+}
+
+
+@pytest.mark.parametrize("name", SHAPES)
+def test_growth_is_told_from_other_shapes(name):
+    shape, status = SHAPES[name]
+    assert {growth.judge(LASTING, sampled(shape, n), 900).status for n in range(20)} == {status}
+
+
+@pytest.mark.parametrize(
+    ("measure", "folder", "status"),
+    [
+        (BYTES, "1/wal", "grows"),
+        (FILES, "2", "grows"),
+        (FILES, "3/partitions/7-events-12", "grows"),
+        (BYTES, "3/partitions/8-states-0", "grows"),
+        (BYTES, "1/partitions/9-checked-queue-0-1", "grows"),
+        (BYTES, "bucket/cluster/aa/1", "has a cause"),
+        (BYTES, "bucket/cluster/bb/1", "grows"),
+        (BYTES, "backup/records/bb/1_0", "grows"),
+        (FILES, "backup/points", "grows"),
+        (BYTES, "1/partitions/5-delay-room-2", "has a cause"),
+    ],
+)
+def test_only_named_kinds_of_files_may_grow(measure, folder, status):
+    kind = kind_of(tuple(folder.split("/")), {"aa": "checked-queue-0", "bb": "archive"})
+    assert growth.judge(Series(measure, kind), sampled(float), 900).status == status
+
+
+def test_an_expected_failure_is_shown_and_fails_nothing(monkeypatch):
+    result = report.Result(PLAN, {LASTING: sampled(float)})
+    assert len(result.failures()) == 1
+    monkeypatch.setitem(growth.EXPECTED_FAILURES, "heap*: broker 1", "a <known> fault")
+    assert not result.failures()
+    assert b"; a &lt;known&gt; fault</pre>" in report.html(result)
+
+
+@pytest.mark.parametrize(
+    "lack",
+    [
+        {"series": {LASTING: sampled(lambda at: 0)[:80]}},
+        {"duties": Counter(compactions=0)},
+        {"verdicts": {"queue": Verdict(None)}},
+        {"verdicts": {"keyed": Ledger().verdict()}},
+    ],
+)
+def test_what_was_not_shown_does_not_pass(lack):
+    assert len(report.Result(PLAN, **lack).failures()) == 1
+
+
+@pytest.mark.parametrize("reads_first", [False, True])
+@pytest.mark.parametrize(
+    ("reads", "anomalies"),
+    [
+        ([(0, 7), (1, 8), (0, 7), (1, 8)], {}),
+        ([(0, 7)], {"lost-write": 1}),
+        ([(1, 8), (0, 7)], {"lost-write": 1}),
+        ([(0, 7), (1, 9)], {"lost-write": 1, "unexpected": 1}),
+        ([(0, 7), (1, 8), (2, 8)], {"unexpected": 1}),
+    ],
+)
+def test_each_acknowledged_record_is_read_at_its_offset(reads_first, reads, anomalies):
+    ledger = Ledger()
+    steps = [(ledger.acknowledged, [(0, 7), (1, 8)]), (ledger.read, reads)]
+    for step, records in reversed(steps) if reads_first else steps:
+        for record in records:
+            step(("t", 0, *record))
+    assert (ledger.verdict().valid, ledger.verdict().counts()) == (not anomalies, anomalies)
+
+
+@pytest.mark.live
+@pytest.mark.soak
+def test_a_planted_leak_fails_a_run_that_loses_nothing(tmp_path):
+    options = ["--minutes=1.5", "--partitions=8", "--rate=300", "--leak=heap", "--build=plain"]
+    command = [sys.executable, "-m", "bench.endurance", *options, f"--results={tmp_path}", "-ojson"]
+    done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, check=False)
+    found = json.loads(done.stdout)
+    assert done.returncode == 1
+    assert any(each.startswith(f"{LASTING} grows") for each in found["failures"])
+    assert all(verdict["valid"] for verdict in found["verdicts"].values())
