@@ -9,12 +9,14 @@ from dataclasses import replace
 from pathlib import Path
 
 from bench.cluster import led_topic_on, metrics_at
-from bench.endurance.plan import Plan, ms
+from bench.endurance.plan import EVENTS, Plan, ms
+from jepsen.clients import delays
 from jepsen.clients.client import Client, Unsuitable
 from jepsen.clients.key_value import CLIENTS
 from jepsen.clients.store import StoreKeys
 from jepsen.systems.kafka_clients import KafkaClients
 from jepsen.systems.quorate import Quorate
+from jepsen.workloads import delay
 from raftlog import launcher
 
 SYNC_US = 2000
@@ -48,6 +50,9 @@ class Cluster(Quorate):
         self.wait_until(self.listens)
         for kind in _WITH_TOPICS:
             self._clients_of(kind).create_topics(self.addresses(LASTING))
+        room = delays.CONFIGS[delays.ROOM] | self._plan.configs(EVENTS)
+        for topic, configs in (delays.TARGET, self._plan.tiered()), (delays.ROOM, room):
+            led_topic_on(self.bootstrap(), topic, len(delay.KEYS), config=configs)
         for topic, partitions in self._plan.topics().items():
             led_topic_on(self.bootstrap(), topic, partitions, config=self._plan.configs(topic))
 
@@ -71,6 +76,7 @@ class Cluster(Quorate):
             **self._of_tiering(node),
             **{f"{topic}.num.partitions": 3 for topic in _INTERNAL},
             **{f"{topic}.segment.bytes": 32 * 1024 for topic in _INTERNAL},
+            "default.replication.factor": 3,
             "store.listener": self.store(node),
             "store.history.revisions": 100,
             "wal.part.bytes": 16 * MIB,

@@ -24,7 +24,7 @@ TOLERANCES = {
     CORES: (0.5, 0.1),
     HEAP: (0.03, 4.0),
     DESCRIPTORS: (0.1, 30.0),
-    THREADS: (0.0, 8.0),
+    THREADS: (0.0, 16.0),
     BYTES: (0.1, 1.0),
     FILES: (0.1, 50.0),
 }

@@ -11,6 +11,7 @@ import traceback
 from functools import partial
 from itertools import cycle
 from pathlib import Path
+from random import Random
 
 import click
 import msgspec
@@ -26,6 +27,8 @@ from jepsen.histories.files import Recorder, Recording
 from jepsen.live import runner
 from jepsen.reports.fault_windows import Window
 from jepsen.workloads import WORKLOADS, judging
+from jepsen.workloads.delay import Delay
+from jepsen.workloads.workload import Invocation
 from raftlog import launcher
 
 RATES = {"queue": 6, "subscribe": 6, "txn": 4, "share": 12, "table": 8, "delay": 8, "bank": 8}
@@ -50,6 +53,14 @@ PROGRESS_S = 30
 
 class _Broken(Exception):
     """The run cannot go on."""
+
+
+class _DelayWithoutTrims(Delay):
+    """A trim would delete records of the target before the backup has them."""
+
+    def next(self, process: int, random: Random) -> Invocation:
+        f, value = super().next(process, random)
+        return "read" if f == "trim" else f, value
 
 
 def endure(plan: Plan, folder: Path) -> Result:
@@ -101,8 +112,9 @@ class _Run:
     async def _workload(self, name: str) -> None:
         seed = int.from_bytes(os.urandom(4))
         plan = runner.Plan((), self._plan.seconds, seed, clients=CLIENTS, rate=RATES[name])
+        workload = _DelayWithoutTrims() if name == "delay" else WORKLOADS[name]()
         with Recorder(self._folder / f"{name}.jsonl") as history:
-            run = runner.Run(plan, self._cluster, WORKLOADS[name](), history.append)
+            run = runner.Run(plan, self._cluster, workload, history.append)
             await run.run()
         if run.stuck:
             self._result.errors.append(f"workload {name} could not write at the end")

@@ -1,4 +1,4 @@
-"""What the operating system counts of the processes and their files. No broker is asked for it."""
+"""What the operating system counts of the processes and their files."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import os
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 
 from bench import frames
@@ -15,11 +15,14 @@ from bench.endurance import growth
 from bench.endurance.cluster import CHECKED, LASTING, MIB, Cluster
 from bench.endurance.growth import Points, Series
 from bench.endurance.plan import STATES
-from jepsen.clients.delays import ROOM
+from jepsen.clients.delays import ROOM, TARGET
 from jepsen.workloads import delay
-from partitions.client import ClientError
+from partitions import wire
+from partitions.client import ANY, ClientError
+from partitions.client.sockets import run
 
 BACKUP = "backup"
+_VERSION_WITH_IDS = 12
 _PLAIN = "topics with retention"
 _FOLDERS = {"wal": "write-ahead log", "metadata": "metadata", "store": "store"}
 _REPLICA = re.compile(r"\d+-(.+)-(\d+)")
@@ -35,7 +38,7 @@ def _kind_of_partition(topic: str, partition: str) -> str:
         return "dead letters"
     if topic == STATES or topic.endswith("-table"):
         return "compacted topics"
-    return "checked topics" if topic.startswith(CHECKED) else _PLAIN
+    return "checked topics" if topic.startswith((CHECKED, TARGET)) else _PLAIN
 
 
 def kind_of(folder: tuple[str, ...], topics: Mapping[str, str]) -> str:
@@ -107,8 +110,10 @@ class Sampler:
         self._cpu[pid] = at_s, used_s
 
     def _of_files(self) -> tuple[Counter[str], Counter[str]]:
-        with suppress(ClientError):  # The next sample asks again.
-            topics = frames.metadata(self._cluster.address(LASTING)).topics
+        client = frames.client_of(self._cluster.address(LASTING))
+        with closing(client), suppress(ClientError):  # The next sample asks again.
+            request = wire.metadata.MetadataRequest(topics=None)
+            topics = run(client.send(ANY, request, version=_VERSION_WITH_IDS)).topics
             self._topics |= {each.topic_id.hex(): each.name or "" for each in topics}
         files, sizes = Counter[str](), Counter[str]()
         for folder, count, size in _walk(str(self._cluster.directory), ()):

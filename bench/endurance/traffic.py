@@ -47,7 +47,11 @@ class Traffic:
             "bootstrap.servers": bootstrap,
             "reconnect.backoff.max.ms": 1000,
         }
-        writing = {"enable.idempotence": True, "delivery.timeout.ms": 1000 * PATIENCE_S}
+        writing: dict[str, str | int] = {
+            "partitioner": "murmur2",
+            "enable.idempotence": True,
+            "delivery.timeout.ms": 1000 * PATIENCE_S,
+        }
         self._producers = [Producer({**common, **writing}) for _ in range(PRODUCERS)]
         reading = {"group.id": "traffic", "auto.offset.reset": "earliest", "check.crcs": "true"}
         self._consumer = Consumer({**common, **reading})

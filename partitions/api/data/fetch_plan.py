@@ -42,6 +42,7 @@ from partitions.storage.remote.reader import RemoteWouldBlock
 from partitions.wire import fetch as schema
 from raftlog.errors import ReadFailed, WouldBlock
 from raftlog.seams import Timer
+from raftlog.thresholds import threshold
 from raftlog.types import Buffer
 
 LEADER_HINT_VERSION = 12
@@ -59,7 +60,7 @@ PATIENCE_US = 50_000
 """A response that has enough waits so long for its other partitions. Their reads go on."""
 OVERDUE_US = 500_000
 """The same for the object store, if the last response was without that partition too, long ago."""
-WIDE_PARTITIONS = 64
+WIDE_PARTITIONS = threshold(64, tiny=(1, 2))
 """A Fetch without a session may linger if so many of its partitions have no news."""
 LINGER_US, LINGER_US_MAX = 40, 100_000
 """It lingers so long for each of them, which is about ten times what that partition costs."""
