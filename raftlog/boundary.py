@@ -10,7 +10,7 @@ Nothing here runs until something is raised.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from traceback import walk_tb
@@ -18,6 +18,7 @@ from typing import NamedTuple
 
 from raftlog import errors
 from raftlog.logs import get_logger
+from raftlog.only_reads import is_marked
 from raftlog.seams import Reactor, Timer
 
 log = get_logger()
@@ -45,10 +46,6 @@ _REFUSERS = ("raftlog.core.", "raftlog.engine.group.")
 """These modules raise `_REFUSALS` as their answer to a call, before they change anything."""
 _WRITES = frozenset({"pwrite", "sync", "sync_directory"})
 """The methods of `seams.File` and `seams.FileSystem` whose failure is final."""
-_FILE_READS = frozenset(
-    {"pread", "pread_nowait", "pread_once", "size", "exists", "modified_ms", "listdir"}
-    | {"free_bytes", "total_bytes"}
-)
 
 Frame = tuple[str, str, int]
 """The module with a dot at its end, the function, and the line."""
@@ -129,19 +126,18 @@ class Boundary:
         self._now_us = now_us
         self._fatal = fatal
         self._places: dict[str, _Place] = {}
-        self._protected: dict[str, Collection[str]] = {}
+        self._protected: tuple[str, ...] = ()
         self._deliberate: tuple[type[Exception], ...] = (
             errors.RaftError,
             errors.WouldBlock,
             errors.ReadFailed,
         )
         self.protect("raftlog.core", "raftlog.engine", "raftlog.wal", "raftlog.disk")
-        self.protect("raftlog.disk.fs", but=_FILE_READS)
 
-    def protect(self, *modules: str, but: Collection[str] = ()) -> None:
-        """An exception that passes through these modules or packages ends the process. `but` names
-        their functions that only read. The longest name decides."""
-        self._protected.update((f"{module}.", but) for module in modules)
+    def protect(self, *modules: str) -> None:
+        """An exception that passes through these modules or packages ends the process, unless
+        all its functions there are marked `only_reads`."""
+        self._protected += tuple([f"{module}." for module in modules])
 
     def deliberate(self, *kinds: type[Exception]) -> None:
         """Protected modules raise these on purpose: to fail while handling one is not fatal."""
@@ -216,9 +212,7 @@ class Boundary:
         return any(self._is_protected(module, function) for module, function, _ in frames)
 
     def _is_protected(self, module: str, function: str) -> bool:
-        name = max(filter(module.startswith, self._protected), key=len, default="")
-        reads = self._protected.get(name)
-        return reads is not None and function not in reads
+        return module.startswith(self._protected) and not is_marked(module[:-1], function)
 
 
 def _frames(error: BaseException) -> list[Frame]:

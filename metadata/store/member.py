@@ -114,7 +114,7 @@ class Member:
         self.me = me
         self.reactor = reactor
         self.boundary = boundary_of(reactor)
-        self.boundary.protect(keyspace.__name__, but=keyspace.READS)
+        self.boundary.protect(keyspace.__name__)
         self.boundary.deliberate(Refused)
         self.replica = replica
         self.rpc = rpc

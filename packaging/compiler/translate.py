@@ -38,6 +38,7 @@ PUBLIC: Final = (
 
 _BASES: Final = re.compile(r"^ *class (\w+)\(([^)]*)\)", re.MULTILINE)
 _CLASS: Final = re.compile(r"\n\n\n((?:[@#].*\n)*class (\w+)(?:\(([^)]*)\))?)")
+_READ_MARK: Final = re.compile(r"@only_reads(?=\n *def (\w+))")
 _FUTURE: Final = "from __future__ import annotations"
 _NEW_TUPLE: Final = custom_op(
     [object_rprimitive, object_rprimitive], tuple_rprimitive, "NEW_NAMED_TUPLE", ERR_MAGIC
@@ -87,6 +88,14 @@ def marked(text: str, names: set[str]) -> str:
 
     imports = f"{_FUTURE}; from typing import TYPE_CHECKING, runtime_checkable"
     return _CLASS.sub(mark, text).replace(_FUTURE, imports, 1)
+
+
+def without_read_marks(text: str, module: str) -> str:
+    """The source in which one call at the end replaces each `@only_reads`: mypyc would call a
+    decorated method through Python. No line moves."""
+    names = _READ_MARK.findall(text)
+    call = f"from raftlog.only_reads import mark_reads; mark_reads{(module, *names)!r}\n"
+    return _READ_MARK.sub("", text) + call if names else text
 
 
 def _init_of(kind: ast.ClassDef) -> str:
@@ -189,8 +198,8 @@ def translate(group: str, modules: Sequence[str]) -> list[str]:
     """Write the files. Returns the problems."""
     paths = [Path(f"{module.replace('.', '/')}.py") for module in modules]
     names = subclassed(paths)
-    for path in paths:
-        text = with_inits(path.read_text(encoding="utf-8"))
+    for path, module in zip(paths, modules, strict=True):
+        text = without_read_marks(with_inits(path.read_text(encoding="utf-8")), module)
         path.write_text(marked(text, names), encoding="utf-8")
     compiler = CompilerOptions(multi_file=True, include_runtime_files=True, group_name=group)
     try:

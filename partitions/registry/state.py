@@ -19,19 +19,12 @@ from partitions.errors import KafkaError
 from partitions.records import BatchHeader, Record, iter_records
 from partitions.registry import foreign, names, records
 from partitions.registry.records import NUMBER_MAX, Config, Entity, Key, SchemaValue
+from raftlog.only_reads import only_reads
 
 DEFAULT_CONFIG: Final[Config] = {"compatibilityLevel": "BACKWARD"}
 DEFAULT_MODE: Final = "READWRITE"
 REASONS_KEPT: Final = 20
 _ID: Final = re.compile(rb'"id"\s*:\s*"?(\d{1,10})')
-QUESTIONS: Final = frozenset(
-    [
-        *("version", "versions", "uses", "referring", "is_referred_to", "next_version", "config"),
-        *("mode", "context", "context_names", "by_id", "aliased", "elsewhere", "has", "rivals_of"),
-        *("targets", "_scopes"),
-    ]
-)
-"""The methods that only read. An unexpected exception in any other ends the process."""
 _UNREADABLE: Final = (MsgspecError, ValueError, RecursionError)
 _NO_VALUES: Final = (None, b"", b"null")
 """Older releases of Karapace delete with an empty value."""
@@ -65,6 +58,7 @@ class Schema(Struct, eq=False):
         """AVRO, PROTOBUF or JSON."""
         return self.value.schema_type or "AVRO"
 
+    @only_reads
     def targets(self) -> set[tuple[str, int]]:
         """The subjects and versions that it refers to."""
         references = self.value.references or ()
@@ -128,19 +122,23 @@ class State:
 
     # --- questions
 
+    @only_reads
     def versions(self, subject: str, *, deleted: bool = False) -> list[Version]:
         """In ascending order; with `deleted`, also the soft-deleted ones."""
         found = self.subjects.get(subject, {})
         return [found[n] for n in sorted(found) if deleted or not found[n].is_deleted]
 
+    @only_reads
     def version(self, subject: str, number: int) -> Version | None:
         """Also if it is soft-deleted."""
         return self.subjects.get(subject, {}).get(number)
 
+    @only_reads
     def context(self, name: str = names.DEFAULT) -> Context:
         """An empty one if there is none."""
         return self.contexts.get(name) or Context(name)
 
+    @only_reads
     def context_names(self) -> list[str]:
         """Sorted, so the default one is first."""
         return sorted(
@@ -149,6 +147,7 @@ class State:
             if name == names.DEFAULT or each.is_declared or each.schemas
         )
 
+    @only_reads
     def elsewhere(self, subject: str) -> list[str]:
         """The subjects with this name in other contexts. They answer reads that name no context,
         if the default one cannot."""
@@ -157,6 +156,7 @@ class State:
         found = (names.joined(name, subject) for name in self.contexts if name != names.DEFAULT)
         return sorted(each for each in found if each in self.subjects)
 
+    @only_reads
     def aliased(self, subject: str) -> str:
         """The subject that this one stands for, or itself. An alias of an alias is not followed."""
         alias = self.configs.get(subject, {}).get("alias")
@@ -164,6 +164,7 @@ class State:
             return subject
         return names.within(names.context_of(subject), alias)
 
+    @only_reads
     def by_id(self, number: int, subject: str = "") -> Schema | None:
         """What an id means to a reader of this subject, or in the context that it stands for."""
         subject = self.aliased(subject)
@@ -175,25 +176,30 @@ class State:
                 return found
         return self.context(names.context_of(subject)).schemas.get(number)
 
+    @only_reads
     def uses(self, schema: Schema, *, deleted: bool = False) -> list[Version]:
         """The versions that have this schema."""
         found = (self.subjects[subject][number] for subject, number in sorted(schema.uses))
         return [each for each in found if deleted or not each.is_deleted]
 
+    @only_reads
     def referring(self, version: Version, *, deleted: bool = False) -> list[Version]:
         """The versions whose schemas refer to this one."""
         found = self.referrers.get((version.subject, version.number), ())
         ordered = sorted(found, key=lambda each: (each.context, each.id))
         return [use for each in ordered for use in self.uses(each, deleted=deleted)]
 
+    @only_reads
     def is_referred_to(self, version: Version) -> bool:
         """By a version that is not deleted? Then this one cannot be deleted either."""
         return any(map(self.uses, self.referrers.get((version.subject, version.number), ())))
 
+    @only_reads
     def next_version(self, subject: str) -> int:
         """The number of a new version."""
         return max([self._skipped_versions.get(subject, 0), *self.subjects.get(subject, ())]) + 1
 
+    @only_reads
     def config(self, subject: str | None) -> Config:
         """The settings that are in effect. An alias is not inherited."""
         found = dict(DEFAULT_CONFIG)
@@ -202,6 +208,7 @@ class State:
             found |= self.configs.get(scope, {})
         return found
 
+    @only_reads
     def mode(self, subject: str | None) -> str:
         """The mode that is in effect."""
         found = [self.modes[scope] for scope in _scopes(subject) if scope in self.modes]
@@ -209,6 +216,7 @@ class State:
             return "READONLY_OVERRIDE"
         return found[-1] if found else DEFAULT_MODE
 
+    @only_reads
     def has(self, entity: Entity) -> bool:
         """Does it exist?"""
         kind, subject, number = entity
@@ -218,6 +226,7 @@ class State:
             return self.context(subject or "").is_declared
         return subject in (self.configs if kind == "CONFIG" else self.modes)
 
+    @only_reads
     def rivals_of(self, entity: Entity) -> list[Entity]:
         """The skipped versions that would get this version's id if its record were replaced."""
         found = self.version(entity.subject or "", entity.version or 0)
@@ -424,6 +433,7 @@ class State:
                     self.keys.note_void(Entity("SCHEMA", name, each.number), None, existed=True)
 
 
+@only_reads
 def _scopes(subject: str | None) -> list[str | None]:
     """Whose settings count for a subject, the widest first."""
     context = names.joined(names.context_of(subject or "")) or None

@@ -16,6 +16,7 @@ from typing import Any
 from raftlog import system
 from raftlog.disk.access import explain
 from raftlog.errors import DiskFailed
+from raftlog.only_reads import only_reads
 from raftlog.seams import FileSystem
 from raftlog.system import VECTORS_MAX, write_at
 from raftlog.system.direct_writes import write_direct
@@ -94,6 +95,7 @@ class OsFile:
                 rest[0] = rest[0][written:]
         return offset
 
+    @only_reads
     def pread(self, length: int, offset: int) -> bytes:
         """Up to `length` bytes at `offset`; fewer only at the end of the file."""
         data = os.pread(self._fd, length, offset)
@@ -106,6 +108,7 @@ class OsFile:
             missing -= len(piece)
         return b"".join(pieces)
 
+    @only_reads
     def pread_nowait(self, length: int, offset: int) -> bytes | None:
         """The same without waiting for the disk; None unless all of it is in memory."""
         cached = self._cached
@@ -113,6 +116,7 @@ class OsFile:
             cached = self._cached = CachedReader(self._fd)
         return cached.read(length, offset)
 
+    @only_reads
     def pread_once(self, length: int, offset: int) -> bytes:
         """Like `pread`, and the bytes do not stay in the page cache."""
         with uncached(self._fd, length, offset):
@@ -127,6 +131,7 @@ class OsFile:
         """Cut or extend with zeros to `size` bytes."""
         os.ftruncate(self._fd, size)
 
+    @only_reads
     def size(self) -> int:
         """Length in bytes."""
         return os.fstat(self._fd).st_size
@@ -165,6 +170,7 @@ class OsFileSystem:
         """Open an existing file for a read that may fail."""
         return OsFileSystem.open(self, path)
 
+    @only_reads
     def exists(self, path: str) -> bool:
         """True for a file or a directory."""
         try:
@@ -175,10 +181,12 @@ class OsFileSystem:
             return False
         return True
 
+    @only_reads
     def modified_ms(self, path: str) -> int:
         """The time of the last write to a file, in milliseconds since 1970."""
         return os.stat(self._resolve(path)).st_mtime_ns // 1_000_000
 
+    @only_reads
     def listdir(self, path: str) -> list[str]:
         """Names in the directory, sorted."""
         return sorted(_call(os.listdir, self._resolve(path)))
@@ -213,11 +221,13 @@ class OsFileSystem:
         finally:
             os.close(fd)
 
+    @only_reads
     def free_bytes(self) -> int:
         """Bytes that an unprivileged process may still allocate on this file system."""
         usage = os.statvfs(self.root)
         return usage.f_bavail * usage.f_frsize
 
+    @only_reads
     def total_bytes(self) -> int:
         """Bytes of the file system as a whole."""
         usage = os.statvfs(self.root)

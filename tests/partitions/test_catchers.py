@@ -39,3 +39,19 @@ def test_nobody_swallows_an_unexpected_exception():
     }
     assert len(paths) > 100
     assert found <= HANDED_ON.keys()
+
+
+def test_the_mark_of_a_read_exempts_no_other_function():
+    paths = [p for top in ("raftlog", "metadata", "partitions") for p in (ROOT / top).rglob("*.py")]
+    texts = {path: text for path in paths if "@only_reads" in (text := path.read_text())}
+    assert texts
+    for path, text in texts.items():
+        marked, others = [], set()
+        for node in ast.walk(ast.parse(text)):
+            if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
+                if [ast.unparse(each) for each in node.decorator_list[-1:]] == ["only_reads"]:
+                    marked.append(node.name)
+                elif len(node.body) > bool(ast.get_docstring(node)):
+                    others.add(node.name)
+        assert not others.intersection(marked), f"{path}: give these functions different names"
+        assert len(marked) == text.count("@only_reads"), f"{path}: put it directly above the def"

@@ -9,6 +9,7 @@ from raftlog import boundary
 from raftlog.boundary import Boundary, Duty, Fault, watching
 from raftlog.engine.callbacks import GuardedReactor
 from raftlog.errors import DiskFailed, NotLeader, WouldBlock
+from raftlog.only_reads import only_reads
 from raftlog.testing.reactor import VirtualReactor
 
 
@@ -110,12 +111,14 @@ def test_a_bug_while_a_deliberate_error_is_handled_is_contained():
         ("app.state", "apply", False),
         ("app.state.new", "apply", False),
         ("app.state", "get", True),
+        ("app.state.new", "get", False),
         ("app.statement", "apply", True),
     ],
 )
 def test_an_application_protects_its_state_but_for_what_only_reads(module, function, survives):
     process = Process()
-    process.boundary.protect("app.state", but={"get"})
+    process.boundary.protect("app.state")
+    only_reads(inside("app.state", "get"))
     assert process.survives(inside(module, function), throw, KeyError()) == survives
 
 

@@ -23,7 +23,7 @@ from partitions.registry import topic as own_topic
 from partitions.registry.codes import Code, Refusal
 from partitions.registry.reader import Reader, explained
 from partitions.registry.registry import TIMEOUT_S, Registry
-from partitions.registry.state import QUESTIONS, State
+from partitions.registry.state import State
 from partitions.registry.writer import Writer
 from raftlog.host.faults import keep_running
 from raftlog.logs import get_logger
@@ -102,7 +102,7 @@ async def serve(
     finally:
         gc.enable()
     with closing(registry), closing(logins):
-        port.boundary.protect(State.__module__, but=QUESTIONS)
+        port.boundary.protect(State.__module__)
         on_ready(registry.reader.state)
         async with trio.open_nursery() as nursery:
             follow, prepare = partial(_follow, registry.reader), partial(_prepare, registry.writer)

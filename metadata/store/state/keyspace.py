@@ -36,6 +36,7 @@ from metadata.store.state.packing import (
 from metadata.store.state.results import Change, ChangeList, Pair, Rows, Run, live_before
 from metadata.store.state.rows import Row
 from metadata.store.state.versions import Versions
+from raftlog.only_reads import only_reads
 from raftlog.time_slices import slices
 
 STEP_ROWS: Final = 256
@@ -45,15 +46,6 @@ COLLECTED_EVERY: Final = 512
 not trigger it, so it is called after so many versions: else it would scan all of them at once."""
 RUN_BYTES: Final = 2**30
 """The size that a `Run` is taken to have: it is not measured."""
-
-READS: Final = (
-    *("__len__", "get", "packed", "at", "check", "rows", "batches", "count", "counts", "captured"),
-    *("versions_in", "changed_keys", "changes", "changes_in", "compaction_step"),
-    *("bytes_used", "busy", "_is_past", "_first_of", "_place_in", "_add_pairs", "_names"),
-    *("_drained", "_as_of", "_differences"),
-)
-"""The functions that change nothing themselves. An exception in any other ends the process, also
-if a read has called it to finish long work (`raftlog.boundary`)."""
 
 StoredRows = Iterable[Sequence[Any]]
 """The fields of each `Row`. Those from CBOR are lists."""
@@ -99,6 +91,7 @@ class Keyspace:
         """The last number that unfinished work will use, plus one."""
 
     @property
+    @only_reads
     def bytes_used(self) -> int:
         """What versions and leases count towards the quota."""
         return self._bytes + self.leases.bytes_used
@@ -111,6 +104,7 @@ class Keyspace:
     # --- long work
 
     @property
+    @only_reads
     def busy(self) -> bool:
         """Whether work is unfinished."""
         return self._work is not None
@@ -132,24 +126,29 @@ class Keyspace:
 
     # --- reading
 
+    @only_reads
     def __len__(self) -> int:
         return self._live.size
 
+    @only_reads
     def get(self, key: bytes) -> Row | None:
         """The live version of a key, or None."""
         packed = self.packed(key)
         return None if packed is None else row_of(packed)
 
+    @only_reads
     def packed(self, key: bytes) -> bytes | None:
         """Like `get`, without unpacking it."""
         if self._work is not None:
             self._finish()
         return self._live.find(name_of(key))[2]
 
+    @only_reads
     def at(self, key: bytes, revision: int) -> Row | None:
         """The version that was live at `revision`, which must have passed `check`."""
         return next(self.rows(key, None, revision), None)
 
+    @only_reads
     def check(self, revision: int) -> None:
         """Raises Compacted or FutureRevision unless the revision can be read."""
         if revision > self.revision:
@@ -163,10 +162,12 @@ class Keyspace:
                 self.compacted,
             )
 
+    @only_reads
     def rows(self, key: bytes, end: bytes | None, revision: int = 0) -> Iterator[Row]:
         """Live versions in the range, by key; as of `revision` if that is not 0."""
         return map(row_of, chain.from_iterable(self.batches(key, end, revision)))
 
+    @only_reads
     def batches(self, key: bytes, end: bytes | None, revision: int = 0) -> Iterable[Batch]:
         """Like `rows`, packed. Later changes do not affect them. It is a list, unless each batch
         takes a step of work."""
@@ -181,10 +182,12 @@ class Keyspace:
             return [_as_of(self._versions, some, revision) for some in newest]
         return map(partial(_as_of, self._versions.frozen(), revision=revision), newest)
 
+    @only_reads
     def count(self, key: bytes, end: bytes | None, revision: int = 0) -> int:
         """The number of keys that `rows` would return."""
         return sum(self.counts(key, end, revision))
 
+    @only_reads
     def counts(self, key: bytes, end: bytes | None, revision: int = 0) -> Iterable[int]:
         """Numbers whose sum is `count`; each takes a step of work. As `batches`."""
         if end is None or not self._is_past(revision):
@@ -193,9 +196,11 @@ class Keyspace:
         since = self._versions.between(self._first_of(revision + 1), self._versions.next)
         return chain([present], _differences(since, *_names(key, end), revision))
 
+    @only_reads
     def _is_past(self, revision: int) -> bool:
         return 0 < revision < self.revision + (self._uncommitted < self._versions.next)
 
+    @only_reads
     def _first_of(self, revision: int) -> int:
         """The number of a revision's first version."""
         at = revision - (self.compacted or 1)
@@ -203,20 +208,24 @@ class Keyspace:
 
     # --- reading changes
 
+    @only_reads
     def versions_in(self, first: int, last: int) -> int:
         """How many versions these revisions have created. They must not be compacted."""
         return self._first_of(last + 1) - self._first_of(first)
 
+    @only_reads
     def changed_keys(self, revision: int) -> list[bytes]:
         """The keys that a revision from `compacted` on has changed."""
         self._finish()
         batches = self._versions.between(self._first_of(revision), self._first_of(revision + 1))
         return [key_of(packed) for batch in batches for packed in batch]
 
+    @only_reads
     def changes(self, revision: int) -> tuple[Change, ...]:
         """The changes of a revision from `compacted` to the current one, in order."""
         return tuple(self.changes_in(revision, b"", b""))
 
+    @only_reads
     def changes_in(self, revision: int, key: bytes, end: bytes | None) -> ChangeList:
         """Those of `changes` that are in a range."""
         if self._work is not None:
@@ -239,9 +248,11 @@ class Keyspace:
         size += self._add_pairs(parts, revision, rest, low, high)
         return ChangeList(parts, size)
 
+    @only_reads
     def _place_in(self, run: range, name: bytes) -> int:
         return run.start + bisect_left(run, name, key=lambda at: self._versions.get(at) or b"")
 
+    @only_reads
     def _add_pairs(
         self,
         parts: list[Iterable[Pair]],
@@ -391,6 +402,7 @@ class Keyspace:
         self._bytes -= freed
         self.history_bytes -= freed
 
+    @only_reads
     def compaction_step(self, oldest: int, newest: int, versions: int) -> int:
         """The revision to compact to in one step: `newest`, or an earlier one, so that about
         `versions` versions are processed.
@@ -400,6 +412,7 @@ class Keyspace:
 
     # --- as a whole
 
+    @only_reads
     def captured(self) -> Iterator[Row]:
         """All current versions, each before the one that supersedes it.
 
@@ -451,6 +464,7 @@ class Keyspace:
             raise ValueError(f"its versions are not those of revisions {oldest} to {self.revision}")
 
 
+@only_reads
 def _names(key: bytes, end: bytes | None) -> tuple[bytes, bytes | None]:
     """The bounds of a range for packed versions."""
     low = name_of(key)
@@ -459,11 +473,13 @@ def _names(key: bytes, end: bytes | None) -> tuple[bytes, bytes | None]:
     return low, name_of(end) if end else None
 
 
+@only_reads
 def _drained(batches: deque[Batch]) -> Iterator[Batch]:
     while batches:
         yield batches.popleft()
 
 
+@only_reads
 def _as_of(versions: Versions, newest: Iterable[bytes], revision: int) -> Batch:
     """The versions of these keys that were live at a revision."""
     found = []
@@ -479,6 +495,7 @@ def _as_of(versions: Versions, newest: Iterable[bytes], revision: int) -> Batch:
     return tuple(found)
 
 
+@only_reads
 def _differences(since: list[Batch], low: bytes, high: bytes | None, at: int) -> Iterator[int]:
     """How many more keys a range had at a revision: its deletions since, less its creations."""
     for some in slices(chain.from_iterable(since), 8 * STEP_ROWS):

@@ -38,6 +38,7 @@ from partitions.coordinators.runtime.state import Change, Done
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import Replica
 from raftlog.deadlines import Deadlines
+from raftlog.only_reads import only_reads
 from raftlog.seams import Reactor
 from raftlog.time_slices import slices
 
@@ -123,13 +124,16 @@ class Coordinator(PartitionCoordinator):
 
     # --- the table
 
+    @only_reads
     def __len__(self) -> int:
         return len(self.ids())
 
+    @only_reads
     def ids(self) -> Collection[str]:
         """The ids of all groups."""
         return dict.fromkeys(chain(self.groups, self._committed.groups, self._emptied))
 
+    @only_reads
     def find(self, group_id: str) -> Group | None:
         """The group, of any kind."""
         group = self.groups.get(group_id)
@@ -137,11 +141,13 @@ class Coordinator(PartitionCoordinator):
             return Classic(self, group_id)
         return group
 
+    @only_reads
     def get(self, group_id: str, kind: type[G]) -> G | None:
         """The group, if there is one of this kind."""
         group = self.find(group_id)
         return group if isinstance(group, kind) else None
 
+    @only_reads
     def or_empty(self, group_id: str) -> Group:
         """The group; if there is none, an empty one, which knows no member."""
         return self.groups.get(group_id) or Classic(self, group_id)
@@ -293,10 +299,12 @@ class Coordinator(PartitionCoordinator):
     def _live_bytes(self) -> int:
         return self._committed.live_bytes + self._open.size_bytes
 
+    @only_reads
     def is_unstable(self, group_id: str, place: TopicPartition) -> bool:
         """Has an open transaction changed this offset?"""
         return OffsetKey(group_id, *place) in self._open
 
+    @only_reads
     def offsets(self, group_id: str) -> Mapping[TopicPartition, CommittedOffset]:
         """The committed offsets of a group; call `confirm` before returning them to a client."""
         committed = self._committed.groups.get(group_id)

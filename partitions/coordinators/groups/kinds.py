@@ -57,6 +57,7 @@ from partitions.coordinators.groups.streams.records import STREAMS_KINDS
 from partitions.coordinators.groups.streams.requests import StreamsAnswer, StreamsHeartbeat
 from partitions.coordinators.runtime.state import Change, Done
 from partitions.errors import ErrorCode, KafkaError
+from raftlog.only_reads import only_reads
 from raftlog.seams import Reactor
 
 RETRY_US = 1_000_000
@@ -140,6 +141,7 @@ class Group(ABC):
         """Kafka's name of the state."""
 
     @property
+    @only_reads
     def protocol_type(self) -> str:
         return self.name
 
@@ -233,10 +235,12 @@ class Classic(Group):
             self.machine = ClassicGroup.restored(group_id, settings, snapshot, self._now_us())
 
     @property
+    @only_reads
     def state(self) -> str:
         return self.machine.state.value
 
     @property
+    @only_reads
     def protocol_type(self) -> str:
         return self.machine.protocol_type or ""
 
@@ -359,10 +363,12 @@ class Assigned(Group, Generic[R, A]):
         raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND if former.size else again, text)
 
     @classmethod
+    @only_reads
     def missing(cls, group_id: str) -> KafkaError:
         return KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"there is no {cls.name} group {group_id}")
 
     @property
+    @only_reads
     def state(self) -> str:
         return self.machine.state
 

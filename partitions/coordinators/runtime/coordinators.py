@@ -12,6 +12,7 @@ from partitions.coordinators.runtime.coordinator import PartitionCoordinator, St
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import Replica
 from partitions.replicas.watchers import Watchers
+from raftlog.only_reads import only_reads
 from raftlog.seams import Reactor
 from raftlog.time_slices import TimeSlices
 
@@ -34,6 +35,7 @@ class Leaders(Protocol):
         """Notified when results of `leader` have changed."""
 
 
+@only_reads
 def partition_for(name: str, count: int) -> int:
     """The partition of a group or transactional id among `count`: Java's String.hashCode, without
     its sign."""
@@ -91,6 +93,7 @@ class Coordinators(Generic[C]):
         if replica.is_leader:
             self._coordinators[replica.partition] = self._make(replica)
 
+    @only_reads
     def partition_of(self, name: str) -> int | None:
         """The partition whose leader coordinates the group or transactional id; None if the topic
         does not exist yet. Raises KafkaError if the id is too long."""
@@ -100,6 +103,7 @@ class Coordinators(Generic[C]):
         topic = self._image().topic(self.topic)
         return None if topic is None else partition_for(name, len(topic.partitions))
 
+    @only_reads
     def node_of(self, name: str, leaders: Leaders) -> int | None:
         """The node that coordinates the group or transactional id, as far as known. Raises
         KafkaError if the id is too long."""
@@ -110,18 +114,21 @@ class Coordinators(Generic[C]):
         leader = leaders.leader(topic.partitions[number].group)
         return None if leader is None else leader.node
 
+    @only_reads
     def nodes(self, leaders: Leaders) -> set[int] | None:
         """The nodes of all coordinators in the cluster; None if some are unknown."""
         topic = self._image().topic(self.topic)
         found = [leaders.leader(each.group) for each in topic.partitions] if topic else []
         return None if None in found else {leader.node for leader in found if leader}
 
+    @only_reads
     def find(self, name: str) -> C:
         """The coordinator of a group or transactional id, if it is here and ready. Raises
         KafkaError NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS or COORDINATOR_NOT_AVAILABLE."""
         partition = self.partition_of(name)
         return self.at(-1 if partition is None else partition)
 
+    @only_reads
     def at(self, partition: int) -> C:
         """The coordinator of a partition; raises the same errors."""
         coordinator = self._coordinators.get(partition)
@@ -134,6 +141,7 @@ class Coordinators(Generic[C]):
             raise _not_ready(coordinator)
         return coordinator
 
+    @only_reads
     def all(self) -> list[C]:
         """Every coordinator here; raises KafkaError if one of them is not ready."""
         coordinators = [c for _, c in sorted(self._coordinators.items())]
@@ -142,6 +150,7 @@ class Coordinators(Generic[C]):
                 raise _not_ready(coordinator)
         return [c for c in coordinators if c.state is State.ACTIVE]
 
+    @only_reads
     def by_state(self) -> dict[State, list[C]]:
         """Every coordinator here by state, sorted by partition."""
         found: dict[State, list[C]] = {state: [] for state in State}

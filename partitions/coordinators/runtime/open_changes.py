@@ -11,6 +11,7 @@ from operator import itemgetter
 from typing import Any, NamedTuple
 
 from partitions.coordinators.runtime.state import Change, Key
+from raftlog.only_reads import only_reads
 
 
 class Producer(NamedTuple):
@@ -37,6 +38,7 @@ class OpenChanges:
         self._written = 0
         self.size_bytes = 0
 
+    @only_reads
     def __len__(self) -> int:
         return len(self._writers)
 

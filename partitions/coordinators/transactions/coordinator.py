@@ -26,6 +26,7 @@ from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import Replica
 from partitions.storage import TransactionEnd
 from raftlog.deadlines import Deadlines
+from raftlog.only_reads import only_reads
 from raftlog.seams import Reactor
 from raftlog.time_slices import slices
 
@@ -138,6 +139,7 @@ class TransactionCoordinator(PartitionCoordinator):
 
     # --- the state
 
+    @only_reads
     def get(self, name: str) -> Transaction | None:
         """The state of a transactional id, if it exists."""
         return self._finished.get(name) or self._committed.by_id.get(name)
@@ -147,6 +149,7 @@ class TransactionCoordinator(PartitionCoordinator):
         """The number of ids in each status, as far as it is committed."""
         return self._committed.by_status
 
+    @only_reads
     def all(self) -> Iterator[tuple[str, Transaction]]:
         """Every id with its state."""
         for name, known in self._committed.by_id.items():

@@ -19,6 +19,7 @@ from partitions.coordinators.transactions.transaction import Status
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import TRANSACTION_STATE
 from partitions.replicas.interface import Replica
+from raftlog.only_reads import only_reads
 from raftlog.seams import Reactor
 
 
@@ -54,6 +55,7 @@ class TransactionCoordinators(Coordinators[TransactionCoordinator]):
         self._unheard = unheard
         self._timed_out = 0
 
+    @only_reads
     def find(self, name: str) -> TransactionCoordinator:
         """Also raises KafkaError INVALID_REQUEST for the empty id."""
         if not name:
@@ -75,6 +77,7 @@ class TransactionCoordinators(Coordinators[TransactionCoordinator]):
     def _count_timeout(self) -> None:
         self._timed_out += 1
 
+    @only_reads
     def statistics(self) -> TransactionStatistics:
         """The present numbers."""
         counts = [coordinator.by_status for coordinator in self.by_state()[State.ACTIVE]]

@@ -25,6 +25,7 @@ from partitions.internal_topics import CONSUMER_OFFSETS
 from partitions.replicas.interface import AppendOutcome, Replica
 from partitions.storage import TransactionEnd
 from raftlog.cbor_schema import BOOL, Int, Items, OneOf, Text, tuple_of
+from raftlog.only_reads import only_reads
 from raftlog.seams import Reactor, Timer
 from raftlog.time_slices import slices
 from raftlog.types import ReplicaId
@@ -116,6 +117,7 @@ class MarkerSender:
         self._begin(task)
 
     @property
+    @only_reads
     def missing(self) -> int:
         """The number of markers that are not written yet."""
         return sum(len(task.missing) for task in self._tasks)

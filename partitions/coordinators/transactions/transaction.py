@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from partitions.coordinators.runtime.open_changes import Producer
 from partitions.errors import ErrorCode, KafkaError
+from raftlog.only_reads import only_reads
 
 TopicPartition = tuple[str, int]
 LAST_EPOCH = 32766
@@ -31,6 +32,7 @@ class Status(IntEnum):
     COMPLETE_ABORT = 5
 
     @property
+    @only_reads
     def label(self) -> str:
         """Kafka's name: PrepareCommit."""
         return self.name.title().replace("_", "")

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from partitions.storage.compaction.job import CompactedSegment, CompactionJob, Source
 from partitions.storage.compaction.part import CompactedPart
 from partitions.storage.segment import Segment
+from raftlog.only_reads import only_reads
 
 
 class Compactable(NamedTuple):
@@ -24,6 +25,7 @@ class Compactable(NamedTuple):
     """The next segment is replicated, but has young records or those of an open transaction."""
 
 
+@only_reads
 def find_compactable(
     part: CompactedPart,
     segments: Sequence[Segment],
@@ -51,6 +53,7 @@ def find_compactable(
     )
 
 
+@only_reads
 def _source(segment: Segment) -> Source:
     return Source(segment.log_path, segment.base, segment.end_offset, segment.size)
 

@@ -54,6 +54,7 @@ from partitions.storage.syncing import SyncState, encode_detail
 from partitions.storage.tables.catalog import Catalog
 from raftlog.core import decode_configuration, encode_configuration
 from raftlog.errors import Compacted, CorruptLog
+from raftlog.only_reads import only_reads
 from raftlog.seams import FileSystem
 from raftlog.storage import Checkpoint, FileEnd
 from raftlog.thresholds import threshold
@@ -201,70 +202,84 @@ class PartitionLog:
 
     # --- what the log consists of
 
+    @only_reads
     def snapshot(self) -> SnapshotMeta:
         """The snapshot below the first segment."""
         return self._meta
 
+    @only_reads
     def last(self) -> LogPosition:
         """The last entry."""
         active = self._segments[-1]
         return LogPosition(active.last_index, self._runs.last_term, active.end_offset)
 
     @property
+    @only_reads
     def end(self) -> int:
         """The next offset to be assigned."""
         return self._segments[-1].end_offset
 
     @property
+    @only_reads
     def size_bytes(self) -> int:
         """Bytes of all batches on this disk."""
         return sum(segment.size for segment in self._segments) + self.compacted.size_bytes
 
     @property
+    @only_reads
     def local_start_offset(self) -> int:
         """The offsets from the log's start up to this one are only in the remote tier."""
         first = self.compacted.files[0] if self.compacted.files else self._segments[0]
         return max(self.log_start_offset, min(first.base, self.tier.reach))
 
     @property
+    @only_reads
     def is_restoring(self) -> bool:
         """Was the log created above records whose segments it does not name yet?"""
         return max(self.tier.end, self.log_start_offset) < self.tier.restored_end
 
     @property
+    @only_reads
     def segments(self) -> Sequence[Segment]:
         """The segments, oldest first; the last one grows."""
         return self._segments
 
     @property
+    @only_reads
     def files_start(self) -> int:
         """The first offset in a local file. It may be below the log's start."""
         return (self.compacted.files[0] if self.compacted.files else self._segments[0]).base
 
+    @only_reads
     def file_at(self, offset: int) -> BatchFile:
         """The last file that begins at or before `offset`, which is in the log."""
         is_compacted = offset < self._segments[0].base and self.compacted.files
         files: Sequence[BatchFile] = self.compacted.files if is_compacted else self._segments
         return files[max(0, bisect_right(files, offset, key=lambda file: file.base) - 1)]
 
+    @only_reads
     def batch_files(self) -> list[BatchFile]:
         """The compacted files and the segments, oldest first; the last one grows."""
         return [*self.compacted.files, *self._segments]
 
     @property
+    @only_reads
     def epoch_cache(self) -> tuple[tuple[int, int], ...]:
         """(leader epoch, start offset), both rising (KIP-101)."""
         return self._runs.epochs()
 
+    @only_reads
     def end_of_epoch(self, epoch: int) -> tuple[int, int] | None:
         """(largest epoch <= `epoch`, its end offset); None when undefined (KIP-101, KIP-279)."""
         found = end_of_epoch(self._runs.epochs(), epoch, self.end)
         return None if found[0] < 0 else found
 
+    @only_reads
     def controls(self) -> list[Entry]:
         """The CONTROL entries above the snapshot that a start must apply, oldest first."""
         return [entry for segment in self._segments for entry in segment.controls()]
 
+    @only_reads
     def all_epochs(self) -> tuple[tuple[int, int], ...]:
         """The epochs, with that of the snapshot if there is no earlier one."""
         epochs, position = self._runs.epochs(), self._meta.position
@@ -280,6 +295,7 @@ class PartitionLog:
 
     # --- reads of consumers: batches by offset, offsets by time
 
+    @only_reads
     def read_batches(
         self, offset: int, max_bytes: int, end_offset: int, *, at_least_one: bool = True
     ) -> Buffer:
@@ -304,9 +320,11 @@ class PartitionLog:
             segments, self.all_epochs(), offset, max_bytes, end_offset, at_least_one
         )
 
+    @only_reads
     def _remote(self) -> RemotePart:
         return RemotePart(self.files, self.tier, self.log_start_offset, self.local_start_offset)
 
+    @only_reads
     def aborted_transactions(self, offset: int, batches: Buffer) -> Sequence[AbortedTransaction]:
         """The aborted transactions with records in `batches`, which were read from `offset` on."""
         if offset < self._meta.position.offset and offset < self.local_start_offset and batches:
@@ -316,6 +334,7 @@ class PartitionLog:
             return ()
         return list(reading.aborted_transactions(self._segments, offset, end_of(batches)))
 
+    @only_reads
     def offset_for_timestamp(
         self, timestamp_ms: int, search: reading.TimeSearch | None = None
     ) -> tuple[int, int] | None:
@@ -329,6 +348,7 @@ class PartitionLog:
             files = chain(self._remote().files_since(search.passed, timestamp_ms), files)
         return reading.find_time(files, timestamp_ms, self.log_start_offset, search)
 
+    @only_reads
     def max_timestamp(
         self, end_offset: int | None = None, search: reading.TimeSearch | None = None
     ) -> tuple[int, int] | None:
@@ -640,11 +660,13 @@ class PartitionLog:
     # --- the log's start
 
     @property
+    @only_reads
     def has_garbage(self) -> bool:
         """Are there files on disk that the next `sync_job` removes, or is a manifest due?"""
         is_due = self._tier_unsaved >= UNSAVED_TIERING_MAX
         return bool(self._garbage or self.compacted.garbage()) or is_due
 
+    @only_reads
     def retention_target(self, now_ms: int, high_watermark: int) -> int | None:
         """The log start after retention by age and size, to propose as a trim; None for no
         change."""
@@ -743,6 +765,7 @@ class PartitionLog:
             self._roll()
 
     @property
+    @only_reads
     def begins_without_time(self) -> bool:
         """Has the newest segment's first batch no timestamp? Appends do not close it by age."""
         return self._segments[-1].first_timestamp < 0 < self._segments[-1].size
@@ -757,11 +780,13 @@ class PartitionLog:
             self._rolled_ms = now_ms
             self._roll()
 
+    @only_reads
     def compactable(self, index: int, end_offset: int, newest_ms: int) -> Compactable:
         """What a compaction would read: sealed segments with entries up to `index`, which is
         committed, below `end_offset`, and without timestamps after `newest_ms`."""
         return find_compactable(self.compacted, self._segments, index, end_offset, newest_ms)
 
+    @only_reads
     def aborted_between(self, low: int, high: int) -> tuple[AbortedTransaction, ...]:
         """The aborted transactions with records at offsets `low` to `high` - 1, which are stable.
         There may be millions: after WouldBlock, the same call goes on where it was."""

@@ -10,6 +10,7 @@ from partitions.storage.remote.objects import Upload
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.storage.segment import BatchFile, Segment
 from partitions.storage.states.transactions import AbortedTransaction
+from raftlog.only_reads import only_reads
 from raftlog.thresholds import threshold
 
 ABORTED_MAX = threshold(50_000, tiny=(1,))
@@ -37,6 +38,7 @@ class UploadPlanner:
         self._scan: _AbortedScan | None = None
         """The search for the next upload's aborted transactions, while it waits for the disk."""
 
+    @only_reads
     def next_sealed(self, stable_offset: int) -> BatchFile | None:
         """The file in which the remote tier ends, if it is sealed and below this offset."""
         log = self._log
@@ -99,6 +101,7 @@ class UploadPlanner:
                 break
         return scan
 
+    @only_reads
     def upload_lag(self) -> tuple[int, int]:
         """The number and the bytes of the sealed files that are not wholly in the store."""
         log = self._log
@@ -106,6 +109,7 @@ class UploadPlanner:
         sizes = [file.size for file in log.batch_files()[:-1] if file.end_offset > start]
         return len(sizes), sum(sizes)
 
+    @only_reads
     def pending(self, now_ms: int) -> tuple[int, int]:
         """The bytes of all files that are not wholly in the store, also of the open one, and the
         milliseconds since the first of them got its first batch."""
@@ -123,10 +127,12 @@ class UploadPlanner:
         return max(0, now_ms - _arrived_ms(active, now_ms)) if active.size else -1
 
     @property
+    @only_reads
     def open_start(self) -> int:
         """The first offset of the open segment."""
         return self._log.segments[-1].base
 
+    @only_reads
     def local_retention_target(
         self, now_ms: int, retention_ms: int, retention_bytes: int, end: int = 1 << 62
     ) -> int | None:

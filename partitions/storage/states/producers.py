@@ -25,6 +25,7 @@ from partitions.errors import ErrorCode, KafkaError
 from partitions.records import BatchHeader
 from partitions.storage.errors import InvalidProducerEpoch, OutOfOrderSequence
 from partitions.storage.states.deliveries import ROOM_ID_BITS, ROOM_ID_PREFIX, step_of
+from raftlog.only_reads import only_reads
 from raftlog.thresholds import threshold
 
 BATCHES_KEPT = 5
@@ -117,17 +118,21 @@ class ProducerTable:
         self._ahead: list[tuple[int, int, int, int]] = []
         """(base, producer, epoch, sequence) of batches that are proposed but not written yet."""
 
+    @only_reads
     def __len__(self) -> int:
         return len(self._states)
 
+    @only_reads
     def state(self, producer_id: int) -> ProducerState | None:
         """The state of a producer, or None."""
         return self._states.get(producer_id)
 
+    @only_reads
     def states(self) -> Iterable[tuple[int, ProducerState]]:
         """(producer id, state) of all known producers."""
         return self._states.items()
 
+    @only_reads
     def delivered(self, producer_id: int) -> int:
         """The last step of the waiting room with this producer id; 0 if there is none."""
         state = self._states.get(producer_id)
@@ -135,12 +140,14 @@ class ProducerTable:
             return 0
         return step_of(state.epoch, state.batches[-1].base_sequence)
 
+    @only_reads
     def may_expire(self) -> bool:
         """Is there any producer but waiting rooms?"""
         return any(not _is_room(producer) for producer in self._states)
 
     # --- before the append
 
+    @only_reads
     def check(self, header: BatchHeader) -> Accepted | Duplicate:
         """May this batch be appended? Those of coordinators have no sequence.
 
@@ -172,6 +179,7 @@ class ProducerTable:
             return ACCEPTED
         return _repeated(header, state)
 
+    @only_reads
     def check_end(self, end: TransactionEnd) -> bool:
         """May the end of a transaction be appended? False: it was appended before.
 

@@ -25,6 +25,7 @@ from partitions.storage.segment import Segment
 from partitions.storage.sidecar import FRAME_BYTES, Points, Record, Truncate
 from partitions.storage.tables.pages import Contents, decode_page, salvage
 from raftlog.errors import CorruptLog
+from raftlog.only_reads import only_reads
 
 
 class Repair(Protocol):
@@ -41,6 +42,7 @@ class Repair(Protocol):
         """On the loop, after `find`; durable with the log's next sync job."""
 
 
+@only_reads
 def repair_of(log: PartitionLog, owner: object) -> Repair | None:
     """The repair for a call of `TableCache.on_damage`; None if the log does not have the file."""
     if isinstance(owner, CompactedFile):
@@ -70,6 +72,7 @@ class _CompactedRepair:
         is_sent = part.stream is not None and self._file.log_path in part.stream.paths
         return is_sent or self._file in part.files
 
+    @only_reads
     def find(self) -> None:
         file = self._file
         index = IndexBuilder(file.base)
@@ -115,6 +118,7 @@ class _SidecarRepair:
         _patch(self._log, self._segment.raft_path, self._patches)
         self._segment.tables.version += 1
 
+    @only_reads
     def find(self) -> None:
         files = FileCache(self._log.files.fs)
         copy = Segment(files, self._log.path, self._segment.start)

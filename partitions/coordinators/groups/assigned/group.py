@@ -44,6 +44,7 @@ from partitions.coordinators.groups.rebalances import Cause, Rebalance
 from partitions.coordinators.groups.settings import ConsumerGroupSettings
 from partitions.coordinators.runtime.state import Change
 from partitions.errors import ErrorCode, KafkaError
+from raftlog.only_reads import only_reads
 
 MEMBER_BYTES = 2048
 """Approximate memory of a member, without its texts."""
@@ -116,6 +117,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         """Names of the topics that members read."""
 
     @property
+    @only_reads
     def named_topics(self) -> frozenset[str]:
         """Those that the description of the group shows."""
         return self.topics
@@ -137,6 +139,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         """What a member has, for it to read these partitions of topics."""
 
     @property
+    @only_reads
     def state(self) -> str:
         """Kafka's name of the state."""
         if not self.members:
@@ -328,6 +331,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self._change(self.layout.target_epoch)
 
     @property
+    @only_reads
     def assignor(self) -> str:
         """The one that most members ask for, or the default."""
         allowed = self.settings.assignors
@@ -402,20 +406,24 @@ class AssignedGroup(ABC, Generic[S, R, A]):
     # --- the group
 
     @property
+    @only_reads
     def epoch(self) -> int:
         """The present epoch of the group."""
         return self._epoch.epoch
 
     @property
+    @only_reads
     def target_epoch(self) -> int:
         """That of the target assignment; a group without members has nothing to assign."""
         return self._target_epoch if self.members else self.epoch
 
     @property
+    @only_reads
     def size(self) -> int:
         """Number of members."""
         return len(self.members)
 
+    @only_reads
     def target(self, member: Member[S]) -> Assignment:
         """The member's part of the last target assignment."""
         return self._targets.get(member.member_id, NOTHING)

@@ -8,6 +8,7 @@ from enum import IntEnum
 from typing import Any, Generic, NamedTuple, TypeAlias, TypeVar
 
 from partitions.coordinators.groups.classic.members import size_of as protocols_size
+from raftlog.only_reads import only_reads
 
 TopicIdPartition: TypeAlias = tuple[bytes, int]
 Assignment: TypeAlias = frozenset[tuple[Any, int]]
@@ -15,6 +16,7 @@ Assignment: TypeAlias = frozenset[tuple[Any, int]]
 NOTHING: Assignment = frozenset()
 
 
+@only_reads
 def by_topic(assignment: Assignment) -> dict[bytes, list[int]]:
     """Sorted partitions by topic id."""
     found: dict[bytes, list[int]] = defaultdict(list)
@@ -71,6 +73,7 @@ class Subscription:
     """None: the member uses the new protocol."""
 
     @property
+    @only_reads
     def size(self) -> int:
         """Approximate memory of its texts."""
         texts = size_of(self.topics) + len(self.pattern) + len(self.client_id)
@@ -93,6 +96,7 @@ class Position(NamedTuple):
     """Partitions that it has to give up, and may still read."""
 
     @property
+    @only_reads
     def held(self) -> Assignment:
         """The partitions that nobody else may read."""
         return self.assigned | self.revoked if self.revoked else self.assigned

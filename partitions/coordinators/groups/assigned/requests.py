@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from partitions.coordinators.groups.assigned.members import Assignment, Subscription, size_of
+from raftlog.only_reads import only_reads
 
 JOINS = 0
 """The epoch of a member that joins."""
@@ -34,6 +35,7 @@ class Heartbeat:
     """The partitions that the member reads."""
 
     @property
+    @only_reads
     def size(self) -> int:
         """Size of the subscription in a record, if it has changed."""
         return size_of(self.topics or ()) + len(self.pattern or "")

@@ -10,6 +10,7 @@ from partitions.coordinators.groups.assigned.members import Subscription
 from partitions.coordinators.groups.assigned.records import Matches
 from partitions.coordinators.groups.assigned.requests import Topics
 from partitions.errors import KafkaError
+from raftlog.only_reads import only_reads
 
 REFRESH_MS_MIN: Final = 10_000
 """Expressions are matched again at most so often, when topics were created or deleted."""
@@ -31,6 +32,7 @@ class SubscribedTopics:
         self._image = -1
         self._known_ids: object = None
 
+    @only_reads
     def names_of(self, subscription: Subscription) -> Iterable[str]:
         """Names of topics, which may not exist."""
         if not subscription.pattern:

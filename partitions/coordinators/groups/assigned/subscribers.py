@@ -16,6 +16,7 @@ from partitions.coordinators.groups.assigned.members import (
 )
 from partitions.coordinators.groups.assigned.records import Kind
 from partitions.coordinators.groups.assigned.requests import Heartbeat, HeartbeatAnswer, Topics
+from raftlog.only_reads import only_reads
 
 
 class SubscriberGroup(AssignedGroup[Subscription, Heartbeat, HeartbeatAnswer]):
@@ -67,10 +68,12 @@ class SubscriberGroup(AssignedGroup[Subscription, Heartbeat, HeartbeatAnswer]):
         if changed or topics_hash != self._epoch.topics_hash or not self._epoch.epoch:
             self._begin_epoch(topics_hash)
 
+    @only_reads
     def subscriptions(self) -> Iterable[Subscription]:
         return [member.subscription for member in self.members.values()]
 
     @property
+    @only_reads
     def topics(self) -> frozenset[str]:
         return frozenset().union(*map(self._topics.names_of, self.subscriptions()))
 

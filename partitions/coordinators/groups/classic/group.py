@@ -24,6 +24,7 @@ from partitions.coordinators.groups.classic.rebalance import Phases, because, jo
 from partitions.coordinators.groups.rebalances import Cause, Rebalance
 from partitions.coordinators.groups.settings import ClassicGroupSettings
 from partitions.errors import ErrorCode
+from raftlog.only_reads import only_reads
 
 _IN_GENERATION = (GroupState.COMPLETING_REBALANCE, GroupState.STABLE)
 
@@ -58,6 +59,7 @@ class ClassicGroup:
         return group
 
     @property
+    @only_reads
     def state(self) -> GroupState:
         """The group's current state."""
         return self._phases.state
@@ -68,16 +70,19 @@ class ClassicGroup:
         return self._phases.generation
 
     @property
+    @only_reads
     def size(self) -> int:
         """Number of members."""
         return len(self._phases.members)
 
     @property
+    @only_reads
     def protocol_type(self) -> str | None:
         """The members' protocol type ('consumer', 'connect'); None if there never was a member."""
         return self._phases.protocol_type
 
     @property
+    @only_reads
     def topics(self) -> frozenset[str] | None:
         """Those that its members subscribe to; None if unknown, then it may be any."""
         return topics_of(self.protocol_type, self._phases.members)
@@ -381,6 +386,7 @@ class ClassicGroup:
         if error is not ErrorCode.NONE:
             self._phases.state = GroupState.EMPTY
 
+    @only_reads
     def describe(self) -> GroupDescription:
         """The group in DescribeGroups."""
         phases = self._phases

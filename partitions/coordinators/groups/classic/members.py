@@ -12,6 +12,7 @@ from partitions.coordinators.groups.classic.messages import (
     Ticket,
 )
 from partitions.errors import ErrorCode
+from raftlog.only_reads import only_reads
 
 PROTOCOL_BYTES = 200
 """Approximate memory of a protocol, without its name and metadata."""
@@ -129,15 +130,18 @@ class Members:
         self.leader: str | None = None
         """Member id of the group's leader; None without members."""
 
+    @only_reads
     def __len__(self) -> int:
         return len(self._by_id)
 
+    @only_reads
     def __iter__(self) -> Iterator[Member]:
         return iter(self._by_id.values())
 
     def __contains__(self, member_id: object) -> bool:
         return member_id in self._by_id
 
+    @only_reads
     def get(self, member_id: str) -> Member | None:
         """The member with this id, or None."""
         return self._by_id.get(member_id)

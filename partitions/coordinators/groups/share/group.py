@@ -23,6 +23,7 @@ from partitions.coordinators.groups.assigned.members import (
 from partitions.coordinators.groups.assigned.requests import Heartbeat
 from partitions.coordinators.groups.assigned.subscribers import SubscriberGroup
 from partitions.coordinators.groups.share.records import LAYOUT
+from raftlog.only_reads import only_reads
 
 
 def assign_simple(members: Sequence[Subscriber], sizes: Mapping[bytes, int]) -> Assignments:
@@ -69,6 +70,7 @@ class ShareGroup(SubscriberGroup):
         return NOTHING
 
     @property
+    @only_reads
     def state(self) -> str:
         """Kafka has only these two."""
         return "Stable" if self.members else "Empty"

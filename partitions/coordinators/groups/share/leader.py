@@ -39,6 +39,7 @@ from partitions.replicas.watchers import Watchers
 from partitions.storage.reading import TimeSearch
 from raftlog.deadlines import Deadlines
 from raftlog.errors import ReadFailed, WouldBlock
+from raftlog.only_reads import only_reads
 from raftlog.seams import Reactor
 
 AGAIN_US = 200_000
@@ -460,9 +461,11 @@ class ShareLeader:
         """By topic id and partition, then by group."""
         self._timers = Deadlines[LedSharePartition](reactor, self._look, PAUSED_US)
 
+    @only_reads
     def __len__(self) -> int:
         return sum(map(len, self._led.values()))
 
+    @only_reads
     def __iter__(self) -> Iterator[LedSharePartition]:
         return iter([led for groups in self._led.values() for led in groups.values()])
 
@@ -471,6 +474,7 @@ class ShareLeader:
         """Records whose dead letters are missing."""
         return sum([each.last + 1 - each.first for led in self for each in led.failed])
 
+    @only_reads
     def find(self, key: ShareKey) -> LedSharePartition | None:
         """The group's state, if it has members here."""
         return self._led.get((key.topic_id, key.partition), {}).get(key.group_id)

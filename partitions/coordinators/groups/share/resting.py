@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from partitions.coordinators.groups.share.share_partition import DurableState, SharePartition
 from partitions.coordinators.groups.share.state_records import ShareKey
+from raftlog.only_reads import only_reads
 
 RESTING_MAX = 1000
 """Windows that are kept. The oldest one gives way, and its pauses begin again."""
@@ -29,6 +30,7 @@ class RestingWindows:
     def __init__(self) -> None:
         self._kept: dict[ShareKey, _Resting] = {}
 
+    @only_reads
     def __iter__(self) -> Iterator[tuple[ShareKey, SharePartition]]:
         return iter([(key, each.window) for key, each in self._kept.items()])
 

@@ -38,6 +38,7 @@ from typing import NamedTuple
 from partitions.coordinators.groups.share.backoff import Backoff
 from partitions.coordinators.groups.share.traffic import ShareTraffic
 from partitions.errors import ErrorCode, KafkaError
+from raftlog.only_reads import only_reads
 
 
 class RecordState(IntEnum):
@@ -118,6 +119,7 @@ class Read(NamedTuple):
     """(first, last) of the offsets in these batches that compaction has left without a record, in
     order."""
 
+    @only_reads
     def missing(self) -> list[tuple[int, int]]:
         """(first, last) of all offsets without a record for members, in order."""
         starts = [self.offset, *[last + 1 for _, last in self.batches]]
@@ -195,6 +197,7 @@ class SharePartition:
         has_failed = records.state is RecordState.AVAILABLE and records.deliveries > 0
         return self._pausing(now_us, records) if has_failed else records
 
+    @only_reads
     def __len__(self) -> int:
         """The number of ranges: what its memory depends on."""
         return len(self._ranges)
@@ -217,6 +220,7 @@ class SharePartition:
         return self._count(lambda each: each.state.is_done)
 
     @property
+    @only_reads
     def size(self) -> int:
         """Records that take room in the window."""
         return self._count(lambda each: each.state is not RecordState.ARCHIVED)

@@ -16,6 +16,7 @@ from partitions.coordinators.runtime.coordinator import PartitionCoordinator
 from partitions.coordinators.runtime.state import Change, Done
 from partitions.errors import ErrorCode
 from partitions.replicas.interface import Replica
+from raftlog.only_reads import only_reads
 from raftlog.seams import Reactor
 from raftlog.time_slices import slices
 
@@ -58,6 +59,7 @@ class ShareStateCoordinator(PartitionCoordinator):
             self.committed[change.key] = change.value
             self._live_bytes += state_records.size_of(change)
 
+    @only_reads
     def get(self, key: ShareKey) -> ShareSnapshot | None:
         """The last state, if there is one."""
         return self._pending[key] if key in self._pending else self.committed.get(key)

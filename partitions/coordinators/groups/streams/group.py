@@ -40,6 +40,7 @@ from partitions.coordinators.groups.streams.requests import (
 from partitions.coordinators.groups.streams.tasks import Role, Task, Work, claims
 from partitions.coordinators.groups.streams.topology import Topology
 from partitions.errors import ErrorCode, KafkaError
+from raftlog.only_reads import only_reads
 
 FIRST_EPOCH = 1
 """The epoch of members that wait for the first assignment: 0 would mean that they join."""
@@ -187,6 +188,7 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
     def _sharing(self) -> Sharing:
         return self.settings.sharing(self.group_id)
 
+    @only_reads
     def subscriptions(self) -> Iterable[Subscription]:
         return [Subscription(topics=tuple(self.topology.topics))]
 
@@ -246,16 +248,19 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
     # --- the group
 
     @property
+    @only_reads
     def state(self) -> str:
         if self.members and self._assessed.topology_epoch != self.topology.epoch:
             return "NotReady"
         return super().state
 
     @property
+    @only_reads
     def topics(self) -> frozenset[str]:
         return self.topology.sources if self.members else frozenset()
 
     @property
+    @only_reads
     def named_topics(self) -> frozenset[str]:
         return self.topology.topics
 

@@ -9,6 +9,7 @@ from typing import NamedTuple
 from partitions.coordinators.groups.assigned.members import Subscription
 from partitions.coordinators.groups.assigned.requests import Heartbeat, HeartbeatAnswer
 from partitions.coordinators.groups.streams.topology import InternalTopic, Topology
+from raftlog.only_reads import only_reads
 
 
 class StatusCode(IntEnum):
@@ -43,6 +44,7 @@ class Instance(Subscription):
     """client.tag.*, sorted."""
 
     @property
+    @only_reads
     def size(self) -> int:
         """Approximate memory of its texts."""
         host = self.endpoint[0] if self.endpoint else ""
@@ -65,6 +67,7 @@ class StreamsHeartbeat(Heartbeat):
     """The member asks all others to stop."""
 
     @property
+    @only_reads
     def size(self) -> int:
         """Size of what it adds to the records, besides the usual."""
         tags = sum([len(key) + len(value) for key, value in self.tags or ()])

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from raftlog.only_reads import only_reads
+
 TEXT_BYTES, NUMBER_BYTES = 100, 8
 """Memory of a text, with the structures around it, and of a number in a list."""
 
@@ -56,6 +58,7 @@ class Subtopology(NamedTuple):
         yield from self.changelogs
 
     @property
+    @only_reads
     def topics(self) -> Iterator[str]:
         """Names of all topics that it uses."""
         yield from self.sources
@@ -71,10 +74,12 @@ class Topology(NamedTuple):
     """Sorted by name."""
 
     @property
+    @only_reads
     def topics(self) -> frozenset[str]:
         return frozenset([name for part in self.subtopologies for name in part.topics])
 
     @property
+    @only_reads
     def size(self) -> int:
         """Approximate memory, which is more than its record has."""
         size = 0
