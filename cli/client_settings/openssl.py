@@ -10,8 +10,12 @@ import ctypes
 import os
 import ssl
 import sys
+import sysconfig
 from typing import Final
 
+TESTED_PYTHONS: Final = ((3, 11), (3, 12), (3, 13), (3, 14))
+"""An `SSLContext` of these begins with OpenSSL's pointer. When you add a version, run
+`tests/platforms/openssl_pointer.py` with it."""
 _SET_SIGALGS_LIST: Final = 98
 """The command of `SSL_CTX_ctrl` behind the macro `SSL_CTX_set1_sigalgs_list`."""
 
@@ -53,6 +57,8 @@ def use_engine(context: ssl.SSLContext, engine_id: str, location: str) -> None:
 
 
 def _pointer_of(context: ssl.SSLContext) -> ctypes.c_void_p:
+    if sys.version_info[:2] not in TESTED_PYTHONS or sysconfig.get_config_var("Py_GIL_DISABLED"):
+        raise ValueError("it was not tested with this Python; set it in the file of OPENSSL_CONF")
     return ctypes.c_void_p.from_address(id(context) + object.__basicsize__)  # CPython's first field
 
 

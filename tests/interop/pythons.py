@@ -29,6 +29,7 @@ def run(names):
 def _attempt(base, directory):
     python = directory / "env/bin/python"
     for command in (
+        [base, "-I", ROOT / "tests/platforms/openssl_pointer.py"],
         [base, "-m", "venv", directory / "env"],
         [python, "-m", "pip", "install", "--quiet", str(ROOT), "pytest"],
     ):

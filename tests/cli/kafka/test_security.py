@@ -15,7 +15,7 @@ import pytest
 import trustme
 from confluent_kafka import KafkaException, Producer
 
-from cli.client_settings import client_files
+from cli.client_settings import client_files, openssl
 from cli.client_settings.security import parse
 from cli.errors import Failed
 from cli.kafka import clients, connecting
@@ -24,6 +24,7 @@ from cli.shared_options import Address, Target
 from partitions import wire
 from partitions.client import Failure
 from partitions.client.security.logins import Password
+from tests.platforms import openssl_pointer
 
 PATIENCE_S = 20.0
 AUTHORITY = trustme.CA()
@@ -250,3 +251,10 @@ def test_librdkafka_has_the_settings_that_are_listed() -> None:
         with pytest.raises(KafkaException) as caught:
             Producer({name: "", "-": ""})
         assert f'No such configuration property: "{name}"' not in caught.value.args[0].str()
+
+
+def test_only_a_tested_python_is_asked_for_a_pointer(monkeypatch: pytest.MonkeyPatch) -> None:
+    openssl_pointer.check()
+    monkeypatch.setattr(openssl, "TESTED_PYTHONS", ())
+    with pytest.raises(ValueError, match="not tested with this Python"):
+        openssl.set_signature_algorithms(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), "ECDSA+SHA256")
