@@ -45,8 +45,9 @@ _NEW_TUPLE: Final = custom_op(
 )
 _DEFINITIONS: Final = (
     "#define NEW_NAMED_TUPLE(type, args) PyTuple_Type.tp_new((PyTypeObject *)(type), args, NULL)\n"
-    '#include "lookups.h"\n'
 )
+_HAS_LOOKUPS: Final = sys.version_info < (3, 15)
+"""`lookups.h` uses CPython's private API, so a later Python gets mypyc's C as it is."""
 _NAME: Final = r"(?P<name>\b\w+) = CPyStatics\[\d+\];.*\n *\w+ = "
 _LOOKUPS: Final = {
     "seen_global": rf"(globals;\n *{_NAME})CPyDict_GetItem\((?=\w+, (?P=name)\))",
@@ -215,11 +216,12 @@ def translate(group: str, modules: Sequence[str]) -> list[str]:
         return problems
     shutil.copytree(Path(mypyc.__file__).with_name("lib-rt"), "c/runtime")
     for name, text in texts[0]:
-        is_generated = name.startswith("__native")
-        Path("c", name).write_text(with_memory(text) if is_generated else text, encoding="utf-8")
+        is_patched = _HAS_LOOKUPS and name.startswith("__native")
+        Path("c", name).write_text(with_memory(text) if is_patched else text, encoding="utf-8")
     headers = sorted(each.get_header() for each in emitmodule.collect_source_dependencies(made))
     includes = "".join(f"#include <{header}>\n" for header in headers)  # mypyc's: in one file only
-    Path("c/definitions.h").write_text(includes + _DEFINITIONS)
+    lookups = '#include "lookups.h"\n' if _HAS_LOOKUPS else ""
+    Path("c/definitions.h").write_text(includes + _DEFINITIONS + lookups)
     read = [Path(file.path).resolve() for file in ours]
     Path("sources.txt").write_text(
         "\n".join(sorted(path.relative_to(here).as_posix() for path in read if path.is_file()))
