@@ -48,10 +48,11 @@ def _make_directory(path: str) -> None:
 class OsFile:
     """An open file; implements `raftlog.seams.File`."""
 
-    __slots__ = ("_cached", "_fd", "_syncs", "path")
+    __slots__ = ("_cached", "_fd", "_syncs", "on_closed", "path")
 
     def __init__(self, path: str, *, create: bool, syncs: bool = True) -> None:
         self.path = path
+        self.on_closed: Callable[[], object] | None = None
         self._syncs = syncs
         self._cached: CachedReader | None = None
         self._fd: int = _call(os.open, path, _FLAGS | os.O_CREAT if create else _FLAGS, 0o600)
@@ -141,6 +142,8 @@ class OsFile:
         fd, self._fd, self._cached = self._fd, -1, None
         if fd >= 0:
             os.close(fd)
+            if self.on_closed is not None:
+                self.on_closed()
 
 
 class OsFileSystem:

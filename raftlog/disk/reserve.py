@@ -37,8 +37,17 @@ class Reserve:
     def refill(self) -> str | None:
         """Complete the reserve; returns the name of the limit that prevents that."""
         self._loop = threading.get_ident()
+        return self.take_back()
+
+    @property
+    def is_low(self) -> bool:
+        """Whether only the descriptors for the loop are left."""
+        return len(self._spare) <= self._for_loop
+
+    def take_back(self) -> str | None:
+        """`refill` on any thread, after a descriptor was closed and before others take it."""
         try:
-            while len(self._spare) < self._size:
+            while self._loop and len(self._spare) < self._size:
                 self._spare.append(system.spare_descriptor())
                 self._refilled.set()
         except OSError as error:
@@ -69,7 +78,7 @@ class Reserve:
 
     def _make_room(self, limit: str) -> None:
         self._on_shortage(limit)
-        if len(self._spare) > self._for_loop or threading.get_ident() == self._loop:
+        if not self.is_low or threading.get_ident() == self._loop:
             with suppress(IndexError):
                 os.close(self._spare.pop())
                 return
@@ -78,6 +87,7 @@ class Reserve:
 
     def close(self) -> None:
         """Release the reserve."""
+        self._loop = 0
         while self._spare:
             os.close(self._spare.pop())
 
@@ -87,20 +97,31 @@ class ReserveFileSystem(OsFileSystem):
 
     def __init__(self, root: str | os.PathLike[str], reserve: Reserve, *, sync: bool) -> None:
         super().__init__(root, sync=sync)
+        self._take_back = reserve.take_back
         self._retry = reserve.retry
         self._retry_briefly = reserve.retry_briefly
 
     def open(self, path: str, *, create: bool = False) -> OsFile:
-        return self._retry(partial(super().open, path, create=create))
+        return self._lent(self._retry(partial(super().open, path, create=create)))
 
     def try_open(self, path: str) -> OsFile:
-        return self._retry_briefly(partial(super().try_open, path))
+        return self._lent(self._retry_briefly(partial(super().try_open, path)))
+
+    def _lent(self, file: OsFile) -> OsFile:
+        file.on_closed = self._take_back
+        return file
 
     def listdir(self, path: str) -> list[str]:
-        return self._retry(partial(super().listdir, path))
+        return self._borrowing(partial(super().listdir, path))
 
     def rmtree(self, path: str) -> None:
-        self._retry(partial(super().rmtree, path))
+        self._borrowing(partial(super().rmtree, path))
 
     def sync_directory(self, path: str) -> None:
-        self._retry(partial(super().sync_directory, path))
+        self._borrowing(partial(super().sync_directory, path))
+
+    def _borrowing(self, call: Callable[[], T]) -> T:
+        try:
+            return self._retry(call)
+        finally:
+            self._take_back()

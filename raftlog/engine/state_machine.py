@@ -95,6 +95,8 @@ class MachineReplica(AppliedLog, Generic[R]):
         self.machine = machine
         self.on_applied: Callable[[], None] = lambda: None
         """Called once after each batch of entries, and after a snapshot replaced the state."""
+        self.before_proposal: Callable[[], None] = lambda: None
+        """May refuse it, by raising Overloaded."""
         self.before_command: Callable[[bytes], None] | None = None
         """Gets each command before it is written to this node's log. Set it before the start."""
         self.before_snapshot: Callable[[bytes], None] = lambda beginning: None
@@ -194,7 +196,9 @@ class MachineReplica(AppliedLog, Generic[R]):
             else:
                 on_done(outcome, self._results.pop(index))
 
-        index = self.group.propose(EntryKind.DATA, 1, command, done).index
+        group = self.group
+        self.before_proposal()
+        index = group.propose(EntryKind.DATA, 1, command, done).index
         self._results[index] = None
 
     def read(self, on_done: Callable[[Outcome], None], now_us: int = 0) -> None:

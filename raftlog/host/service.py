@@ -73,7 +73,7 @@ log = get_logger()
 
 WAL_PART_BYTES = 16 * 1024 * 1024
 """Size of a part of the write-ahead log; two parts are allocated at the start."""
-RESERVE = 16
+RESERVE = 24
 """Spare descriptors, for a time in which the program around the node has used up all others."""
 CHECK_S = 0.25
 """The reserve is completed, and the directory is looked for, this often."""
@@ -236,7 +236,7 @@ class RaftHost:
                 "`format_directory`. If its files are gone, give it a new directory id: the "
                 "votes of the old one are lost"
             )
-        self._reserve = Reserve(RESERVE, self._on_shortage, for_loop=RESERVE // 2)
+        self._reserve = Reserve(RESERVE, self._on_shortage, for_loop=RESERVE // 3)
         self._quiet_until = 0.0
         self._fs = ReserveFileSystem(Path(directory).absolute(), self._reserve, sync=sync)
         self.properties = read_properties(self._fs)
@@ -288,6 +288,12 @@ class RaftHost:
         if group <= METADATA_GROUP or group in self._machines or self._engine is not None:
             raise ValueError(f"group {group}: ids are 1 or more, given once, before the host runs")
         self._machines[group] = replica
+        replica.before_proposal = self._require_descriptors
+
+    def _require_descriptors(self) -> None:
+        """A growing log opens files, and without a descriptor that would block the loop."""
+        if self._reserve.is_low:
+            raise Overloaded("this process has no file descriptors left; try again later")
 
     def set_peers(self, addresses: Mapping[int, tuple[str, int]]) -> None:
         """Set the addresses of nodes that are not founders, before they are added to a group."""

@@ -315,3 +315,15 @@ def test_green_threads_are_told_what_to_do(addresses, first):
     patch = "import gevent.monkey; gevent.monkey.patch_all()"
     done = python(f"{first}; {patch}; import metadata; metadata.blocking.connect({addresses[0]!r})")
     assert "Misconfigured" in done.stderr and "--worker-class gthread" in done.stderr
+
+
+def test_writes_wait_while_the_reserve_of_descriptors_is_low(tmp_path, addresses, monkeypatch):
+    with blocking.open(tmp_path, addresses[0], timeout=PATIENCE_S) as store:
+        store.put("a", "1")
+        with monkeypatch.context() as patch:
+            patch.setattr("raftlog.disk.reserve.Reserve.is_low", True)
+            write = store.thread.call(metadata.Store.put, "a", "2")
+            with pytest.raises(TimeoutError):
+                write.result(0.2)
+            assert store.get("a").value == b"1"
+        assert write.result()
