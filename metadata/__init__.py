@@ -39,6 +39,7 @@ if TYPE_CHECKING:
     from metadata.host.opening import open
     from metadata.host.snapshots import restore
     from metadata.host.store import Store
+    from metadata.host.views import View
     from metadata.store.errors import (
         AuthRefused,
         Closed,
@@ -68,6 +69,7 @@ if TYPE_CHECKING:
     from metadata.store.values import (
         Event,
         KeyValue,
+        KeyValues,
         LeaseStatus,
         MemberStatus,
         Permission,
@@ -96,6 +98,7 @@ __all__ = [
     "InvalidRequest",
     "KeyNotFound",
     "KeyValue",
+    "KeyValues",
     "Leadership",
     "Lease",
     "LeaseExists",
@@ -124,6 +127,7 @@ __all__ = [
     "TooLarge",
     "TxnResult",
     "Unavailable",
+    "View",
     "aio",
     "blocking",
     "connect",
@@ -143,7 +147,7 @@ if not TYPE_CHECKING:
     _find = from_modules(
         __name__,
         "store.errors store.values store.tls store.member host.store host.events host.leases "
-        "host.locks host.opening host.client host.snapshots",
+        "host.locks host.views host.opening host.client host.snapshots",
         frozenset(__all__),
     )
 

@@ -13,17 +13,21 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext, suppress
 from functools import wraps
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
 from metadata.host import client, opening
 from metadata.host import store as on_trio
+from metadata.host.locks import Leadership
 from metadata.host.threads import EventReader, HeldBlock, Opener, StoreThread
+from metadata.store.errors import StoreError
 from metadata.store.values import Event, Key
 
 P = ParamSpec("P")
 T = TypeVar("T")
+CANCEL_AGAIN_S: Final = 1.0
+"""Code in a block may swallow a cancellation, as `asyncio.wait_for` can before Python 3.12."""
 
 
 def open(  # as `metadata.open`
@@ -59,9 +63,57 @@ def _call(
 ) -> Callable[Concatenate[Store, P], Coroutine[Any, Any, T]]:
     @wraps(method)
     async def call(self: Store, /, *arguments: P.args, **options: P.kwargs) -> T:
-        return await asyncio.wrap_future(self.thread.call(method, *arguments, **options))
+        work = self.thread.call(method, *arguments, **options)
+        try:
+            return await asyncio.wrap_future(work)
+        finally:
+            self.thread.abandon(work)
 
     return call
+
+
+class _Cancellation:
+    """Cancels the current task from the store's thread, but only until it has left its block."""
+
+    def __init__(self) -> None:
+        task = asyncio.current_task()
+        assert task is not None
+        self._task = task
+        self._earlier = task.cancelling()
+        self._count = 0
+        self._has_left = False
+
+    def request(self) -> None:
+        with suppress(RuntimeError):  # The program's loop is closed.
+            self._task.get_loop().call_soon_threadsafe(self._cancel)
+
+    def _cancel(self) -> None:
+        if not self._has_left and self._task.cancel():
+            self._count += 1
+            self._task.get_loop().call_later(CANCEL_AGAIN_S, self._cancel)
+
+    def withdraw(self) -> bool:
+        """The block has ended. Returns whether this has cancelled the task, and nobody else."""
+        self._has_left = True
+        for _ in range(self._count):
+            self._task.uncancel()
+        return self._count > 0 and self._task.cancelling() <= self._earlier
+
+
+@asynccontextmanager
+async def _inside(
+    holding: HeldBlock, withdraw: Callable[[], bool] = lambda: False
+) -> AsyncIterator[Any]:
+    """Enter and leave a block. As on trio, the program's own exception goes before a loss."""
+    try:
+        yield await asyncio.wrap_future(holding.entered)
+    except BaseException as error:
+        is_lost = withdraw() and isinstance(error, asyncio.CancelledError)
+        with nullcontext() if is_lost else suppress(StoreError):
+            await asyncio.shield(asyncio.wrap_future(holding.leave()))
+        raise
+    withdraw()
+    await asyncio.shield(asyncio.wrap_future(holding.leave()))
 
 
 def _block(
@@ -69,24 +121,11 @@ def _block(
 ) -> Callable[Concatenate[Store, P], AbstractAsyncContextManager[T]]:
     @asynccontextmanager
     async def block(self: Store, /, *arguments: P.args, **options: P.kwargs) -> AsyncIterator[T]:
-        loop, task = asyncio.get_running_loop(), asyncio.current_task()
-        assert task is not None
-        lost = False
-
-        def cancel() -> None:
-            nonlocal lost
-            lost = True
-            task.cancel()
-
-        wanted = method(self.thread.store, *arguments, **options)
-        holding = HeldBlock(self.thread, wanted, lambda: loop.call_soon_threadsafe(cancel))
-        try:
-            yield await asyncio.wrap_future(holding.entered)
-        except asyncio.CancelledError:
-            if not lost or task.uncancel():
-                raise
-        finally:
-            await asyncio.shield(asyncio.wrap_future(holding.leave()))
+        wanted, cancellation = method(self.thread.store, *arguments, **options), _Cancellation()
+        holding = HeldBlock(self.thread, wanted, cancellation.request)
+        async with _inside(holding, cancellation.withdraw) as held:
+            own: Any = Leadership(self, held) if isinstance(held, Leadership) else held
+            yield own
 
     return wraps(method)(block)
 
@@ -136,16 +175,14 @@ class Store:
     lease = _block(on_trio.Store.lease)
     lock = _block(on_trio.Store.lock)
     elect = _block(on_trio.Store.elect)
+    view = _block(on_trio.Store.view)
 
     @asynccontextmanager
     async def watch(self, key: Key | None = None, **wanted: Any) -> AsyncIterator[Events]:
         """Watch a key or a range, as `metadata.Store.watch` does."""
         following = EventReader(self.thread, self.thread.store.watch(key, **wanted))
-        try:
-            await asyncio.wrap_future(following.holding.entered)
+        async with _inside(following.holding):
             yield Events(following)
-        finally:
-            await asyncio.shield(asyncio.wrap_future(following.holding.leave()))
 
 
 class Events:

@@ -16,14 +16,15 @@ import threading
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from concurrent.futures import wait
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, contextmanager
-from functools import wraps
+from functools import partial, wraps
 from types import TracebackType
 from typing import Any, Concatenate, Final, Generic, ParamSpec, TypeVar
 
 from metadata.host import client, opening
 from metadata.host import store as on_trio
-from metadata.host.leases import Lease
-from metadata.host.threads import EventReader, HeldBlock, Opener, StoreThread
+from metadata.host.locks import Leadership
+from metadata.host.threads import EventReader, HeldBlock, Opener, StoreThread, Work
+from metadata.host.views import View
 from metadata.store.arguments import wait_s, wrong_type
 from metadata.store.errors import LeaseLost
 from metadata.store.values import Event, Key
@@ -63,6 +64,8 @@ class Held(Generic[T]):
     """
 
     it: T
+    proclaim: Callable[[Key], None]
+    """Of a leadership: as `Leadership.proclaim`."""
 
     def __init__(self) -> None:
         self._lost = False
@@ -75,8 +78,7 @@ class Held(Generic[T]):
         This also checks the clock: after a pause of the process, this thread may run first.
         """
         it: Any = self.it
-        lease: Lease = getattr(it, "lease", it)
-        return not self._lost and lease.proven_s > 0
+        return not self._lost and bool(it.is_held)
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self.it, name)
@@ -88,8 +90,10 @@ class Held(Generic[T]):
         """Raise LeaseLost once others may hold it."""
         if self._failure is not None:
             raise LeaseLost(f"others may hold the lock now: {self._failure}") from self._failure
-        if not self.is_held:
-            raise LeaseLost("the lease was not kept alive in time: others may hold the lock now")
+        it: Any = self.it
+        it.check()
+        if self._lost:
+            raise LeaseLost("others may hold the lock now")
 
     def lose(self, failure: Exception | None = None) -> None:
         """Mark it as lost: others may hold it. `failure` is what has ended the store, if any."""
@@ -97,12 +101,23 @@ class Held(Generic[T]):
         self._lost = True
 
 
+def _result(thread: StoreThread, work: Work[T]) -> T:
+    try:
+        return work.result()
+    finally:
+        thread.abandon(work)
+
+
+def _proclaim(thread: StoreThread, leadership: Leadership, value: Key) -> None:
+    _result(thread, thread.start(partial(leadership.proclaim, value)))
+
+
 def _call(
     method: Callable[Concatenate[on_trio.Store, P], Awaitable[T]],
 ) -> Callable[Concatenate[Store, P], T]:
     @wraps(method)
     def call(self: Store, /, *arguments: P.args, **options: P.kwargs) -> T:
-        return self.thread.call(method, *arguments, **options).result()
+        return _result(self.thread, self.thread.call(method, *arguments, **options))
 
     return call
 
@@ -116,7 +131,7 @@ def _left(holding: HeldBlock) -> Iterator[None]:
         holding.leave()
         raise
     except BaseException:
-        holding.leave().result()
+        holding.leave().exception()  # As on trio, the program's own exception goes first.
         raise
     holding.leave().result()
 
@@ -131,6 +146,8 @@ def _block(
         holding = HeldBlock(self.thread, wanted, lambda: held.lose(self.thread.failure))
         with _left(holding):
             held.it = holding.entered.result()
+            if isinstance(held.it, Leadership):
+                held.proclaim = partial(_proclaim, self.thread, held.it)
             yield held
 
     return wraps(method)(block)
@@ -205,6 +222,13 @@ class Store:
     lease = _block(on_trio.Store.lease)
     lock = _block(on_trio.Store.lock)
     elect = _block(on_trio.Store.elect)
+
+    @contextmanager
+    def view(self, prefix: Key, **options: Any) -> Iterator[View]:
+        """A local copy of the keys with a prefix; see `metadata.Store.view`."""
+        holding = HeldBlock(self.thread, self.thread.store.view(prefix, **options), lambda: None)
+        with _left(holding):
+            yield holding.entered.result()
 
     @contextmanager
     def watch(

@@ -104,7 +104,7 @@ class Lock(locking.Lock):
             return False
         with translated():
             try:
-                return self._store.delete(block.held.key) == 1
+                return block.held.is_held and self._store.delete(block.held.key) == 1
             finally:
                 block.leave()
 
@@ -119,11 +119,19 @@ class Lock(locking.Lock):
         """Whether this process holds the lock, without asking the store."""
         return self._has is not None and self._has.held.is_held
 
+    @property
+    def token(self) -> int | None:
+        """The fencing token, from `acquire` to `release`. Other drivers do not have it."""
+        block = self._has
+        return None if block is None else int(block.held.token)
+
     def is_still_owner(self) -> bool:
         """Whether this process still holds the lock, confirmed by the store."""
         block = self._has
+        if block is None or not block.held.is_held:
+            return False
         with translated():
-            return block is not None and self._store.get(block.held.key) is not None
+            return self._store.get(block.held.key) is not None and block.held.is_held
 
 
 class Driver(coordination.CoordinationDriverCachedRunWatchers):
@@ -342,8 +350,9 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
         block = self._leads.pop(group_id, None)
         if block is None:
             return False
+        was_leader = block.held.is_held
         block.leave()
-        return True
+        return was_leader
 
     def get_leader(self, group_id: bytes) -> CoordinatorResult[Any]:
         """The name of a group's leader; None if there is none."""

@@ -7,8 +7,9 @@ unanswered requests: writes with the same session and number, watches from the l
 from __future__ import annotations
 
 import socket
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
-from contextlib import asynccontextmanager, suppress
+from collections import Counter
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager, suppress
 from typing import Any, Final
 
 import trio
@@ -16,11 +17,12 @@ import trio
 from metadata.host.auth import checked_name, password_bytes
 from metadata.host.background import background
 from metadata.host.calls import Call, Calls
-from metadata.host.client_connections import Connections, dial
+from metadata.host.client_connections import Connections
+from metadata.host.dialling import Dialling
 from metadata.host.events import Events
 from metadata.host.protection import Protection
 from metadata.host.store import Store
-from metadata.rpc import INVALID_REQUEST, UNSUPPORTED, Answer, Rpc
+from metadata.rpc import INVALID_REQUEST, OPEN_CALLS_MAX, UNSUPPORTED, Answer, Rpc
 from metadata.store import errors
 from metadata.store.arguments import checked_timeout, text
 from metadata.store.auth.client import ClientLogin
@@ -37,7 +39,6 @@ from metadata.store.values import MemberStatus, Status
 from metadata.store.watchers import Changes
 from raftlog.addresses import join, split
 from raftlog.backoff import Backoff
-from raftlog.errors import PeerFault
 from raftlog.host.connecting import Patience
 from raftlog.host.reactor import TrioReactor
 from raftlog.types import ReplicaId
@@ -49,6 +50,8 @@ REPLY_US: Final = WAIT_US + 1_000_000
 LOOK_S: Final = 1.0
 SILENT_S: Final = 2.0
 """A member that does not answer for this long is replaced by another one."""
+SHORT_LEASE_S: Final = 10
+"""While a shorter lease is kept alive, both times shrink with it."""
 SILENT_FACTOR_MAX: Final = 32
 """On a slow link, the answer may be behind a large request or response, which leaving repeats."""
 PARTS_MAX: Final = 8
@@ -121,6 +124,8 @@ class RemoteStore(Store):
         """What the member that was reached last has said. A broker names its cluster."""
         self._waiting: list[Callable[[], None]] = []
         self._watches = 0
+        self._ttls = Counter[int]()
+        """The number of leases that are kept alive, by their time-to-live."""
         self._saving = 0
         """Stale snapshots that are being read: the member needs no leader for them."""
         self._parts = trio.Semaphore(PARTS_MAX)
@@ -136,39 +141,37 @@ class RemoteStore(Store):
         self.nursery = nursery
         patience, backoff, lost = Patience(), Backoff(RETRY_S, RETRY_MAX_S), False
         while True:
-            problems, took_s = [], []
-            for each in self._addresses:
-                self._connections.connector.look_up(*each)
-            for host, port in self._addresses:
-                began = trio.current_time()
-                problems.append(await self._connect(host, port, patience))
-                took_s.append(trio.current_time() - began)
-            if all(problems):
-                patience.failed(min(took_s))
-                self.problem = ", ".join(problems)
-                if not lost:
-                    self.on_unreachable()
-                lost = True
-            else:
-                backoff.reset()
-                lost = False
-            await trio.sleep(backoff.next())
+            with Dialling(self._connections, self._addresses, patience.factor) as dialling:
+                if reached := await dialling.first():
+                    address, sock, hello = reached
+                    patience.succeeded()
+                    backoff.reset()
+                    lost = False
+                    self.cluster_id = hello.get("cluster")
+                    self._addresses.sort(key=address.__eq__)  # Next time it is tried last.
+                    await self._use(sock, join(*address))
+                else:
+                    patience.failed(dialling.quickest_failure_s)
+                    self.problem = dialling.problem
+                    if not lost:
+                        self.on_unreachable()
+                    lost = True
+            await trio.sleep(min(backoff.next(), RETRY_MAX_S * self._haste()))
 
-    async def _connect(self, host: str, port: int, patience: Patience) -> str:
-        """Connect, and return when the connection ends: the reason why there was none, or ""."""
-        address, connections = join(host, port), self._connections
+    @contextmanager
+    def _keeping(self, ttl: int) -> Iterator[None]:
+        self._ttls[ttl] += 1
         try:
-            sock, hello = await dial(
-                connections.connector, host, port, connections.protection, patience.factor
-            )
-        except PeerFault as error:
-            return str(error)
-        patience.succeeded()
-        self.cluster_id = hello.get("cluster")
-        with sock:
-            self.problem = f"{address} is connected: is a majority of the members running?"
-            await self._use(sock, address)
-        return ""
+            yield
+        finally:
+            self._ttls -= Counter([ttl])
+
+    def _haste(self) -> float:
+        """A factor for waits, so that another member is reached before a lease is lost."""
+        return min([SHORT_LEASE_S, *self._ttls]) / SHORT_LEASE_S
+
+    def _has_room_for_watch(self) -> bool:
+        return len(self._rpc) < OPEN_CALLS_MAX // 2
 
     async def _use(self, sock: socket.socket, address: str) -> None:
         async def run() -> None:
@@ -176,11 +179,12 @@ class RemoteStore(Store):
             self.problem = f"{address} ended the connection"
             nursery.cancel_scope.cancel()
 
+        self.problem = f"{address} is connected: is a majority of the members running?"
         async with trio.open_nursery() as nursery:
             nursery.start_soon(run)
             reason = ""
             while not reason:
-                await trio.sleep(LOOK_S)
+                await trio.sleep(LOOK_S * self._haste())
                 reason = await self._why_leave()
             self.problem = f"{address} {reason}"
             nursery.cancel_scope.cancel()
@@ -197,7 +201,8 @@ class RemoteStore(Store):
         call = Call()
         self._send("status", None, call)  # which does not wait for a login
         limit_s = SILENT_S * self._silence.factor
-        with trio.move_on_after(limit_s) as scope, suppress(StoreError):
+        haste = self._haste() if len(self._addresses) > 1 else 1
+        with trio.move_on_after(limit_s * haste) as scope, suppress(StoreError):
             answer = await self.answer(call)
             self._silence.succeeded()
             if answer.error is not None:
@@ -374,7 +379,7 @@ class RemoteStore(Store):
         watch = _Watch(self, self._watches, key, end)
         try:
             await watch.begin(after)
-            yield Events(watch.fetch, after)
+            yield Events(watch.fetch, after, watch.request_progress)
         finally:
             self.call("unwatch", watch.number, lambda answer: None)
 
@@ -400,6 +405,10 @@ class _Watch:
         await self._store.ask("watch", [self.number, *self._range, after])
         self._connection, self._asked = self._store.connection, None
 
+    def request_progress(self) -> None:
+        """Members of earlier releases refuse this, and answer at the end of the poll."""
+        self._store.call("progress", self.number, lambda answer: None)
+
     async def fetch(self) -> tuple[int, list[Changes]]:
         while True:
             try:
@@ -407,6 +416,7 @@ class _Watch:
                     await self.begin(self._seen)
                 seen, found, more = await self._changes()
             except Unavailable:
+                await trio.sleep(RETRY_S)
                 continue  # there may be another member by now
             self._parts += [Changes(revision, changes) for revision, changes in found]
             if not more:

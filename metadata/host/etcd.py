@@ -19,6 +19,7 @@ from metadata.etcd.services.backend import Backend
 from metadata.etcd.services.health import probes_of
 from metadata.etcd.services.pages import pages_of
 from metadata.etcd.services.table import methods_of
+from metadata.etcd.services.watches import WatchService
 from metadata.host.auth import hash_in_threads
 from metadata.host.client_connections import (
     ALL_PENDING_BYTES_MAX,
@@ -92,14 +93,16 @@ class Api(NamedTuple):
     routes: Mapping[str, Method]
     pages: Mapping[str, Callable[[], Page]]
     probes: Mapping[str, Probe]
+    watches: WatchService | None = None
 
 
 def api_of(member: Member, cluster_id: str, url: str) -> Api:
     """The API of one member, which its clients reach at `url`."""
     monitoring = monitoring_of(member, cluster_id)
-    methods = methods_of(member.backend, ClientUrls(member, url))
+    watches = WatchService(member.backend)
+    methods = methods_of(member.backend, ClientUrls(member, url), watches)
     paths = {method.path: method for method in methods}
-    return monitoring._replace(paths=paths, routes=routes_of(methods))
+    return monitoring._replace(paths=paths, routes=routes_of(methods), watches=watches)
 
 
 def monitoring_of(member: Member, cluster_id: str) -> Api:
@@ -221,6 +224,7 @@ class EtcdPort:
         self._tls = tls
         self._clients: dict[_Client, None] = {}
         self._boundary = member.boundary
+        self._call_soon: Callable[[Callable[[], None]], object] = member.reactor.call_soon
         self._memory_check = Duty(member.reactor, "store memory check", self._check_memory)
 
     def _check_memory(self) -> None:
@@ -232,7 +236,29 @@ class EtcdPort:
     async def serve(self, listener: socket.socket, connections_max: int) -> NoReturn:
         """Serve clients until cancelled."""
         self._memory_check.run()
-        await serve_connections(listener, self._meet, connections_max, self._complaints)
+        serving = trio.CancelScope(shield=True)
+
+        async def serve() -> None:
+            with serving:
+                await serve_connections(listener, self._meet, connections_max, self._complaints)
+
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(serve)
+            try:
+                await trio.sleep_forever()
+            finally:
+                serving.cancel()  # The connections end after the next line.
+                self._send_last_responses()
+        raise AssertionError("only a cancellation ends this")
+
+    def _send_last_responses(self) -> None:
+        """The reactor may have ended already, so the output is flushed here."""
+        flushes: list[Callable[[], None]] = []
+        self._call_soon = flushes.append
+        if self._api.watches is not None:
+            self._api.watches.before_stop()
+        for flush in flushes.copy():
+            flush()
 
     async def _meet(self, sock: socket.socket) -> None:
         try:
@@ -280,7 +306,7 @@ class EtcdPort:
         )
 
     def _soon(self, client: _Client, callback: Callable[[], None]) -> None:
-        self._reactor.call_soon(partial(self._attempt, client, callback))
+        self._call_soon(partial(self._attempt, client, callback))
 
     def _attempt(self, client: _Client, callback: Callable[[], None]) -> None:
         try:

@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable
 
+import trio
+
+from metadata.store.errors import Closed
 from metadata.store.state.rows import KEY, VALUE, VERSION
 from metadata.store.values import Event, KeyValue
 from metadata.store.watchers import Changes
@@ -16,7 +19,13 @@ Fetch = Callable[[], Awaitable[tuple[int, Iterable[Changes]]]]
 class Events:
     """Yields every event once, in the order of revisions. Created by `Store.watch`."""
 
-    def __init__(self, fetch: Fetch, after: int) -> None:
+    def __init__(
+        self, fetch: Fetch, after: int, request_progress: Callable[[], object] = lambda: None
+    ) -> None:
+        """`request_progress` makes `fetch` return soon, even without changes."""
+        self._request_progress = request_progress
+        self._waiting = trio.CancelScope()
+        self._has_ended = False
         self._fetch = fetch
         self._coming: deque[Event] = deque()
         self._seen = after
@@ -27,14 +36,21 @@ class Events:
         return self
 
     async def __anext__(self) -> Event:
-        if self._coming:
+        if self._coming and not self._has_ended:
             self.revision = self._coming[0].revision - 1
-        while not self._coming:
+        while not (self._coming or self._has_ended):
             self.revision = self._seen
-            self._seen, found = await self._fetch()
-            for changes in found:
-                self._coming += _events(changes)
+            with trio.CancelScope() as self._waiting:
+                self._seen, found = await self._fetch()
+                for changes in found:
+                    self._coming += _events(changes)
+        if self._has_ended:
+            raise Closed("the block of this watch has ended")
         return self._coming.popleft()
+
+    def _end(self) -> None:
+        self._has_ended = True
+        self._waiting.cancel()
 
 
 def _events(changes: Changes) -> list[Event]:

@@ -8,7 +8,8 @@ differ by less than DRIFT.
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import AbstractContextManager, asynccontextmanager
+from math import inf
 from random import SystemRandom
 from typing import Any, Final, Protocol
 
@@ -18,8 +19,11 @@ from metadata.store.errors import LeaseLost, LeaseNotFound, StoreError
 from metadata.store.operations import Grant, Operation, Revoke
 
 DRIFT: Final = 0.01
-KEEP_ALIVES: Final = 3
-"""Keep-alives per time-to-live, so that one may be lost."""
+NOTICE_S: Final = 0.1
+"""A lease counts as lost this much earlier, because the holder may run in another thread."""
+KEEP_ALIVES: Final = 4
+"""Keep-alives per time-to-live. The rest of the time is for an election."""
+RETRY_S: Final = 0.1
 REVOKE_S: Final = 1.0
 _random = SystemRandom()
 
@@ -31,6 +35,7 @@ class LeaseStore(Protocol):
 
     async def _write(self, operation: Operation) -> tuple[int, Any]: ...
     async def keep_alive(self, lease: int) -> float: ...
+    def _keeping(self, ttl: int) -> AbstractContextManager[object]: ...
 
 
 def new_id() -> int:
@@ -41,7 +46,7 @@ def new_id() -> int:
 class Lease:
     """A lease, to which keys can be attached: `put(key, value, lease=lease)`."""
 
-    __slots__ = ("id", "ttl", "_clock", "_scope")
+    __slots__ = ("id", "ttl", "_clock", "_scope", "_until", "_loss")
 
     def __init__(self, ttl: int, scope: trio.CancelScope) -> None:
         self.id = new_id()
@@ -49,6 +54,8 @@ class Lease:
         """Time-to-live in seconds."""
         self._scope = scope
         self._clock = trio.lowlevel.current_clock()
+        self._until = inf
+        self._loss = f"lease {self.id} of {ttl} s was not kept alive in time, and may be over"
 
     def __int__(self) -> int:
         return self.id
@@ -56,11 +63,30 @@ class Lease:
     @property
     def proven_s(self) -> float:
         """The remaining time for which the lease is certainly valid. Thread-safe."""
-        return max(0.0, self._scope.deadline - self._clock.current_time())
+        return max(0.0, self._until - self._clock.current_time())
+
+    @property
+    def is_held(self) -> bool:
+        """Whether it is still valid, by the clock of this moment. Once false, it stays so."""
+        return self.proven_s > 0
+
+    def check(self) -> None:
+        """Raise LeaseLost unless it `is_held`."""
+        if not self.is_held:
+            raise LeaseLost(self._loss)
 
     def prove(self, since: float) -> None:
         """Record that the members granted or renewed it after the time `since`."""
-        self._scope.deadline = since + self.ttl * (1 - DRIFT)
+        if self.is_held:
+            self._until = self._scope.deadline = since + self.ttl * (1 - DRIFT) - NOTICE_S
+
+    def _end(self, reason: str) -> None:
+        if self.is_held:
+            self._loss, self._until = reason, -inf
+
+    def _lose(self, reason: str) -> None:
+        self._end(reason)
+        self._scope.cancel()
 
 
 @asynccontextmanager
@@ -71,29 +97,45 @@ async def keep(store: LeaseStore, ttl: int) -> AsyncIterator[Lease]:
         await store._write(Grant(lease.id, ttl))
         lease.prove(since)
         keeper = trio.CancelScope()
-        store.nursery.start_soon(_keep_alive, store, lease, keeper)
+        store.nursery.start_soon(_keep_alive, store, lease, since, keeper)
         try:
             yield lease
+            lease.check()  # A block that did not await has not been cancelled.
         finally:
+            lease._end(f"the block of lease {lease.id} has ended")
             keeper.cancel()
             await _revoke(store, lease)
     if scope.cancelled_caught:
-        raise LeaseLost(f"lease {lease.id} of {ttl} s was not kept alive in time, and may be over")
+        raise LeaseLost(lease._loss)
 
 
-async def _keep_alive(store: LeaseStore, lease: Lease, keeper: trio.CancelScope) -> None:
-    with keeper:
-        while True:
-            await trio.sleep(lease.ttl / KEEP_ALIVES)
-            since = trio.current_time()
-            try:
-                await store.keep_alive(lease.id)
-            except LeaseNotFound:
-                lease.prove(float("-inf"))
-                return
-            except StoreError:
-                continue  # a later one may succeed before the scope's deadline
-            lease.prove(since)
+async def _keep_alive(
+    store: LeaseStore, lease: Lease, since: float, keeper: trio.CancelScope
+) -> None:
+    try:
+        with keeper, store._keeping(lease.ttl):
+            while True:
+                await trio.sleep_until(since + lease.ttl / KEEP_ALIVES)
+                if not lease.is_held:
+                    return
+                since = await _renew(store, lease) or since
+    finally:
+        lease._end("the store has ended, so its leases are not kept alive")
+
+
+async def _renew(store: LeaseStore, lease: Lease) -> float | None:
+    """One attempt. Returns the time from which the lease now counts, or None."""
+    since = trio.current_time()
+    try:
+        await store.keep_alive(lease.id)
+    except LeaseNotFound:
+        lease._lose(f"lease {lease.id} was revoked, or has expired")
+        return None
+    except StoreError:
+        await trio.sleep(RETRY_S)
+        return None
+    lease.prove(since)
+    return since
 
 
 async def _revoke(store: LeaseStore, lease: Lease) -> None:

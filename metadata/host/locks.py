@@ -3,7 +3,7 @@
 A key exists as long as its owner's lease. Each waiter watches the key before its own for deletion,
 from the revision in which it was read, so that no deletion is missed. The creation revision of a
 key is the fencing token, which rises with every holder. Keys have the same names as in etcd's
-locks.
+locks. The holder watches its own key, which others can delete.
 """
 
 from __future__ import annotations
@@ -11,26 +11,34 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from math import inf
-from typing import Any, Protocol
+from typing import Any, Final, Protocol
 
 import trio
 
 from metadata.host.events import Events
 from metadata.host.leases import Lease, LeaseStore, keep
-from metadata.store.errors import Compacted, InvalidRequest, LeaseLost, Locked
+from metadata.store.errors import Compacted, InvalidRequest, LeaseLost, Locked, StoreError
 from metadata.store.locks import before, key_of
 from metadata.store.operations import EQUAL, Compare, Put, Range
 from metadata.store.state.rows import CREATED, KEY, LEASE
 from metadata.store.values import Key, KeyValue, TxnResult, as_bytes
 
+LOOK_S: Final = 1.0
+"""A holder that cannot watch its key reads it this often."""
 
-class LockStore(LeaseStore, Protocol):
+
+class Transactions(Protocol):
+    """What a leader needs of a store, on trio or on asyncio."""
+
+    async def txn(self, when: Sequence[Compare], then: Sequence[Put]) -> TxnResult: ...
+
+
+class LockStore(LeaseStore, Transactions, Protocol):
     """What a lock needs of a `Store`."""
 
+    def _has_room_for_watch(self) -> bool: ...
     async def _read(self, wanted: Range, max_age_ms: int | None) -> tuple[int, list[Any]]: ...
-    async def get(self, key: bytes) -> KeyValue | None: ...
     async def leader(self, name: str) -> KeyValue | None: ...
-    async def txn(self, when: Sequence[Compare], then: Sequence[Put]) -> TxnResult: ...
     def watch(self, key: bytes, *, after: int) -> AbstractAsyncContextManager[Events]: ...
 
 
@@ -47,18 +55,28 @@ class Held:
         """The fencing token, higher than those of all earlier holders. Pass it to the protected
         resource, which should refuse lower ones."""
 
+    @property
+    def is_held(self) -> bool:
+        """Whether it is still held, by the clock of this moment. Once false, it stays so."""
+        return self.lease.is_held
+
+    def check(self) -> None:
+        """Raise LeaseLost once others may hold it."""
+        self.lease.check()
+
 
 class Leadership(Held):
     """An election that was won."""
 
     __slots__ = ("_store",)
 
-    def __init__(self, store: LockStore, held: Held) -> None:
+    def __init__(self, store: Transactions, held: Held) -> None:
         super().__init__(held.name, held.key, held.lease, held.token)
         self._store = store
 
     async def proclaim(self, value: Key) -> None:
         """Change the leader's value. LeaseLost if this process is no longer the leader."""
+        self.check()
         mine = Compare(self.key, None, CREATED, EQUAL, self.token)
         put = Put(self.key, as_bytes(value), self.lease.id)
         if not (await self._store.txn([mine], [put])).succeeded:
@@ -91,9 +109,39 @@ async def _held(
         token, _ = await store._write(Put(key, value, lease.id))
         if not await _turn(store, name.encode(), token, until):
             raise Locked(f"somebody else held {name!r} during the wait of {wait:g} s")
-        if await store.get(key) is None:
+        held = Held(name, key, lease, token)
+        revision = await _exists_in(store, held)
+        if revision is None:
             raise LeaseLost(f"the key of {name!r} was deleted during the wait")
-        yield Held(name, key, lease, token)
+        watching = trio.CancelScope()
+        store.nursery.start_soon(_watch_key, store, held, revision, watching)
+        try:
+            yield held
+        finally:
+            watching.cancel()
+
+
+async def _exists_in(store: LockStore, held: Held) -> int | None:
+    """The store's revision, if it still has the holder's key."""
+    revision, (found, _, _) = await store._read(Range(held.key), 0)
+    return revision if found and found[0][CREATED] == held.token else None
+
+
+async def _watch_key(
+    store: LockStore, held: Held, revision: int | None, watching: trio.CancelScope
+) -> None:
+    with watching:
+        while revision is not None:
+            try:
+                if store._has_room_for_watch():
+                    await _deletion(store, held.key, revision)
+                    break
+                await trio.sleep(LOOK_S)
+            except StoreError as error:
+                await trio.sleep(0 if isinstance(error, Compacted) else LOOK_S)
+            with suppress(StoreError):
+                revision = await _exists_in(store, held)
+        held.lease._lose(f"the key of {held.name!r} was deleted: others may hold the lock now")
 
 
 async def _turn(store: LockStore, name: bytes, token: int, until: float) -> bool:

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
+from functools import partial
 from types import ModuleType
-from typing import Any
+from typing import Any, Final
 
 import trio
 
@@ -28,6 +29,8 @@ from raftlog.errors import CannotSave, Misconfigured
 from raftlog.host import RaftHost
 from raftlog.host.reactor import Wake
 from raftlog.seams import Reactor
+
+RETRY_S: Final = 0.05
 
 
 def _etcd(what: str) -> ModuleType:
@@ -163,30 +166,35 @@ class LocalStore(Store):
         return self.member.machine.rights.describe(MEMBER, what, name)
 
     async def _leases(self, after: int) -> list[list[int]]:
-        call = Call()
-        self.member.lessor.leases(after, call)
-        if not await self._calls.wait(call) or call.value is None:
-            raise Unavailable(self._late("the leases were not listed"))
-        found: list[list[int]] = call.value
-        return found
+        ask = partial(self.member.lessor.leases, after)
+        return list(await self._ask_leader(ask, "the leases were not listed"))
 
     async def _keep_alive(self, lease: int) -> int:
-        call = Call()
-        self.member.lessor.keep_alive(lease, call)
-        if not await self._calls.wait(call) or call.value is None:
-            raise Unavailable(self._late(f"lease {lease} was not kept alive"))
-        left_ms: int = call.value
-        return left_ms
+        ask = partial(self.member.lessor.keep_alive, lease)
+        return int(await self._ask_leader(ask, f"lease {lease} was not kept alive"))
+
+    async def _ask_leader(self, ask: Callable[[Call], None], failure: str) -> Any:
+        """Repeat a request to the lessor through an election, as a client does."""
+        with trio.move_on_after(self._timeout_s):
+            while True:
+                self._calls.check_open()
+                ask(call := Call())
+                if await self._calls.wait(call) and call.value is not None:
+                    return call.value
+                await trio.sleep(RETRY_S)
+        raise Unavailable(self._late(failure))
 
     @asynccontextmanager
     async def _watch(
         self, key: bytes, end: bytes | None, after: int | None
     ) -> AsyncIterator[Events]:
+        self._calls.check_open()
         if after is None:
             await self._current()
             after = self.member.machine.keys.revision
         woken = Wake()
         watcher = self.member.watchers.add(key, end, after, woken.set)
+        self.member.watchers.report_progress(watcher)
 
         async def fetch() -> tuple[int, list[Changes]]:
             await woken.wait()
@@ -194,6 +202,6 @@ class LocalStore(Store):
             return watcher.seen, found
 
         try:
-            yield Events(fetch, after)
+            yield Events(fetch, after, woken.set)
         finally:
             self.member.watchers.remove(watcher)

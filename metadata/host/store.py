@@ -5,7 +5,12 @@ from __future__ import annotations
 import os
 from abc import abstractmethod
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from contextlib import (
+    AbstractAsyncContextManager,
+    AbstractContextManager,
+    asynccontextmanager,
+    nullcontext,
+)
 from pathlib import Path
 from typing import Any, Final
 
@@ -17,6 +22,7 @@ from metadata.host.events import Events
 from metadata.host.leases import Lease, keep, new_id
 from metadata.host.locks import Held, Leadership, elect, lock
 from metadata.host.snapshots import save_parts
+from metadata.host.views import View, view_of
 from metadata.store import arguments
 from metadata.store.errors import (
     Closed,
@@ -52,6 +58,7 @@ from metadata.store.tls import Tls
 from metadata.store.values import (
     Key,
     KeyValue,
+    KeyValues,
     LeaseStatus,
     MemberStatus,
     Saved,
@@ -103,7 +110,7 @@ class Store(AuthMethods):
         revision: int = 0,
         keys_only: bool = False,
         max_age: float = 0,
-    ) -> list[KeyValue]:
+    ) -> KeyValues:
         """Read keys in order: those with a prefix, from `start` to before `end`, or all; see
         `get`."""
         wanted = Range(
@@ -112,8 +119,10 @@ class Store(AuthMethods):
             revision=_unless_none("revision", revision),
             keys_only=_flag_unless_none("keys_only", keys_only),
         )
-        _, (found, _, _) = await self._read(wanted, _in_ms(max_age))
-        return key_values(found)
+        current, (rows, _, _) = await self._read(wanted, _in_ms(max_age))
+        found = KeyValues(map(KeyValue._make, rows))
+        found.revision = wanted.revision or current
+        return found
 
     async def count(self, *, prefix: Key | None = None, revision: int = 0) -> int:
         """The number of keys with this prefix; without one, of all keys."""
@@ -188,7 +197,20 @@ class Store(AuthMethods):
         low, high = _readable(*span(key, prefix, start, end))
         after = None if after is None else arguments.whole("after", after)
         async with self._watch(low, high, after) as events:
-            yield events
+            try:
+                yield events
+            finally:
+                events._end()
+
+    def view(self, prefix: Key, *, max_age: float = 5) -> AbstractAsyncContextManager[View]:
+        """A local copy of the keys with a prefix, which is kept current while the block runs.
+
+        It outlasts outages and compactions, and `is_stale` while it may lack a write that is older
+        than `max_age` seconds.
+        """
+        if (seconds := arguments.number("max_age", max_age)) <= 0:
+            raise InvalidRequest(f"max_age is a number of seconds above 0, not {seconds}")
+        return view_of(self, Range(*_readable(*span(None, as_bytes(prefix), None, None))), seconds)
 
     # --- leases, locks and elections
 
@@ -203,7 +225,8 @@ class Store(AuthMethods):
     def lock(
         self, name: str, *, ttl: int = 10, wait: float | None = None
     ) -> AbstractAsyncContextManager[Held]:
-        """Acquire a lock, and hold it while the block runs. It can be lost like a `lease`.
+        """Acquire a lock, and hold it while the block runs. It can be lost like a `lease`, and by
+        the deletion of its key.
 
         It uses keys below `name`/, so the name must not be a prefix of other keys.
 
@@ -356,6 +379,14 @@ class Store(AuthMethods):
         if maybe:
             raise OutcomeUnknown(self._late("the write was sent, and may still be applied"))
         raise Unavailable(self._late("nothing was written"))
+
+    def _keeping(self, ttl: int) -> AbstractContextManager[object]:
+        """For the time in which a lease is kept alive."""
+        return nullcontext()
+
+    def _has_room_for_watch(self) -> bool:
+        """Whether one more watch would leave enough room for other requests."""
+        return True
 
     def end(self) -> None:
         """End all calls: the `async with` block has ended."""

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from copy import copy
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
 import trio
 
@@ -24,6 +24,16 @@ from metadata.store.values import Event
 T = TypeVar("T")
 P = ParamSpec("P")
 Opener = Callable[[], AbstractAsyncContextManager[Store]]
+LEAVE_S: Final = 1.0
+"""A holder that has lost its lease gets so long to leave its block before the lease is revoked."""
+
+
+class Work(Future[T]):
+    """The result of a task in the store's loop, which `StoreThread.abandon` cancels."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.scope = trio.CancelScope()
 
 
 class StoreThread:
@@ -102,27 +112,30 @@ class StoreThread:
         method: Callable[Concatenate[Store, P], Awaitable[T]],
         *arguments: P.args,
         **options: P.kwargs,
-    ) -> Future[T]:
+    ) -> Work[T]:
         """Call a method of `Store` by its name."""
         own: Callable[P, Awaitable[T]] = getattr(self.store, method.__name__)
         return self.start(lambda: own(*arguments, **options))
 
     def start(
         self, work: Callable[[], Awaitable[T]], nursery: trio.Nursery | None = None
-    ) -> Future[T]:
+    ) -> Work[T]:
         """Run `work` in the store's loop, until the nursery or the store is closed.
 
         Raises Closed, and so does the future.
         """
         if self.forked:
             raise Closed("this process was forked from the one that opened the store: open it here")
-        future: Future[T] = Future()
+        future: Work[T] = Work()
 
         async def run() -> None:
             if not future.set_running_or_notify_cancel():
                 return
             try:
-                future.set_result(await work())
+                with future.scope:
+                    future.set_result(await work())
+                    return
+                raise Closed("this call was cancelled")
             except Exception as error:
                 future.set_exception(error)
             except BaseException:  # cancelled, perhaps as a group
@@ -140,6 +153,16 @@ class StoreThread:
         if not self.soon(begin):
             raise self.closed("the store was closed")
         return future
+
+    def abandon(self, work: Work[Any]) -> None:
+        """The caller no longer waits. As on trio, a write that was not sent yet never will be."""
+        if not work.done():
+            self.soon(work.scope.cancel)
+
+    @property
+    def is_ending(self) -> bool:
+        """Whether the store is being closed, or has failed."""
+        return bool(self._stopped or self.failure)
 
     def soon(self, callback: Callable[[], object]) -> bool:
         """Call `callback` in the store's loop; False when that has ended."""
@@ -191,7 +214,7 @@ class HeldBlock:
         self._scope = trio.CancelScope()
         self.nursery: trio.Nursery
         """For tasks that end with the block; it exists once the block is `entered`."""
-        self._left = False
+        self._left = trio.Event()
         self._ended = thread.start(self._hold)
         self._ended.add_done_callback(self._not_entered)
 
@@ -201,14 +224,21 @@ class HeldBlock:
                 async with self._block as held, trio.open_nursery() as self.nursery:
                     self._scope = self.nursery.cancel_scope
                     self.entered.set_result(held)
-                    await trio.sleep_forever()
+                    await self._until_left()
         except Exception as error:
             if self.entered.done():
                 raise
             self.entered.set_exception(error)
+
+    async def _until_left(self) -> None:
+        """The holder is told first: the end of the block lets the next one in."""
+        try:
+            await trio.sleep_forever()
         finally:
-            if not self._left and self.entered.done() and self.entered.exception() is None:
+            if not self._left.is_set():
                 self._on_lost()
+                with trio.move_on_after(0 if self._thread.is_ending else LEAVE_S, shield=True):
+                    await self._left.wait()
 
     def _not_entered(self, ended: Future[None]) -> None:
         if not self.entered.done():
@@ -218,7 +248,7 @@ class HeldBlock:
         """End the block, also while it is being entered; the future has its exception."""
 
         def end() -> None:
-            self._left = True
+            self._left.set()
             self._scope.cancel()
 
         if self._thread.forked:  # the block goes on in the parent

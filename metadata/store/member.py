@@ -125,7 +125,7 @@ class Member:
         self.upgrades = Upgrades(reactor, rpc, replica, me, survey)
         self.writes = Writes(reactor, rpc, replica, me.node, self.upgrades)
         self.lessor = Lessor(reactor, rpc, replica, self.machine, self.writes, me)
-        self.watchers = Watchers(self.machine)
+        self.watchers = Watchers(self.machine, limits.history_revisions)
         self.session = Session(self.writes, reactor.random)
         self.membership = Membership(
             reactor, replica, self.machine, self.writes, me, founders, hears, fixed=bool(fixed)

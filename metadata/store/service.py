@@ -9,6 +9,7 @@
 - `part`: the number of such an answer -> its next part.
 - `watch`: [number, key, end, after] -> null; the same number again restarts that watch.
 - `changes`: a watch's number -> [revision, [[revision, changes], ...], whether more parts follow].
+- `progress`: its number -> null. Its poll is answered now, even without changes.
 - `unwatch`: its number -> null.
 - `keep_alive`: a lease -> its remaining milliseconds, or GONE.
 - `leases`: a lease -> those with higher ids, as from `Lessor.leases`.
@@ -85,7 +86,7 @@ STATUS_FIELDS_MIN: Final = 9
 NEEDS: Final = {
     **dict.fromkeys((INTRODUCE, IS_NEEDED, "login", "unwatch", "in_parts", "part"), Need.NOTHING),
     **dict.fromkeys(("members", "status", "write", "read", "watch", "changes"), Need.LOGIN),
-    **dict.fromkeys(("keep_alive", "leases", "describe_auth"), Need.LOGIN),
+    **dict.fromkeys(("keep_alive", "leases", "describe_auth", "progress"), Need.LOGIN),
 }
 """What operations need while authentication is enabled. All others need the role root."""
 
@@ -143,6 +144,7 @@ class StoreService:
             ("read", _READ, self._read),
             ("watch", _WATCH, self._watch),
             ("changes", _NUMBER, self._changes),
+            ("progress", _NUMBER, self._progress),
             ("unwatch", _NUMBER, self._unwatch),
             ("keep_alive", LEASE_ID, self._keep_alive),
             ("leases", LEASE_ID, self._leases),
@@ -395,6 +397,7 @@ class StoreService:
                 self._reactor.call_soon(self._poll_answer(watch))
 
         watch.watcher = self._member.watchers.add(key, end, after, wake)
+        self._member.watchers.report_progress(watch.watcher)
         self._watches[sender.node, number] = watch
         on_answer(Answer())
 
@@ -435,6 +438,11 @@ class StoreService:
             watch.parts = None
         on_answer(Answer([watch.watcher.seen, part, more]))
 
+    def _progress(self, sender: ReplicaId, number: int, on_answer: OnAnswer) -> None:
+        if watch := self._watches.get((sender.node, number)):
+            watch.watcher.wake()
+        on_answer(Answer())
+
     def _unwatch(self, sender: ReplicaId, number: int, on_answer: OnAnswer) -> None:
         self._end_watch(sender, number)
         on_answer(Answer())
@@ -443,6 +451,9 @@ class StoreService:
         watch = self._watches.pop((sender.node, number), None)
         if watch is not None:
             self._member.watchers.remove(watch.watcher)
+            poll, watch.poll = watch.poll, None
+            if poll is not None:  # A client may only have so many calls pending.
+                poll(Answer(error=UNAVAILABLE, message="the watch has ended"))
 
     # --- leases
 

@@ -41,6 +41,13 @@ class KeyValue(NamedTuple):
     """Id of the key's lease; 0: none."""
 
 
+class KeyValues(list[KeyValue]):
+    """The keys of a range."""
+
+    revision: int = 0
+    """The revision in which they were read: watch `after` it for all later changes."""
+
+
 class Permission(NamedTuple):
     """A role's right on a range of keys."""
 

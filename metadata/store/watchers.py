@@ -3,12 +3,15 @@
 A watcher has a range and the next revision to read. Nothing is queued for it: it is woken, and
 reads the shared history of the keyspace. A watcher that falls behind the history gets an error with
 the revision from which it can continue.
+
+A client resumes a watch after the last revision that it was told. So quiet watchers are also woken
+to report their progress, well before that revision is compacted.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections import Counter
+from collections import Counter, OrderedDict
 from collections.abc import Callable, Iterable, Iterator
 from itertools import chain
 from typing import Final, NamedTuple
@@ -23,6 +26,9 @@ VERSIONS_AT_ONCE_MAX: Final = 1_000
 SCANNED_MAX: Final = 4_000
 """After more changes than this at once, all watchers are woken and look for themselves."""
 BYTES_AT_ONCE_MAX: Final = 1024 * 1024
+REPORTS: Final = 4
+"""Reports of progress within the length of the history."""
+REPORTS_AT_ONCE_MAX: Final = 1_000
 
 
 class Changes(NamedTuple):
@@ -36,7 +42,7 @@ class Changes(NamedTuple):
 class Watcher:
     """One watcher, created by `Watchers.add`."""
 
-    __slots__ = ("key", "end", "next", "wake", "_watchers")
+    __slots__ = ("key", "end", "next", "wake", "owes_progress", "_watchers")
 
     def __init__(
         self,
@@ -51,6 +57,8 @@ class Watcher:
         self.next = after + 1
         """The next revision to read."""
         self.wake = wake
+        self.owes_progress = False
+        """Set when it is woken to report its progress."""
         self._watchers = watchers
 
     def take(self) -> list[Changes]:
@@ -72,7 +80,10 @@ class Watcher:
 class Watchers:
     """All watchers of one member."""
 
-    def __init__(self, machine: StoreMachine) -> None:
+    def __init__(self, machine: StoreMachine, history_revisions: int = 10_000) -> None:
+        self._report_after = history_revisions // REPORTS
+        self._reported = OrderedDict[Watcher, int]()
+        """The revision at which each was last woken to report its progress, oldest first."""
         self._machine = machine
         self._told = machine.keys.revision
         """The revision up to which watchers have been woken."""
@@ -107,6 +118,10 @@ class Watchers:
             wake()
         return watcher
 
+    def report_progress(self, watcher: Watcher) -> None:
+        """From now on, also wake it when its client should be told what it has `seen`."""
+        self._reported[watcher] = self._told
+
     def remove(self, watcher: Watcher) -> None:
         """Remove a watcher. It may have been removed before."""
         groups = self._groups(watcher)
@@ -115,6 +130,7 @@ class Watchers:
             return
         self._woken.pop(watcher, None)
         self._stalled.pop(watcher, None)
+        self._reported.pop(watcher, None)
         del same[watcher]
         self._count -= 1
         if same:
@@ -154,6 +170,17 @@ class Watchers:
         self._told = keys.revision
         while self._stalled:
             self._stalled.popitem()[0].wake()
+        self._wake_for_progress(max(self._told - self._report_after, keys.compacted))
+
+    def _wake_for_progress(self, before: int) -> None:
+        for _ in range(min(len(self._reported), REPORTS_AT_ONCE_MAX)):
+            watcher = next(iter(self._reported))
+            if self._reported[watcher] >= before:
+                return
+            self._reported[watcher] = self._told
+            self._reported.move_to_end(watcher)
+            watcher.owes_progress = True
+            watcher.wake()
 
     def _wake(self, names: list[bytes], revision: int) -> None:
         for name in names:

@@ -21,10 +21,12 @@ from metadata.etcd.services.watches import WatchService
 from metadata.store.metrics.calls import CallCounters
 
 
-def methods_of(backend: Backend, urls: ClientUrls) -> list[Method]:
+def methods_of(
+    backend: Backend, urls: ClientUrls, watches: WatchService | None = None
+) -> list[Method]:
     """The methods as served by one member."""
     methods = [
-        *_key_methods(backend),
+        *_key_methods(backend, watches or WatchService(backend)),
         *_lease_methods(backend),
         *_lock_methods(backend),
         *_cluster_methods(backend, urls),
@@ -52,8 +54,8 @@ def _service(name: str, route: str) -> Callable[..., Method]:
     return method
 
 
-def _key_methods(backend: Backend) -> list[Method]:
-    keys, watches = KeyService(backend), WatchService(backend)
+def _key_methods(backend: Backend, watches: WatchService) -> list[Method]:
+    keys = KeyService(backend)
     kv, watch = _service("etcdserverpb.KV", "kv/"), _service("etcdserverpb.Watch", "watch")
     return [
         kv("Range", "range", "RangeRequest", keys.range),

@@ -48,13 +48,14 @@ class WatchService:
 
     def __init__(self, backend: Backend) -> None:
         self.backend = backend
+        self._streams: dict[Call, WatchStream] = {}
         self._leader_required: dict[Call, None] = {}
         backend.member.replica.watch_leadership(lambda state: self._leadership())
 
     def watch(self, call: Call, request: Any) -> None:
         """Start or cancel a watch, or ask for its progress."""
         if call.state is None:
-            call.state = WatchStream(self, call)
+            call.state = self._streams[call] = WatchStream(self, call)
             if call.requires_leader:
                 self._leader_required[call] = None
                 self._leadership()
@@ -63,6 +64,12 @@ class WatchService:
     def ended(self, call: Call) -> None:
         """Forget a stream."""
         self._leader_required.pop(call, None)
+        self._streams.pop(call, None)
+
+    def before_stop(self) -> None:
+        """This member stops serving, so its clients are about to resume their watches."""
+        for call, stream in list(self._streams.items()):
+            attempt(call, stream.keep_resumable)
 
     def _leadership(self) -> None:
         member = self.backend.member
@@ -79,12 +86,14 @@ class WatchService:
 class _Watch:
     """One watch of a stream."""
 
-    __slots__ = ("id", "request", "silent", "watcher")
+    __slots__ = ("id", "request", "silent", "told", "watcher")
 
     def __init__(self, id: int, request: Any) -> None:
         self.id = id
         self.request = request
         self.watcher: Watcher
+        self.told = 0
+        """The revision of its last change, or the one before its start."""
         self.silent = True
         """No changes were sent since the last notification of progress."""
 
@@ -152,8 +161,10 @@ class WatchStream:
             self._woken[watch] = None
             self._send_soon()
 
-        after = (request.start_revision or self._backend.keys.revision + 1) - 1
+        watch.told = after = (request.start_revision or self._backend.keys.revision + 1) - 1
         watch.watcher = self._member.watchers.add(key, end, after, wake)
+        if request.progress_notify:
+            self._member.watchers.report_progress(watch.watcher)
         self._watches[watch.id] = watch
         self._respond(watch.id, created=True)  # which may end the call
         if request.progress_notify and not self._notifies:
@@ -245,6 +256,7 @@ class WatchStream:
             self._forget(watch)
             self._respond(watch.id, canceled=True, compact_revision=error.revision)
             return
+        watch.told = found[-1].revision if found else watch.told
         lists = [each.changes for each in found if type(each.changes) is ChangeList]
         if sum([each.size for each in lists]) > whole_bytes(self._call):
             watch.silent = False
@@ -257,6 +269,9 @@ class WatchStream:
         if events := [event for event in made if event is not None]:
             watch.silent = False
             self._respond(watch.id, events=events)
+        elif watch.watcher.owes_progress and watch.watcher.seen >= watch.request.start_revision:
+            watch.watcher.owes_progress = False
+            self._respond(watch.id, revision=watch.watcher.seen)
 
     def _sent(self) -> None:
         held, self._held, self._sender = self._held, [], None
@@ -265,6 +280,15 @@ class WatchStream:
         self._send_soon()
 
     # --- progress
+
+    def keep_resumable(self) -> None:
+        """Tell watches their progress, even unasked, if they could soon not be resumed. Programs
+        may not expect a response without events, but their cancellation would be one too."""
+        keys, kept = self._backend.keys, self._member.limits.history_revisions
+        oldest = max(keys.compacted - 1, keys.revision - kept // 2)
+        for watch in list(self._watches.values()):
+            if watch.told < oldest <= watch.watcher.seen:
+                self._respond(watch.id, revision=watch.watcher.seen)
 
     def _notify_later(self) -> None:
         delay_us = PROGRESS_US + self._member.reactor.random.randrange(PROGRESS_US // 10)

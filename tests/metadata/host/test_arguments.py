@@ -125,7 +125,7 @@ def test_a_wrong_argument_is_refused_and_changes_nothing(stores: Any, name: str)
     member, _ = stores
     own = member.members()[0].address
     right = {
-        **dict.fromkeys(("key", "value", "name", "user", "role", "password"), "a"),
+        **dict.fromkeys(("key", "prefix", "value", "name", "user", "role", "password"), "a"),
         "address": 0 if name.startswith("serve") else own,
         "new_address": own,
         "lease": member.grant(60),

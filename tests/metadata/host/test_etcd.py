@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import socket
+from contextlib import closing
 from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
@@ -90,3 +91,16 @@ def test_the_list_of_members_has_the_name_or_the_given_url(tmp_path: Path, adver
         (member,) = json.load(connection.getresponse())["members"]
         connection.close()
     assert member["clientURLs"] == [url] == [advertise or f"http://{where}"]
+
+
+def test_a_member_that_stops_tells_quiet_watches_where_to_resume(tmp_path: Path) -> None:
+    limits = metadata.StoreLimits(history_revisions=10)
+    with metadata.blocking.open(tmp_path, _address(), limits=limits, sync=False) as store:
+        where = urlsplit(store.serve_etcd(0)).netloc
+        with closing(HTTPConnection(where, timeout=PATIENCE_S)) as http:
+            http.request("POST", "/v3/watch", json.dumps({"create_request": {"key": "YQ=="}}))
+            lines = http.getresponse()
+            assert next(lines)
+            last = max(store.put("other", "") for _ in range(30))
+            store.close()
+            assert json.loads(next(lines))["result"]["header"]["revision"] == str(last)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 import subprocess
 import sys
 import threading
@@ -173,3 +174,41 @@ async def test_holders_that_are_stopped_for_longer_than_their_leases_last(tmp_pa
                 stopped.add(await processes.stop_one())
             history.used = processes.used
     judge(history)
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_an_election_costs_a_healthy_member_no_lock(seed: int) -> None:
+    store = VirtualStore(seed)
+    leader = store.leader()
+    others = [number for number in store.members if number != leader]
+
+    async def main(nursery: trio.Nursery) -> None:
+        async def hold(name: str) -> None:
+            async with own.lock(name, ttl=3):
+                await trio.sleep_forever()
+
+        own = virtual.local(store, others[0], nursery)
+        for number in range(20):
+            nursery.start_soon(hold, f"job-{number}")
+            await trio.sleep(0.05)
+        store.service.network.partition([leader], others)
+        await trio.sleep(10)
+        assert await own.count() == 20
+
+    virtual.run(store, main)
+
+
+async def test_a_client_without_room_for_watches_reads_its_key(member: str, monkeypatch) -> None:
+    monkeypatch.setattr("metadata.host.client.OPEN_CALLS_MAX", 0)
+    monkeypatch.setattr("metadata.host.locks.LOOK_S", 0.01)
+    with trio.fail_after(60), pytest.raises(LeaseLost, match="deleted"):
+        async with connect(member) as store, store.lock("cron", ttl=600) as held:
+            await store.delete(held.key)
+            await trio.sleep_forever()
+
+
+async def test_a_silent_member_does_not_hold_up_a_client(member: str, monkeypatch) -> None:
+    monkeypatch.setattr("metadata.host.client_connections.HELLO_S", 600)
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        async with connect(f"127.0.0.1:{silent.getsockname()[1]}", member, timeout=60) as store:
+            assert await store.count() == 0

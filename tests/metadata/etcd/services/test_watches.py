@@ -15,6 +15,7 @@ from metadata.etcd.messages import (
     WatchProgressRequest,
 )
 from metadata.etcd.services import watches
+from metadata.store.member import StoreLimits
 from tests.metadata.etcd.services.client import EtcdClient, VirtualCall
 from tests.metadata.store.virtual import VirtualStore
 
@@ -186,3 +187,15 @@ def test_there_is_no_progress_before_the_start_of_a_watch(
         (0, start),
     }
     call.cancel()
+
+
+def test_a_quiet_watch_is_told_its_progress_before_that_is_compacted() -> None:
+    store = VirtualStore(3, StoreLimits(history_revisions=20))
+    store.leader()
+    client = EtcdClient(store)
+    quiet, unasked = watch(client, key=b"quiet", progress_notify=True), watch(client, key=b"quiet")
+    for _ in range(60):
+        client.ask("Put", member=2, key=b"other")
+        assert quiet.responses[-1].header.revision >= store.members[2].machine.keys.compacted
+    assert store.members[2].machine.keys.compacted > 20
+    assert len(quiet.responses) < 15 and len(unasked.responses) == 1

@@ -1,0 +1,77 @@
+"""Connects a client to the first member that responds.
+
+A member that is frozen or cut off does not refuse, and waiting for its time-out would cost the
+client its leases. So attempts overlap, as in Happy Eyeballs (RFC 8305).
+"""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Sequence
+from math import inf
+from typing import Any, Final
+
+import trio
+
+from metadata.host.client_connections import Connections, dial
+from raftlog.errors import PeerFault
+
+HEAD_START_S: Final = 0.25
+
+Address = tuple[str, int]
+Reached = tuple[Address, socket.socket, dict[str, Any]]
+"""A member, the connection to it, and the fields of its hello."""
+
+
+class Dialling:
+    """One attempt at each address, in their order. Its `with` statement closes the connection."""
+
+    def __init__(
+        self, connections: Connections, addresses: Sequence[Address], patience: int
+    ) -> None:
+        self._connections = connections
+        self._patience = patience
+        self._problems = dict.fromkeys(addresses, "")
+        self._reached: Reached | None = None
+        self.quickest_failure_s = inf
+
+    def __enter__(self) -> Dialling:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        if self._reached is not None:
+            self._reached[1].close()
+
+    @property
+    def problem(self) -> str:
+        """Why no member was reached."""
+        return ", ".join(self._problems.values())
+
+    async def first(self) -> Reached | None:
+        for address in self._problems:
+            self._connections.connector.look_up(*address)
+        async with trio.open_nursery() as nursery:
+            for address in self._problems:
+                with trio.move_on_after(HEAD_START_S) as head_start:
+                    nursery.start_soon(self._try, address, head_start, nursery.cancel_scope)
+                    await trio.sleep_forever()
+        return self._reached
+
+    async def _try(
+        self, address: Address, head_start: trio.CancelScope, attempts: trio.CancelScope
+    ) -> None:
+        connections, began = self._connections, trio.current_time()
+        try:
+            sock, hello = await dial(
+                connections.connector, *address, connections.protection, self._patience
+            )
+        except PeerFault as error:
+            self._problems[address] = str(error)
+            self.quickest_failure_s = min(self.quickest_failure_s, trio.current_time() - began)
+            head_start.cancel()
+            return
+        if self._reached is None:
+            self._reached = address, sock, hello
+            attempts.cancel()
+        else:
+            sock.close()

@@ -1,0 +1,175 @@
+"""A local copy of the keys with a prefix, which keeps itself current.
+
+A quiet watch looks the same as one at a member that is cut off. So the view regularly reads the
+store's revision, which a majority confirms. Once its watch has reached that revision, it has all
+writes that were acknowledged before the read began.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import AsyncIterator, ItemsView, Iterable, Iterator, Mapping, ValuesView
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from typing import Any, Final, NoReturn, Protocol
+
+import trio
+
+from metadata.host.events import Events
+from metadata.store.errors import Closed, Compacted, StoreError
+from metadata.store.operations import Range
+from metadata.store.state.rows import KEY, VALUE, VERSION, Row
+from metadata.store.values import Key, as_bytes
+from metadata.store.watchers import Changes
+
+CONFIRMATIONS: Final = 4
+"""Within the age at which a view is stale, so that an election does not make it so."""
+PAUSE_MIN_S: Final = 0.02
+PAUSE_MAX_S: Final = 5.0
+
+
+class ViewStore(Protocol):
+    """What a view needs of a `Store`."""
+
+    nursery: trio.Nursery
+
+    async def _read(self, wanted: Range, max_age_ms: int | None) -> tuple[int, list[Any]]: ...
+    def _watch(
+        self, key: bytes, end: bytes | None, after: int | None
+    ) -> AbstractAsyncContextManager[Events]: ...
+
+
+class View(Mapping[Any, bytes]):
+    """Values by their whole keys, which are bytes; text finds them too. Created by `Store.view`.
+
+    Any thread may read it, without waiting for the store. A transaction appears as a whole.
+    """
+
+    def __init__(self, max_age: float) -> None:
+        self._max_age = max_age
+        self._clock = trio.lowlevel.current_clock()
+        self._lock = threading.Lock()
+        self._values: dict[bytes, bytes] = {}
+        self._confirmed = 0.0
+        self.revision = 0
+        """The view has all changes up to this revision."""
+        self.error: StoreError | None = None
+        """Why the last attempt to bring it up to date has failed, if it has."""
+
+    @property
+    def age_s(self) -> float:
+        """The view has all writes that were acknowledged longer ago than this."""
+        return self._clock.current_time() - self._confirmed
+
+    @property
+    def is_stale(self) -> bool:
+        """Whether it is older than `max_age`, or its block has ended. It keeps its last values."""
+        return isinstance(self.error, Closed) or self.age_s > self._max_age
+
+    def copy(self) -> dict[bytes, bytes]:
+        """All values as of one revision."""
+        with self._lock:
+            return dict(self._values)
+
+    def __getitem__(self, key: Key) -> bytes:
+        with self._lock:
+            return self._values[as_bytes(key)]
+
+    def __len__(self) -> int:
+        with self._lock:
+            return len(self._values)
+
+    def __iter__(self) -> Iterator[bytes]:
+        return iter(self.copy())
+
+    def items(self) -> ItemsView[bytes, bytes]:
+        return self.copy().items()
+
+    def values(self) -> ValuesView[bytes]:
+        return self.copy().values()
+
+    def _replace(self, revision: int, rows: Iterable[Row]) -> None:
+        values = {row[KEY]: row[VALUE] for row in rows}
+        with self._lock:
+            self._values, self.revision = values, revision
+
+    def _apply(self, revision: int, found: Iterable[Changes]) -> None:
+        rows = [row for each in found for row, _ in each.changes]
+        with self._lock:
+            for row in rows:
+                if row[VERSION]:
+                    self._values[row[KEY]] = row[VALUE]
+                else:
+                    self._values.pop(row[KEY], None)
+            self.revision = revision
+
+    def _confirm(self, since: float) -> None:
+        self._confirmed, self.error = since, None
+
+
+class _Follower:
+    """Keeps one view current."""
+
+    def __init__(self, store: ViewStore, wanted: Range, max_age: float) -> None:
+        self._store = store
+        self._wanted = wanted
+        self._pause_s = min(max(max_age / CONFIRMATIONS, PAUSE_MIN_S), PAUSE_MAX_S)
+        self.view = View(max_age)
+        self.scope = trio.CancelScope()
+
+    async def load(self) -> None:
+        since = trio.current_time()
+        revision, (rows, _, _) = await self._store._read(self._wanted, 0)
+        self.view._replace(revision, rows)
+        self.view._confirm(since)
+
+    async def run(self) -> None:
+        with self.scope:
+            while True:
+                try:
+                    try:
+                        await self._follow()
+                    except Compacted:
+                        await self.load()
+                except StoreError as error:
+                    self.view.error = error
+                    await trio.sleep(self._pause_s)
+        self.end()
+
+    def end(self) -> None:
+        self.scope.cancel()
+        self.view.error = Closed("the block of this view has ended")
+
+    async def _follow(self) -> NoReturn:
+        view, wanted = self.view, self._wanted
+        async with self._store._watch(wanted.key, wanted.end, view.revision) as events:
+            while True:
+                await self._confirm(events)
+                await self._apply_for(events, self._pause_s)
+
+    async def _apply_for(self, events: Events, seconds: float) -> None:
+        with trio.move_on_after(seconds):
+            while True:
+                self.view._apply(*await events._fetch())
+
+    async def _confirm(self, events: Events) -> None:
+        view, since = self.view, trio.current_time()
+        revision, _ = await self._store._read(Range(self._wanted.key, count_only=True), 0)
+        if revision < view.revision:
+            raise Compacted("another store has taken the place of this one")
+        while view.revision < revision:
+            events._request_progress()
+            view._apply(*await events._fetch())
+            if view.revision < revision:
+                await self._apply_for(events, PAUSE_MIN_S)
+        view._confirm(since)
+
+
+@asynccontextmanager
+async def view_of(store: ViewStore, wanted: Range, max_age: float) -> AsyncIterator[View]:
+    follower = _Follower(store, wanted, max_age)
+    await follower.load()
+    store.nursery.start_soon(follower.run)
+    try:
+        yield follower.view
+    finally:
+        follower.end()
