@@ -32,12 +32,12 @@ class Reaper:
     so no node can survive, whenever this process is killed.
     """
 
-    def __init__(self) -> None:
-        self._base = (1 + secrets.randbits(29)) << 32
+    def __init__(self, base: int = 0) -> None:
+        self._base = base or (1 + secrets.randbits(29)) << 32
         """A node's mark is this plus the id of its first process."""
         kill = [sys.executable, "-I", process_tree.__file__, str(self._base)]
         self._process = subprocess.Popen(
-            ["sh", "-c", _REAPER, "sh", *kill],
+            ["/bin/sh", "-c", _REAPER, "sh", *kill],
             stdin=subprocess.PIPE,
             start_new_session=True,
             text=True,

@@ -12,12 +12,14 @@ This module runs alone, when a run has been killed, so it only uses the standard
 from __future__ import annotations
 
 import os
+import resource
 import signal
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Iterable, Iterator
-from contextlib import suppress
+from contextlib import ExitStack, contextmanager, suppress
 from typing import Final, Literal, NamedTuple
 
 State = Literal["running", "paused", "down"]
@@ -28,6 +30,20 @@ SIGNAL_S: Final = 5.0
 POLL_S: Final = 0.005
 _STILL: Final = frozenset("TtDZ")
 """Stopped; waiting in the kernel, which a process with a pending SIGSTOP does not leave; ending."""
+_RLIMIT_LOCKS: Final = 10
+_marking: Final = threading.Lock()
+
+
+@contextmanager
+def marking(mark: int) -> Iterator[None]:
+    """Like MARK, for the processes that this one starts in the block."""
+    with _marking, ExitStack() as stack:
+        if sys.platform == "linux":
+            before = resource.getrlimit(_RLIMIT_LOCKS)
+            with suppress(ValueError):  # There is a hard limit.
+                resource.setrlimit(_RLIMIT_LOCKS, (mark, before[1]))
+                stack.callback(resource.setrlimit, _RLIMIT_LOCKS, before)
+        yield
 
 
 class _Process(NamedTuple):
@@ -77,6 +93,11 @@ class ProcessTree:
     def __init__(self, root: int, mark: int) -> None:
         self._root = root
         self._mark = f" {mark} "
+        self._included: set[int] = set()
+
+    def include(self, *pids: int) -> None:
+        """These belong to it for as long as they run, even without its group and mark."""
+        self._included.update(pids)
 
     def _members(self) -> dict[int, str]:
         """Their states by pid, parents first."""
@@ -87,10 +108,11 @@ class ProcessTree:
             found.update((each.pid, each.state) for each in new)
             others = [each for each in others if each.pid not in found]
             new = [each for each in others if each.parent in found or each.group in found]
+        self._included.intersection_update(found)
         return found
 
     def _is_marked(self, pid: int) -> bool:
-        return self._mark in _read(f"/proc/{pid}/limits")
+        return pid in self._included or self._mark in _read(f"/proc/{pid}/limits")
 
     def state(self) -> State:
         """`running` if any process is."""
@@ -123,6 +145,13 @@ class ProcessTree:
     def resume(self) -> None:
         """Send SIGCONT."""
         _send(reversed(self._members()), signal.SIGCONT)
+
+    def terminate(self) -> None:
+        """Send SIGTERM, and SIGCONT so that stopped processes get it."""
+        members = self._members()
+        self.include(*members)
+        _send(members, signal.SIGTERM)
+        _send(members, signal.SIGCONT)
 
     def kill(self) -> None:
         """Send SIGKILL, and wait for its effect. All are stopped first, so that none forks, or sees

@@ -7,6 +7,7 @@ import os
 import signal
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event, Thread
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -31,12 +32,12 @@ from tests.cli.simulated_groups import Broker
 
 DELIVERIES = 3
 PATIENCE_S = 30.0
-NOWHERE: Any = None
+SESSION: Any = SimpleNamespace(lock_s=30.0, is_closed=False)
 
 
 def message(offset: int = 0, deliveries: int = 1, **fields: Any) -> Message:
     record = Record(offset=offset, timestamp=5, **{"value": b"text", **fields})
-    return Message(PartitionId(bytes(16), 0), record, deliveries, NOWHERE)
+    return Message(PartitionId(bytes(16), 0), record, deliveries, SESSION)
 
 
 @pytest.mark.parametrize(
@@ -76,8 +77,6 @@ def test_keys_and_headers_are_variables() -> None:
 class FakeMember:
     """A queue without brokers."""
 
-    lock_s = 0.03
-
     def __init__(self, count: int) -> None:
         self.waiting = [message(offset) for offset in range(count)]
         self.locked: set[int] = set()
@@ -107,7 +106,9 @@ class FakeMember:
             self.acknowledged.append(each.record.offset)
 
 
-def test_a_worker_locks_only_what_it_works_on() -> None:
+def test_a_worker_locks_only_what_it_works_on(monkeypatch) -> None:
+    monkeypatch.setattr("cli.commands.queue.worker.RENEWALS", 1000)
+
     def run(each: Message) -> int:
         return ACCEPT if member.renewed.wait(PATIENCE_S) else RELEASE
 

@@ -210,3 +210,19 @@ def test_a_message_in_backoff_is_counted_and_holds_up_no_other(
         finally:
             running.kill()
     assert (lines(log)["bad"], counts()) == (2, (3, 0, 0))
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize("names", ["SIGUSR1", "SIGINT-SIGTERM"])
+def test_other_signals_end_the_command_with_its_children(
+    shared_cluster: Cluster, shared_quorate: Command, tmp_path: Path, names: str
+) -> None:
+    shared_quorate.succeeds("queue", "create", names)
+    shared_quorate.succeeds("queue", "send", names, "once")
+    script = "(setsid sh -c 'echo began; exec sleep 100' &); sleep 100"
+    with worker(shared_cluster, names, script, tmp_path) as running:
+        assert running.stdout.readline() == "began\n"
+        for name in names.split("-"):
+            running.send_signal(getattr(signal, name))
+        _, said = running.communicate(timeout=PATIENCE_S)  # The children have these pipes too.
+    assert running.returncode > 128, said

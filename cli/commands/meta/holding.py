@@ -3,32 +3,27 @@
 from __future__ import annotations
 
 import os
-import signal
 import socket
 import sys
-from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import AbstractAsyncContextManager
+from collections.abc import Callable, Sequence
+from contextlib import AbstractAsyncContextManager, ExitStack
 from typing import TYPE_CHECKING
 
 import click
 
 from cli.commands.meta.connecting import ask, use
 from cli.commands.meta.keys import document
-from cli.errors import NotFound, PreconditionFailed
+from cli.errors import Failed, NotFound, PreconditionFailed
 from cli.input.values import Amount
 from cli.shared_options import Members, members_options, output_option
-from cli.terminal.output import echo, emit_json, emit_record, note
+from cli.terminal.output import echo, emit_json, emit_record
 from metadata.input.text import printable
 from metadata.input.units import SECONDS
 
 if TYPE_CHECKING:
-    import trio
-
     from metadata import Held, Store
 
 TOKEN_VARIABLE = "QUORATE_LOCK_TOKEN"
-NOTICE = 0.25
-"""The command gets SIGTERM when only this part of the lease is left and it could not be renewed."""
 SIGNALLED = 128
 """Shells add this to the number of the signal that ended a command."""
 
@@ -64,9 +59,12 @@ def lock(
     """Acquire a lock, run a command while holding it, and exit with the command's exit code.
 
     QUORATE_LOCK_TOKEN has the fencing token, which is higher than those of all earlier holders: the
-    protected resource should refuse lower ones. If the lock cannot be renewed, the command gets
-    SIGTERM, and SIGKILL before others can acquire the lock. Without a command the token is printed,
-    and the lock is held until Ctrl-C.
+    protected resource should refuse lower ones. Without a command the token is printed, and the
+    lock is held until Ctrl-C.
+
+    If the lock cannot be renewed, the command and all its children get SIGTERM, and SIGKILL before
+    others can acquire the lock. If it is deleted, they get SIGKILL at once. On a signal they get
+    SIGTERM, and SIGKILL after the time of --ttl; the lock is held until they have ended.
     """
     hold(ctx, lambda store: store.lock(name, ttl=ttl), command, output, members)
 
@@ -135,64 +133,48 @@ def hold(
     async def work(store: Store) -> int:
         import trio
 
-        with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as heard:
-            with trio.CancelScope() as scope:
-                signals = _Signals(scope.cancel)
-                store.nursery.start_soon(signals.listen, heard)
-                async with block(store) as held:
-                    if command:
-                        return await _run(command, held, store, signals)
-                    emit_record(output, {"name": held.name, "token": held.token})
-                    sys.stdout.flush()
-                    await trio.sleep_forever()
-        return SIGNALLED + signals.last
+        from cli.supervision.user_command import on_ending_signals
+
+        signals, loop = list[int](), trio.lowlevel.current_trio_token()
+
+        def heard(number: int) -> None:
+            signals.append(number)
+            loop.run_sync_soon(scope.cancel)
+
+        with trio.CancelScope() as scope, on_ending_signals(heard):
+            async with block(store) as held:
+                await trio.lowlevel.checkpoint()
+                if command:
+                    return await _run(command, held, lambda: bool(signals))
+                emit_record(output, {"name": held.name, "token": held.token})
+                sys.stdout.flush()
+                await trio.sleep_forever()
+        return SIGNALLED + signals[-1]
 
     ctx.exit(use(members, work))
 
 
-class _Signals:
-    def __init__(self, end: Callable[[], object]) -> None:
-        self.end = end
-        """`end` is called on a signal."""
-        self.last = 0
-
-    async def listen(self, heard: AsyncIterator[int]) -> None:
-        async for number in heard:
-            self.last = number
-            self.end()
-
-
-async def _run(command: Sequence[str], held: Held, store: Store, signals: _Signals) -> int:
-    """Run the command; returns its exit code as a shell does. Cancellation kills it."""
+async def _run(command: Sequence[str], held: Held, is_signalled: Callable[[], bool]) -> int:
+    """Run the command to its end; returns its exit code as a shell does."""
     import trio
 
-    environment = {**os.environ, TOKEN_VARIABLE: str(held.token)}
-    try:
-        process = await trio.lowlevel.open_process(command, env=environment)
-    except OSError as error:
-        raise PreconditionFailed(f"cannot run {command[0]}: {error.strerror}") from error
-    signals.end = process.terminate
-    store.nursery.start_soon(_give_notice, process, held)
-    try:
-        code = await process.wait()
-    finally:
-        if process.returncode is None:
-            process.kill()
-            with trio.CancelScope(shield=True):
-                await process.wait()
+    from cli.supervision.user_command import UserCommand, reaped_mark
+
+    lease, environment = held.lease, {**os.environ, TOKEN_VARIABLE: str(held.token)}
+
+    def left() -> float:
+        return lease.proven_s / lease.ttl
+
+    with trio.CancelScope(shield=True), ExitStack() as stack:
+        try:
+            mark = stack.enter_context(reaped_mark())
+            running = UserCommand(command, left, is_signalled, lease.ttl, mark, env=environment)
+        except OSError as error:
+            raise PreconditionFailed(f"cannot run {command[0]}: {error.strerror}") from error
+        code = await trio.to_thread.run_sync(running.wait)
+        if is_signalled():  # Ctrl-C reaches the command too, which may have been faster.
+            await trio.to_thread.run_sync(running.wait)
+    if running.has_lost_lock:
+        held.check()
+        raise Failed(f"{held.name} could not be renewed in time, so {command[0]} was ended")
     return code if code >= 0 else SIGNALLED - code
-
-
-async def _give_notice(process: trio.Process, held: Held) -> None:
-    """Send SIGTERM to the command before the lease expires."""
-    import trio
-
-    lease = held.lease
-    while True:
-        left_s = lease.proven_s - NOTICE * lease.ttl
-        if left_s <= 0:
-            break
-        await trio.sleep(left_s)
-    if process.returncode is None:
-        note(f"quorate: {held.name} cannot be renewed, no majority of the store responds: SIGTERM")
-        process.terminate()

@@ -5,12 +5,12 @@ from __future__ import annotations
 import os
 import re
 import selectors
-import signal
 import subprocess
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 
 from cli.commands.queue.starting import CannotStart, cannot_start, obstacle
+from cli.supervision.user_command import LOOK_S, UserCommand
 from cli.terminal.output import note
 from partitions.client.groups.share_consumer import ACCEPT, REJECT, RELEASE, Message
 
@@ -22,20 +22,32 @@ HEADERS_MAX = 1000
 HEADER = b"MESSAGE_HEADER_"
 NOT_STARTED = (126, 127)
 """What `env` in a script's first line exits with if it cannot run the interpreter."""
-LOOK_S = 0.1
+GRACE_S = 5.0
+"""From SIGTERM to SIGKILL."""
 
 
 class CommandRunner:
     """Can be called from several threads."""
 
-    def __init__(self, command: Sequence[str], deliveries_max: Callable[[], int]) -> None:
+    def __init__(
+        self,
+        command: Sequence[str],
+        deliveries_max: Callable[[], int],
+        lock_left: Callable[[Message], float] = lambda message: 1.0,
+    ) -> None:
+        """`lock_left` is as `MessageLocks.left`."""
         self._command = command
         self._deliveries_max = deliveries_max
-        self._running: set[subprocess.Popen[bytes]] = set()
+        self._lock_left = lock_left
+        self._is_ending = False
 
     def run(self, message: Message) -> int:
         """The type of acknowledgement. Raises CannotStart."""
         result = self._result(message)
+        where = f"message {message.record.offset} of partition {message.source.partition}"
+        if result is None:
+            note(f"quorate: {where}: its lock could not be renewed, so its command was ended")
+            return RELEASE
         kind = {0: ACCEPT, REJECTED: REJECT}.get(result, RELEASE)
         if kind == ACCEPT:
             return kind
@@ -43,45 +55,47 @@ class CommandRunner:
         limit = self._deliveries_max()
         is_last = kind == REJECT or message.deliveries >= limit
         then = "it is not delivered again" if is_last else "it is delivered again"
-        where = f"message {message.record.offset} of partition {message.source.partition}"
         note(f"quorate: {where}: {why}, delivery {message.deliveries} of {limit}: {then}")
         return kind
 
-    def _result(self, message: Message) -> int:
-        """Exit code, or the negative number of a signal."""
+    def _result(self, message: Message) -> int | None:
+        """Exit code, or the negative number of a signal; None if the lock was lost."""
         program, variables = self._command[0], environment(message, self._command)
         # In its own process group: Ctrl-C in a terminal is for the worker, which waits for it.
         try:
-            process = subprocess.Popen(
-                self._command, stdin=subprocess.PIPE, env=variables, process_group=0
+            running = UserCommand(
+                self._command,
+                lambda: self._lock_left(message),
+                lambda: self._is_ending,
+                GRACE_S,
+                stdin=subprocess.PIPE,
+                env=variables,
+                process_group=0,
             )
         except OSError as error:
             raise cannot_start(program, error) from error
-        self._running.add(process)
-        try:
-            _feed(process, message.record.value or b"")
-            code = process.wait()
-        finally:
-            self._running.discard(process)
+        _feed(running, message.record.value or b"")
+        code = running.wait()
+        if running.has_lost_lock:
+            return None
         if code in NOT_STARTED and (reason := obstacle(program)):
             raise CannotStart(reason)
         return code
 
     def end(self) -> None:
         """Terminate the commands that still run, and all that they started."""
-        for process in list(self._running):
-            with suppress(ProcessLookupError):
-                os.killpg(process.pid, signal.SIGTERM)
+        self._is_ending = True
 
 
-def _feed(process: subprocess.Popen[bytes], data: bytes) -> None:
+def _feed(running: UserCommand, data: bytes) -> None:
     """Write its input, until it ends: a child of it may keep the pipe open and never read."""
+    process = running.process
     assert process.stdin is not None
     rest = memoryview(data)
     with process.stdin as pipe, selectors.PollSelector() as writable, suppress(BrokenPipeError):
         os.set_blocking(pipe.fileno(), False)
         writable.register(pipe, selectors.EVENT_WRITE)
-        while rest and process.poll() is None:
+        while rest and not running.is_over():
             if writable.select(LOOK_S):
                 with suppress(BlockingIOError):
                     rest = rest[os.write(pipe.fileno(), rest) :]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -10,15 +11,16 @@ from uuid import uuid4
 import click
 
 from cli.commands.queue.commands import CommandRunner
+from cli.commands.queue.locks import MessageLocks
 from cli.commands.queue.starting import obstacle
 from cli.commands.queue.worker import QUIET_S, Worker
-from cli.errors import Failed, Invalid
+from cli.errors import Failed, Invalid, Terminated
 from cli.input.completion import complete_topics
 from cli.kafka.connecting import complete, connected, failure, run, told
 from cli.kafka.queues.progress import offsets
 from cli.kafka.queues.stats import require_queue, settings_of
 from cli.shared_options import Target, target_options
-from cli.terminal.interrupts import Interrupts
+from cli.supervision.user_command import on_ending_signals
 from cli.terminal.output import note
 from metadata.input.text import hint
 from partitions.client import Client, ClientError
@@ -75,19 +77,22 @@ def work(
     A command that cannot start uses up no delivery. The worker waits if this machine is short of
     processes or memory, and ends otherwise.
 
-    No one else gets the message while the command runs, however long that takes, unless the worker
-    loses its lock, for example when it is cut off from the brokers. If the worker is killed, others
-    get it at once. Ctrl-C and SIGTERM let the commands that run finish; a second Ctrl-C ends them,
-    and others get their messages.
+    No one else gets the message while the command runs, however long that takes. If the worker
+    cannot renew the lock, for example when it is cut off from the brokers, it ends the command with
+    all its children. If the worker is killed, others get the message at once. Ctrl-C and SIGTERM
+    let the commands that run finish; a second one, or any other signal, ends them.
     """
     if reason := obstacle(command[0]):
         raise Invalid(reason)
     run(target, require_settings, name)
-    runner = CommandRunner(command, DeliveriesMax(name, target).ask)
-    with Interrupts() as interrupts, connected(target) as client:
+    locks, interrupts = MessageLocks(), Signals()
+    runner = CommandRunner(command, DeliveriesMax(name, target).ask, locks.left)
+    with on_ending_signals(interrupts.receive), connected(target) as client:
         member = ShareConsumer(client, name, str(uuid4()), name, Failures().tell)
         try:
-            counts = run_worker(name, member, runner, parallel, until_end, interrupts, target)
+            counts = run_worker(
+                name, member, runner, locks, parallel, until_end, interrupts, target
+            )
         except ClientError as error:
             raise failure(error, f"group {name!r}") from error
         finally:
@@ -112,14 +117,15 @@ def run_worker(
     name: str,
     member: ShareConsumer,
     runner: CommandRunner,
+    locks: MessageLocks,
     parallel: int,
     until_end: bool,
-    interrupts: Interrupts,
+    interrupts: Signals,
     target: Target,
 ) -> Counter[int]:
     """Until a signal or the end; returns the number of messages by type of acknowledgement."""
     with ThreadPoolExecutor(parallel) as pool:
-        worker = Worker(member, runner.run, pool, parallel)
+        worker = Worker(member, runner.run, pool, parallel, locks)
         is_over = AllDone(name, worker, target).look if until_end else lambda: False
         try:
             worker.work(lambda: not interrupts.seen and not is_over())
@@ -127,6 +133,27 @@ def run_worker(
             runner.end()  # the pool waits for its threads
             raise
         return worker.finished
+
+
+class Signals:
+    """The first SIGINT or SIGTERM is only noted. Another signal raises, but only once, so that
+    nothing interrupts the ending of the commands."""
+
+    def __init__(self) -> None:
+        self.seen = 0
+        self._has_raised = False
+
+    def receive(self, number: int) -> None:
+        is_urgent = self.seen or number not in (signal.SIGINT, signal.SIGTERM)
+        self.seen = number
+        if is_urgent and not self._has_raised:
+            self._has_raised = True
+            raise KeyboardInterrupt if number == signal.SIGINT else SystemExit(128 + number)
+
+    def check(self) -> None:
+        """Raises KeyboardInterrupt or Terminated if a signal was noted."""
+        if self.seen:
+            raise KeyboardInterrupt if self.seen == signal.SIGINT else Terminated
 
 
 class Failures:

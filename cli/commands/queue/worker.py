@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 
+from cli.commands.queue.locks import MessageLocks
 from cli.commands.queue.starting import CannotStart
 from cli.errors import Failed
 from cli.kafka.connecting import complete, told
@@ -33,13 +34,14 @@ class Worker:
         run: Callable[[Message], int],
         pool: ThreadPoolExecutor,
         parallel: int,
+        locks: MessageLocks | None = None,
     ) -> None:
+        self._locks = locks or MessageLocks()
         self._member = member
         self._pool = pool
         self._run = run
         self._parallel = parallel
         self._running: dict[Future[int], Message] = {}
-        self._renewed_s = time.monotonic()
         self._idle_since_s: float | None = None
         self._short_s = self._noted_s = -QUIET_S
         self._failure: Failed | None = None
@@ -64,9 +66,12 @@ class Worker:
         room = self._parallel - len(self._running)
         if time.monotonic() - self._short_s < SHORTAGE_S:
             room = 0
+        asked_s = time.monotonic()
         found = complete(self._member.fetch(room, WAIT_S)) if room else []
         for message in found:
-            self._running[self._start(message)] = message
+            self._locks.prove(message, asked_s, message.session.lock_s)
+            if self._keep_lock(message):  # The fetch may have waited long for another broker.
+                self._running[self._start(message)] = message
         if self._running:
             self._idle_since_s = None
             self._wait(0.0 if room > len(found) else WAIT_S)
@@ -100,13 +105,24 @@ class Worker:
         """For the end of a command."""
         for each in wait(self._running, limit_s, FIRST_COMPLETED).done:
             self._finish(each, self._running.pop(each))
-        if time.monotonic() - self._renewed_s > self._member.lock_s / RENEWALS:
-            self._renewed_s = time.monotonic()
-            for message in self._running.values():
-                self._acknowledge(message, RENEW)
+        for message in self._running.values():
+            if self._locks.left(message) > 0:
+                self._keep_lock(message)
         complete(self._member.keep())
 
+    def _keep_lock(self, message: Message) -> bool:
+        """Renew it if that is due. Returns False if it is lost."""
+        if self._locks.left(message) > 1 - 1 / RENEWALS:
+            return True
+        asked_s = time.monotonic()
+        if self._acknowledge(message, RENEW) is not None:
+            self._locks.drop(message)
+            return False
+        self._locks.prove(message, asked_s, message.session.lock_s)
+        return True
+
     def _finish(self, result: Future[int], message: Message) -> None:
+        self._locks.drop(message)
         try:
             kind = result.result()
         except CannotStart as error:

@@ -273,11 +273,6 @@ class ShareConsumer:
         network, bootstrap = self._cluster.network, self._cluster.routes.bootstrap
         return Client(network, bootstrap, timeout_s=CONNECT_S, retry=NO_RETRY)
 
-    @property
-    def lock_s(self) -> float:
-        """How long a lock lasts unless it is renewed."""
-        return min([each.lock_s for each in self._sessions.values()], default=PAUSE_S)
-
     async def keep(self) -> None:
         """Stay a member; to be called often."""
         now_s = self._client.network.now_s()

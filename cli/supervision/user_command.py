@@ -1,0 +1,119 @@
+"""A user's command that runs under a lock, and ends with all processes that it has started.
+
+They are found as the suite finds those of a node. A process group would not do: one of its own
+would take the terminal from the command, and `timeout`, `setsid` and shells leave it.
+"""
+
+from __future__ import annotations
+
+import os
+import secrets
+import selectors
+import signal
+import subprocess
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, closing, contextmanager, suppress
+from math import inf
+from typing import Any, Final
+
+from jepsen.hosts.process_reaper import Reaper
+from jepsen.hosts.process_tree import ProcessTree, marking
+from raftlog import system
+
+TERMINATE_AT: Final = 0.2
+KILL_AT: Final = 0.05
+"""The parts of a lock's time that are left when its command gets SIGTERM and SIGKILL."""
+LOOK_S: Final = 0.025
+_HARMLESS: Final = "CHLD CONT INFO PIPE STOP TSTP TTIN TTOU URG WINCH XFSZ"
+_BEYOND_HELP: Final = "BUS FPE ILL KILL SEGV SYS TRAP"
+_NO_PROCESS: Final = 2**31 - 1
+
+
+def _new_mark() -> int:
+    return (1 << 61) + secrets.randbits(60)
+
+
+@contextmanager
+def reaped_mark() -> Iterator[int]:
+    """The mark for a command that is killed if the block fails, or this process is killed in it."""
+    mark = _new_mark()
+    with closing(Reaper(mark - _NO_PROCESS)) as reaper:
+        reaper.keep([_NO_PROCESS])  # The command has no group, so only the mark finds it.
+        yield mark
+        with suppress(BrokenPipeError):  # A service manager signals the reaper too.
+            reaper.keep([])
+
+
+@contextmanager
+def on_ending_signals(callback: Callable[[int], None]) -> Iterator[None]:
+    """Catch the signals that would end this process. What `nohup` ignores stays ignored."""
+    others = {getattr(signal, f"SIG{name}", 0) for name in f"{_HARMLESS} {_BEYOND_HELP}".split()}
+    with ExitStack() as stack:
+        for number in signal.valid_signals() - others:
+            before = signal.getsignal(number)
+            if before is signal.SIG_DFL or number in (signal.SIGINT, signal.SIGTERM):
+                signal.signal(number, lambda received, frame: callback(received))
+                stack.callback(signal.signal, number, before)
+        yield
+
+
+class UserCommand:
+    """One thread calls `is_over` or `wait`, which send the signals. What a command leaves running
+    when it exits by itself is left alone: its job may be to start a service."""
+
+    def __init__(
+        self,
+        command: Sequence[str],
+        lock_left: Callable[[], float],
+        should_stop: Callable[[], bool],
+        grace_s: float,
+        mark: int = 0,
+        **options: Any,
+    ) -> None:
+        """Starts it, with the `options` of Popen; raises OSError. `lock_left` is the part of the
+        lock's time that is left. `grace_s` is the longest time from SIGTERM to SIGKILL."""
+        self._lock_left = lock_left
+        self._should_stop = should_stop
+        self._grace_s = grace_s
+        self._kill_at_s = inf
+        mark = mark or _new_mark()
+        with marking(mark):
+            self.process: subprocess.Popen[bytes] = subprocess.Popen(command, **options)
+        self._tree = ProcessTree(self.process.pid, mark)
+        self._tree.include(self.process.pid)
+        self.has_lost_lock = False
+
+    def is_over(self) -> bool:
+        """Whether it has exited; if it was told to, with all its children."""
+        code, was_told = self.process.poll(), self._kill_at_s < inf
+        should_stop, left = self._should_stop() or (code or 0) < 0, self._lock_left()
+        if code is not None and (self._tree.state() == "down" if was_told else not should_stop):
+            return True
+        self.has_lost_lock |= left <= TERMINATE_AT
+        if left <= KILL_AT or time.monotonic() >= self._kill_at_s:
+            self._tree.kill()
+            return self.process.poll() is not None
+        if not was_told and (should_stop or self.has_lost_lock):
+            self._kill_at_s = time.monotonic() + self._grace_s
+            self._tree.terminate()
+        return False
+
+    def wait(self) -> int:
+        """Its exit code, or the negative number of a signal."""
+        while not self.is_over():
+            self._pause()
+        return self.process.wait()
+
+    def _pause(self) -> None:
+        runs = self.process.returncode is None
+        ended = system.exit_descriptor(self.process.pid) if runs else None
+        if ended is None:
+            time.sleep(LOOK_S)
+            return
+        try:
+            with selectors.PollSelector() as selector:
+                selector.register(ended, selectors.EVENT_READ)
+                selector.select(LOOK_S)
+        finally:
+            os.close(ended)

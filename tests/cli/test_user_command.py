@@ -1,0 +1,113 @@
+"""A command that we run ends with all its children."""
+# ruff: noqa: F811
+
+from __future__ import annotations
+
+import os
+import pty
+import signal
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from threading import Event
+from types import SimpleNamespace
+
+import pytest
+
+from cli.commands.queue.commands import CommandRunner
+from cli.commands.queue.locks import MessageLocks
+from cli.commands.queue.worker import Worker
+from cli.supervision.user_command import UserCommand
+from metadata import blocking
+from partitions.client import ClientError
+from partitions.client.groups.share_consumer import RELEASE, RENEW
+from partitions.errors import ErrorCode
+from raftlog import launcher
+from tests.cli.test_queue import FakeMember
+from tests.metadata.host.conftest import member  # noqa: F401
+
+PATIENCE_S = 60
+CHILD = "sh -c 'echo began; exec sleep 100'"
+SCRIPTS = {
+    "child": f"{CHILD}; exit",
+    "deaf child": f"(trap '' TERM; {CHILD}); exit",
+    "other group": f"timeout 100 {CHILD}; exit",
+    "orphan": f"(env -i setsid {CHILD} &); sleep 100",
+}
+
+
+@pytest.mark.parametrize(("left", "stops"), [(0.0, False), (0.1, False), (1.0, True)])
+@pytest.mark.parametrize("script", SCRIPTS.values(), ids=SCRIPTS)
+def test_no_child_is_left(script, left, stops):
+    words = ["sh", "-c", script]
+    command = UserCommand(words, lambda: left, lambda: stops, 0.05, stdout=subprocess.PIPE)
+    with command.process.stdout as output:
+        assert output.readline() == b"began\n"
+        assert command.wait() < 0
+        os.set_blocking(output.fileno(), False)
+        assert output.read() == b"", "somebody still has the pipe"
+    assert command.has_lost_lock != stops
+
+
+def lock(member, script):
+    return launcher.quorate("meta", "lock", "-a", member, "--ttl=600", "job", "sh", "-c", script)
+
+
+@pytest.mark.parametrize("name", ["SIGTERM", "SIGUSR1", "SIGKILL"])
+def test_a_signal_to_the_holder_ends_the_children(member, name):
+    script = SCRIPTS["orphan"]
+    with subprocess.Popen(lock(member, script), stdout=subprocess.PIPE) as holder:
+        assert holder.stdout.readline() == b"began\n"
+        holder.send_signal(getattr(signal, name))
+        holder.communicate(timeout=PATIENCE_S)
+    with blocking.connect(member) as store:
+        assert (store.leader("job") is None) == (name != "SIGKILL")
+
+
+ON_TERMINAL = """
+import os, signal, sys
+signal.signal(signal.SIGHUP, signal.SIG_DFL)
+output = os.dup(1)
+os.login_tty(0)
+os.dup2(output, 1)
+os.execv(sys.argv[1], sys.argv[1:])
+"""
+
+
+@pytest.mark.parametrize("end", ["Ctrl-C", "hangup"])
+def test_the_command_has_its_terminal(member, end):
+    script = f"read a; read b </dev/tty; echo $a $b; {SCRIPTS['orphan']}"
+    words, (ours, its) = [sys.executable, "-c", ON_TERMINAL, *lock(member, script)], pty.openpty()
+    with subprocess.Popen(words, stdin=its, stdout=subprocess.PIPE) as holder:
+        os.close(its)
+        with open(ours, "wb", buffering=0) as terminal:
+            terminal.write(b"one\ntwo\n")
+            assert [holder.stdout.readline() for _ in range(2)] == [b"one two\n", b"began\n"]
+            terminal.write(b"\x03") if end == "Ctrl-C" else terminal.close()
+            holder.communicate(timeout=PATIENCE_S)
+    with blocking.connect(member) as store:
+        assert store.leader("job") is None
+
+
+@pytest.mark.parametrize("broker", ["refuses", "is silent"])
+def test_a_worker_ends_the_command_of_a_lost_message(broker, capsys):
+    class Member(FakeMember):
+        async def acknowledge(self, each, kind):
+            if kind != RENEW:
+                return await super().acknowledge(each, kind)
+            assert broker == "refuses" or ended.wait(PATIENCE_S)
+            return ClientError.of(ErrorCode.INVALID_RECORD_STATE, "")
+
+    def run(message):
+        try:
+            return CommandRunner(["sleep", "100"], lambda: 3, locks.left).run(message)
+        finally:
+            ended.set()
+
+    queue, locks, ended = Member(1), MessageLocks(), Event()
+    queue.waiting[0] = queue.waiting[0]._replace(session=SimpleNamespace(lock_s=2, is_closed=False))
+    with ThreadPoolExecutor(1) as pool:
+        worker = Worker(queue, run, pool, 1, locks)
+        worker.work(lambda: bool(queue.waiting))
+    assert worker.finished == {RELEASE: 1}
+    assert "so its command was ended" in capsys.readouterr().err
