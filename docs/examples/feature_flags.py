@@ -7,13 +7,11 @@
     curl http://127.0.0.1:8003/
 
 Arguments: the HTTP port, the address of this member, and the addresses of the others. Requests read
-the flags from a dictionary, so they are fast, and work even without a majority of the processes."""
+the flags from a local view, so they are fast, and work even without a majority of the processes."""
 
 from __future__ import annotations
 
-import atexit
 import sys
-import threading
 
 from flask import Flask, request
 
@@ -21,36 +19,17 @@ import metadata
 from metadata import blocking
 
 port, address, *others = sys.argv[1:]
-store = blocking.open(f"flags-data/{address}", address, others)
-atexit.register(store.close)
 app = Flask(__name__)
-flags: dict[str, str] = {}
-
-
-def follow() -> None:
-    """Keep `flags` in sync with the store."""
-    global flags
-    while True:
-        try:
-            with store.watch(prefix="flags/") as changes:
-                while True:
-                    found = store.range(prefix="flags/")
-                    flags = {each.key.decode()[6:]: each.value.decode() for each in found}
-                    next(changes)
-        except metadata.Closed:
-            return
-        except metadata.StoreError:
-            continue  # for example, there is no majority
 
 
 @app.get("/")
 def page() -> str:
-    return "the new design" if flags.get("new-design") == "on" else "the old design"
+    return "the new design" if flags.get("flags/new-design") == b"on" else "the old design"
 
 
 @app.get("/flags")
 def all_flags() -> dict[str, str]:
-    return flags
+    return {key.decode().removeprefix("flags/"): value.decode() for key, value in flags.items()}
 
 
 @app.put("/flags/<name>")
@@ -64,5 +43,8 @@ def not_written(error: Exception) -> tuple[str, int]:
     return f"{type(error).__name__}: {error}\n", 503
 
 
-threading.Thread(target=follow, daemon=True).start()
-app.run(port=int(port))
+with (
+    blocking.open(f"flags-data/{address}", address, others) as store,
+    store.view("flags/") as flags,
+):
+    app.run(port=int(port))

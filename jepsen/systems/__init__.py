@@ -17,6 +17,7 @@ from jepsen.systems.quorate import Quorate
 from jepsen.systems.redis import Redis
 from jepsen.systems.registry import SchemaRegistry
 from jepsen.systems.store import Store, StoreAsEtcd
+from jepsen.systems.store_locks import StoreLocks
 from jepsen.systems.syncobj import PySyncObj, SyncObj
 from jepsen.systems.system import System
 
@@ -25,6 +26,7 @@ SYSTEMS: Final[dict[str, type[System]]] = Registry(
         "quorate": Quorate,
         "store": Store,
         "store-as-etcd": StoreAsEtcd,
+        "store-locks": StoreLocks,
         "syncobj": SyncObj,
         "etcd": Etcd,
         "kafka": Kafka,

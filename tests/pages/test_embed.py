@@ -82,4 +82,11 @@ def test_raftlog(desk):
 def test_servers(desk):
     with reading("embed/servers.md", desk) as page:
         page.start("gunicorn --bind")
-        page.start("python serve.py")
+
+
+@pytest.mark.guard
+def test_service(desk):
+    with reading("embed/service.md", desk) as page:
+        page.start("meta serve")
+        page.start("uvicorn service")
+        page.repeat("curl")

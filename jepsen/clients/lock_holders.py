@@ -1,0 +1,226 @@
+"""Programs that hold a lock of quorate's store, one for each of its APIs.
+
+Each finds out about a loss only as a user's program does: a task is cancelled, a thread asks, and
+the child of a command is ended.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import selectors
+import subprocess
+import threading
+import time
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from concurrent.futures import Future, wait
+from contextlib import AbstractContextManager, AsyncExitStack, ExitStack, contextmanager, suppress
+from functools import partial
+from typing import IO, Any, Final, NamedTuple
+
+import trio
+
+import metadata
+from jepsen.clients.client import Failed
+from metadata.host.threads import StoreThread
+from metadata.store.errors import StoreError
+from raftlog import launcher
+
+EMBEDDABLE: Final = ("trio", "asyncio", "threads")
+APIS: Final = (*EMBEDDABLE, "tooz", "command")
+PREFIX: Final = "tooz/locks/"
+"""Of the names of all locks here, because tooz cannot do without."""
+STEP_S: Final = 0.01
+START_S: Final = 3.0
+"""A command waits this much longer for its lock."""
+TTL_S: Final = 2
+WAIT_S: Final = 1.0
+WORK_S: Final = 0.25
+"""Each use takes this long, so that many holds outlast their lease's time-to-live."""
+
+
+class Holder(NamedTuple):
+    """A program that has acquired a lock."""
+
+    token: int
+    works: Callable[[], bool]
+    """Whether it still acts as the holder."""
+
+
+Hold = Callable[[str, float], AbstractContextManager[Holder]]
+"""Acquires the lock of this name within so many seconds. Raises Failed and StoreError."""
+Opener = Callable[[Any], Any]
+"""Calls `open` or `connect` of the module that it is given."""
+
+
+def connected(api: str, addresses: Sequence[str], ttl: int) -> AbstractContextManager[Hold]:
+    """A program that is a client of these members."""
+    if api in EMBEDDABLE:
+        return opened(api, lambda module: module.connect(*addresses), ttl)
+    return (_tooz if api == "tooz" else _command)(",".join(addresses), ttl)
+
+
+def opened(api: str, opener: Opener, ttl: int) -> AbstractContextManager[Hold]:
+    """A program that may be a member itself."""
+    return {"trio": _trio, "asyncio": _asyncio, "threads": _threads}[api](opener, ttl)
+
+
+@contextmanager
+def _in_task(
+    start: Callable[[Any], Future[None]],
+    sleep: Callable[[float], Awaitable[None]],
+    lock: Callable[..., Any],
+    name: str,
+    wait_s: float,
+) -> Iterator[Holder]:
+    token, ended = Future[int](), threading.Event()
+
+    async def work() -> None:
+        async with lock(PREFIX + name, wait=wait_s) as held:
+            token.set_result(held.token)
+            try:
+                while not ended.is_set():
+                    await sleep(STEP_S)
+            finally:
+                ended.set()
+
+    task: Future[Any] = start(work)
+    try:
+        wait([task, token], return_when="FIRST_COMPLETED")
+        if token.done():
+            yield Holder(token.result(), lambda: not ended.is_set())
+    finally:
+        ended.set()
+        wait([task])
+    task.result()
+
+
+@contextmanager
+def _trio(opener: Opener, ttl: int) -> Iterator[Hold]:
+    thread = StoreThread(partial(opener, metadata))
+    try:
+        thread.opened.result()
+        yield partial(_in_task, thread.start, trio.sleep, partial(thread.store.lock, ttl=ttl))
+    finally:
+        thread.close()
+
+
+@contextmanager
+def _asyncio(opener: Opener, ttl: int) -> Iterator[Hold]:
+    def start(work: Any) -> Future[Any]:
+        return asyncio.run_coroutine_threadsafe(work(), loop)
+
+    loop, stack = asyncio.new_event_loop(), AsyncExitStack()
+    thread = threading.Thread(target=loop.run_forever, daemon=True)
+    thread.start()
+    try:
+        store = start(partial(stack.enter_async_context, opener(metadata.aio))).result()
+        yield partial(_in_task, start, asyncio.sleep, partial(store.lock, ttl=ttl))
+    finally:
+        start(stack.aclose).result()
+        loop.call_soon_threadsafe(loop.stop)
+        thread.join()
+        loop.close()
+
+
+@contextmanager
+def _threads(opener: Opener, ttl: int) -> Iterator[Hold]:
+    @contextmanager
+    def hold(name: str, wait_s: float) -> Iterator[Holder]:
+        with store.lock(PREFIX + name, ttl=ttl, wait=wait_s) as held:
+            yield Holder(held.token, lambda: held.is_held)
+
+    with opener(metadata.blocking) as store:
+        yield hold
+
+
+@contextmanager
+def _tooz(addresses: str, ttl: int) -> Iterator[Hold]:
+    from tooz import ToozError, coordination
+
+    @contextmanager
+    def hold(name: str, wait_s: float) -> Iterator[Holder]:
+        try:
+            if not coordinator.is_started:
+                coordinator.start()
+            lock: Any = coordinator.get_lock(name.encode())
+            if not lock.acquire(wait_s):
+                raise Failed("somebody else holds the lock")
+            try:
+                yield Holder(lock.token, lambda: lock.acquired)
+            finally:
+                was_held = lock.release()
+        except ToozError as error:
+            raise Failed(str(error)) from error
+        if not was_held:
+            raise Failed("the lock was lost")
+
+    coordinator = coordination.get_coordinator(f"quorate://{addresses}?lock_timeout={ttl}", b"me")
+    try:
+        yield hold
+    finally:
+        if coordinator.is_started:
+            coordinator.stop()
+
+
+@contextmanager
+def _command(addresses: str, ttl: int) -> Iterator[Hold]:
+    yield partial(_in_script, launcher.quorate("meta", "lock", "-a", addresses, f"--ttl={ttl}"))
+
+
+@contextmanager
+def _in_script(command: Sequence[str], name: str, wait_s: float) -> Iterator[Holder]:
+    """The work is done by a child of the script, which ignores SIGTERM and repeats its input."""
+    script = "(trap '' TERM; echo $QUORATE_LOCK_TOKEN; exec cat); exit"
+    pipe, words = subprocess.PIPE, [*command, PREFIX + name, "sh", "-c", script]
+    with subprocess.Popen(words, bufsize=0, stdin=pipe, stdout=pipe, stderr=pipe) as process:
+
+        def works() -> bool:
+            assert process.stdin is not None
+            with suppress(BrokenPipeError):
+                process.stdin.write(b"\n")
+            return bool(_read(process.stdout, START_S))
+
+        if token := _read(process.stdout, wait_s + START_S):
+            yield Holder(int(token), works)
+        else:
+            process.terminate()
+        said = process.communicate()[1].decode(errors="replace").strip()
+    if process.returncode or not token:
+        raise Failed(said or "somebody else holds the lock")
+
+
+def _read(pipe: IO[bytes] | None, limit_s: float) -> bytes:
+    assert pipe is not None
+    with selectors.PollSelector() as selector:
+        selector.register(pipe, selectors.EVENT_READ)
+        return os.read(pipe.fileno(), 100) if selector.select(limit_s) else b""
+
+
+class HolderClient:
+    """See `Client`: the workload `lock`, for one of these programs."""
+
+    def __init__(self, program: AbstractContextManager[Hold]) -> None:
+        self._running, self._holding = ExitStack(), ExitStack()
+        self._hold = self._running.enter_context(program)
+        self._holder: Holder
+
+    def invoke(self, f: str, value: Any) -> Any:
+        """Each operation returns the holder's fencing token."""
+        try:
+            if f == "acquire":
+                self._holder = self._holding.enter_context(self._hold("lock", WAIT_S))
+            elif f == "release":
+                self._holding.close()
+            else:
+                time.sleep(WORK_S)
+                if not self._holder.works():
+                    self._holding.close()
+                    raise Failed("the lock was lost")
+        except StoreError as error:
+            raise Failed(str(error)) from error
+        return self._holder.token
+
+    def close(self) -> None:
+        with self._running, suppress(Failed, StoreError):
+            self._holding.close()

@@ -1,0 +1,25 @@
+"""The pytest fixture `metadata_store`, for tests of any project (docs/embed/service.md).
+
+pytest imports this in every project of an environment with quorate, so it imports none of our
+packages until a test asks for the fixture.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+import pytest
+
+if TYPE_CHECKING:
+    from jepsen.live.fixture_store import StoreCluster
+
+
+@pytest.fixture
+def metadata_store(tmp_path_factory: pytest.TempPathFactory) -> Iterator[StoreCluster]:
+    """A new store of three members at `addresses`, which can `expire` a lease, `cut_off` a member,
+    `cut_off_clients` and `change_leader`."""
+    from jepsen.live.fixture_store import store_cluster
+
+    with store_cluster(tmp_path_factory.mktemp("metadata_store")) as cluster:
+        yield cluster

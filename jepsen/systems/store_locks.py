@@ -1,0 +1,77 @@
+"""The locks of quorate's store, through each of its APIs."""
+
+from __future__ import annotations
+
+import json
+import socket
+from functools import cached_property
+from importlib.util import find_spec
+from typing import Any, ClassVar, Final
+
+from jepsen.clients.client import Client, Failed, Unknown, Unsuitable
+from jepsen.clients.lock_holders import APIS, EMBEDDABLE, TTL_S, HolderClient, connected
+from jepsen.options import Option
+from jepsen.systems.store import Store
+from raftlog import launcher
+
+TIMEOUT_S: Final = 15.0
+
+
+class StoreLocks(Store):
+    """The holders are clients of the members, or run in their processes."""
+
+    kinds: ClassVar[frozenset[str]] = frozenset(["lock"])
+    no_disk_faults = "the system `store` has them"
+    api = Option("asyncio", "what the holders use", choices=APIS)
+    embedded = Option(False, "the holders run in the members' processes")
+
+    @cached_property
+    def holders(self) -> dict[int, int]:
+        """The port on which each node takes the operations of its holders."""
+        return self._ports()
+
+    def start(self) -> None:
+        if self.embedded and self.api not in EMBEDDABLE:
+            raise Unsuitable(f"only {', '.join(EMBEDDABLE)} can embed a member, not {self.api}")
+        if self.api == "tooz" and not find_spec("tooz"):
+            raise Unsuitable("api=tooz needs the extra `tooz`")
+        super().start()
+
+    def command(self, node: int) -> list[str]:
+        if not self.embedded:
+            return super().command(node)
+        listens = [self.links.listens_at(node, each[node]) for each in (self.holders, self.clients)]
+        member = [str(self.directory / str(node)), *map(self.for_clients, [node, *self.nodes])]
+        return launcher.command("jepsen.systems.store_locks_node", self.api, *listens, *member)
+
+    def client(self, kind: str, node: int) -> Client:
+        if self.embedded:
+            return EmbeddedHolder(self.links.address(node), self.holders[node])
+        return HolderClient(connected(self.api, [self.for_clients(node)], TTL_S))
+
+
+class EmbeddedHolder:
+    """A client of `jepsen.systems.store_locks_node`, which has a holder for each connection."""
+
+    def __init__(self, host: str, port: int) -> None:
+        self._address = host, port
+        self._lines: Any = None
+
+    def invoke(self, f: str, value: Any) -> Any:
+        try:
+            if self._lines is None:
+                with socket.create_connection(self._address, TIMEOUT_S) as connection:
+                    self._lines = connection.makefile("rwb", buffering=0)
+            self._lines.write(f"{f}\n".encode())
+            succeeded, result = json.loads(self._lines.readline())
+        except (OSError, ValueError) as error:
+            self.close()
+            raise Unknown(f"no response: {error}") from error
+        if not succeeded:
+            raise Failed(result)
+        return result
+
+    def close(self) -> None:
+        lines, self._lines = self._lines, None
+        if lines is not None:
+            lines.close()

@@ -1,0 +1,49 @@
+"""The workload `lock` through each API of the store, and the fixture that stands on the suite."""
+
+from __future__ import annotations
+
+import subprocess
+
+import pytest
+
+from jepsen import runs
+from jepsen.live.fixture_store import store_cluster
+from raftlog import launcher
+from tests.metadata.host.test_holders import WAYS
+
+pytestmark = pytest.mark.live
+
+GUARD = ("asyncio", "member")
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize(
+    ("api", "role"),
+    [pytest.param(*way, marks=[pytest.mark.guard] * (way == GUARD)) for way in WAYS],
+)
+def test_locks_hold_under_partitions(api, role, tmp_path):
+    command = launcher.quorate(
+        *("jepsen", "run", "--system=store-locks", "--workload=lock", f"--store={tmp_path}"),
+        *(f"--system-option=api={api}", f"--system-option=embedded={role == 'member'}"),
+        *("--nemesis=partition:one", "--nodes=3", "--clients=3", "--time-limit=12", "--seed=1"),
+    )
+    done = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert runs.read_results(tmp_path / runs.LATEST)["verdict"]["valid"]
+
+
+@pytest.mark.guard
+def test_the_faults_of_the_fixture_have_their_effect(tmp_path):
+    with store_cluster(tmp_path) as cluster:
+        assert cluster.leader() != cluster.change_leader()
+        cluster.client.put("leased", "", lease=cluster.client.grant(600))
+        cluster.expire("leased")
+        assert cluster.client.count() == 0
+        with pytest.raises(ValueError, match="nobody holds"):
+            cluster.expire("leased")
+        for member in cluster.addresses[:2]:
+            cluster.cut_off(member)
+        with pytest.raises(ValueError, match="majority"):
+            cluster.change_leader()
+        cluster.heal()
+        assert cluster.client.put("again", "")
