@@ -11,6 +11,7 @@ import secrets
 import selectors
 import signal
 import subprocess
+import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
@@ -25,6 +26,8 @@ TERMINATE_AT: Final = 0.2
 KILL_AT: Final = 0.05
 """The parts of a lock's time that are left when its command gets SIGTERM and SIGKILL."""
 LOOK_S: Final = 0.025
+FEW_THREADS: Final = 64
+"""With more commands than this at once, each looks less often, and waits without a descriptor."""
 _HARMLESS: Final = "CHLD CONT INFO PIPE STOP TSTP TTIN TTOU URG WINCH XFSZ"
 _BEYOND_HELP: Final = "BUS FPE ILL KILL SEGV SYS TRAP"
 _NO_PROCESS: Final = 2**31 - 1
@@ -106,10 +109,10 @@ class UserCommand:
         return self.process.wait()
 
     def _pause(self) -> None:
-        runs = self.process.returncode is None
-        ended = system.exit_descriptor(self.process.pid) if runs else None
+        runs, crowd = self.process.returncode is None, threading.active_count() / FEW_THREADS
+        ended = system.exit_descriptor(self.process.pid) if runs and crowd <= 1 else None
         if ended is None:
-            time.sleep(LOOK_S)
+            time.sleep(LOOK_S * max(1, crowd))
             return
         try:
             with selectors.PollSelector() as selector:

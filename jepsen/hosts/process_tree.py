@@ -76,6 +76,28 @@ def _processes() -> Iterator[_Process]:
             yield _Process(int(pid), fields[0], int(fields[1]), int(fields[2]))
 
 
+class _Census:
+    """All processes with their limits. Threads that ask during one look share the next, so that
+    ending a thousand trees does not take a thousand looks."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._begun = self._completed = 0
+        self._found: dict[_Process, str] = {}
+
+    def take(self) -> dict[_Process, str]:
+        too_old = self._begun
+        with self._lock:
+            if self._completed <= too_old:
+                self._begun += 1
+                self._found = {each: _read(f"/proc/{each.pid}/limits") for each in _processes()}
+                self._completed = self._begun
+            return self._found
+
+
+_census: Final = _Census()
+
+
 def is_stopped(pid: int) -> bool:
     """Whether a signal has stopped this one process."""
     return any(each.pid == pid and each.state in "Tt" for each in _processes())
@@ -102,8 +124,9 @@ class ProcessTree:
     def _members(self) -> dict[int, str]:
         """Their states by pid, parents first."""
         found: dict[int, str] = {}
-        others = [each for each in _processes() if each.group]
-        new = [each for each in others if each.group == self._root or self._is_marked(each.pid)]
+        limits = _census.take()
+        others = [each for each in limits if each.group]
+        new = [each for each in others if self._is_own(each, limits[each])]
         while new:
             found.update((each.pid, each.state) for each in new)
             others = [each for each in others if each.pid not in found]
@@ -111,8 +134,8 @@ class ProcessTree:
         self._included.intersection_update(found)
         return found
 
-    def _is_marked(self, pid: int) -> bool:
-        return pid in self._included or self._mark in _read(f"/proc/{pid}/limits")
+    def _is_own(self, process: _Process, limits: str) -> bool:
+        return process.group == self._root or process.pid in self._included or self._mark in limits
 
     def state(self) -> State:
         """`running` if any process is."""

@@ -215,7 +215,7 @@ class HeldBlock:
         self.nursery: trio.Nursery
         """For tasks that end with the block; it exists once the block is `entered`."""
         self._left = trio.Event()
-        self._ended = thread.start(self._hold)
+        self._ended: Future[None] = thread.start(self._hold)
         self._ended.add_done_callback(self._not_entered)
 
     async def _hold(self) -> None:
