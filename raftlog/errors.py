@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from enum import IntEnum
 
 from raftlog.types import ReplicaId
 
@@ -39,13 +40,57 @@ class Compacted(RaftError):
     """The requested entry is covered by the snapshot and no longer in the log."""
 
 
+class Cause(IntEnum):
+    """Why a replica is offline, which decides whether it may return. The numbers are stored."""
+
+    DAMAGED = 1
+    OUT_OF_REACH = 2
+    DIVERGED = 3
+    RETIRED = 4
+    """Its group has continued without it, after a forced recovery."""
+    HALF_RECOVERED = 5
+    CUT_BY_REPLAY = 6
+    """An earlier release has cut its files at their checkpoint, and could not complete them."""
+
+
+class Reason(str):
+    """A text for the operator that carries its `cause`. Decisions use only the latter."""
+
+    __slots__ = ("cause",)
+    cause: Cause
+
+    def __new__(cls, text: str, cause: Cause = Cause.DAMAGED) -> Reason:
+        reason = super().__new__(cls, text)
+        reason.cause = cause
+        return reason
+
+
+def cause_of(reason: object, default: Cause = Cause.DAMAGED) -> Cause:
+    """A plain text has the `default`, whatever it says."""
+    return reason.cause if isinstance(reason, Reason) else default
+
+
 class CorruptLog(RaftError):
     """Durable data on this machine's disk was changed or lost: this replica must not vote."""
+
+    _cause = Cause.DAMAGED
+
+    def __str__(self) -> Reason:
+        """The text has the cause of the Reason that the error was made with, or of its class."""
+        return Reason(super().__str__(), cause_of(self.args[0] if self.args else "", self._cause))
+
+
+class Diverged(CorruptLog):
+    """A replica's log differs from its leader's. It never returns, and must be replaced."""
+
+    _cause = Cause.DIVERGED
 
 
 class Inaccessible(CorruptLog):
     """A group's files are out of reach, as with a wrong owner or a missing mount. It goes offline
     like a corrupt one, and returns at the first start after the cure."""
+
+    _cause = Cause.OUT_OF_REACH
 
 
 class ReadFailed(Exception):

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from contextlib import closing
+from functools import partial
 from random import Random
 
 import structlog
@@ -12,17 +14,21 @@ from metadata.quorum.groups import STATE_DIRECTORIES
 from metadata.settings import BrokerSettings
 from partitions.replicas.creation import PARTITIONS_DIRECTORY
 from partitions.replicas.directories import partition_directories
+from partitions.storage.file_system import PartitionFileSystem
 from raftlog.addresses import InvalidAddress, join, normal
 from raftlog.disk.forced_recovery import precedes_recovery
 from raftlog.disk.old_copy import refuse_old_copy
+from raftlog.disk.overlay import OverlayFileSystem
 from raftlog.disk.peer_addresses import FORMER_NAME, read_addresses, update_addresses
 from raftlog.disk.properties import Properties
 from raftlog.disk.segment_log import SegmentLog
+from raftlog.engine.opening import Known, open_log
+from raftlog.engine.returning import check_readable, is_final
 from raftlog.errors import CorruptLog, Misconfigured
 from raftlog.seams import FileSystem
-from raftlog.types import METADATA_GROUP
+from raftlog.types import METADATA_GROUP, Configuration
 from raftlog.wal.references import RunAll
-from raftlog.wal.wal import Recovered, Wal
+from raftlog.wal.wal import Recovered, RecoveredGroup, Wal
 
 log = structlog.get_logger()
 
@@ -115,27 +121,48 @@ def open_wal(
 ) -> tuple[Wal, Recovered]:
     """Preallocates before the first round: a sync that also grows its file takes twice as long."""
     refuse_old_copy(fs)
-    part_bytes = settings.integer("wal.part.bytes")
-    wal, recovered = Wal.open(
-        fs, WAL_DIRECTORY, part_bytes=part_bytes, random=random, run_all=run_syncs
-    )
-    if not recovered.last_round:
-        _refuse_lost_log(fs)
-    allocate = wal.prepare_spare_job()
-    if allocate is not None:
-        allocate()
     if not peers.known and not settings.bootstrap:
         raise Misconfigured(
             "this broker knows no other, so it can never find a cluster: set "
             "controller.quorum.bootstrap.servers to the peer listeners of some brokers"
         )
-    known = recovered.groups.get(METADATA_GROUP)
-    if known is not None and precedes_recovery(known.hard_state, properties.recovery):
+    part_bytes, check = settings.integer("wal.part.bytes"), partial(_check, fs, properties)
+    wal, recovered = Wal.open(
+        fs, WAL_DIRECTORY, part_bytes=part_bytes, random=random, run_all=run_syncs, check=check
+    )
+    allocate = wal.prepare_spare_job()
+    if allocate is not None:
+        allocate()
+    return wal, recovered
+
+
+def _check(fs: FileSystem, properties: Properties, known: Known, last_round: int) -> None:
+    """Raise what would end the start later, while nothing has been written."""
+    names = fs.listdir("")
+    for name in (PARTITIONS_DIRECTORY, STATE_DIRECTORIES[METADATA_GROUP]):
+        if name in names:
+            fs.mkdir(name)  # it creates nothing, and fails for a file or a link to nothing
+    partition_directories(PartitionFileSystem(fs))
+    if not last_round:
+        _refuse_lost_log(fs)
+    for group, name in STATE_DIRECTORIES.items():
+        if group in known and not known[group].offline:
+            check_readable(fs, name)
+    if METADATA_GROUP in known:
+        _check_metadata(fs, properties, known[METADATA_GROUP])
+
+
+def _check_metadata(fs: FileSystem, properties: Properties, known: RecoveredGroup) -> None:
+    if precedes_recovery(known.hard_state, properties.recovery):
         raise Misconfigured(
             "a forced recovery of this directory was interrupted: repeat the same "
             "`quorate cluster recover`"
         )
-    return wal, recovered
+    if is_final(known.offline):
+        raise CorruptLog(known.offline)
+    path, founders = STATE_DIRECTORIES[METADATA_GROUP], Configuration(properties.founders)
+    with closing(open_log(OverlayFileSystem(fs), path, known, founders)) as metadata:
+        metadata.snapshot_bytes()
 
 
 def _refuse_lost_log(fs: FileSystem) -> None:

@@ -19,7 +19,7 @@ from raftlog.disk.overlay import OverlayFileSystem
 from raftlog.disk.properties import Properties, read_properties
 from raftlog.disk.segment_log import SegmentLog
 from raftlog.engine.opening import MachineReopener, open_log
-from raftlog.engine.returning import Reopener, bring_back
+from raftlog.engine.returning import Reopener, bring_back, hold_back
 from raftlog.errors import CorruptLog
 from raftlog.seams import FileSystem
 from raftlog.storage import GroupLog
@@ -187,6 +187,7 @@ def opened(
     reopener = PartitionReopener(fs, partitions, lambda topic: LogConfig())
     for group, each in known.items():
         known.update(bring_back(wal, _reopener(group, each, properties, reopener), {group: each}))
+    known.update(hold_back(recovered, reopener, known))
     copies = _Copies(fs, properties, known, reopener)
     ends = {g: log.last() for g, log in copies.logs.items() if not recovered.groups[g].offline}
     replaced = recovered.replay(ends, copies.append, copies.lost)

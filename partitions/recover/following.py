@@ -10,7 +10,7 @@ from partitions.recover import audit
 from partitions.recover.copies import Copy, Directory, opened
 from partitions.recover.report import Report
 from raftlog.disk.properties import Properties, replace_properties
-from raftlog.engine.returning import RETIRED
+from raftlog.engine.returning import retired_by
 from raftlog.errors import Misconfigured
 from raftlog.seams import FileSystem
 from raftlog.types import METADATA_GROUP
@@ -87,7 +87,7 @@ def _retire(
         if copy.group in STATE_DIRECTORIES:
             found.wal.stage_drop(copy.group)
         else:
-            reason = f"node {leader.properties.node_id} {RETIRED}"
+            reason = retired_by(f"node {leader.properties.node_id}")
             found.wal.stage_offline(copy.group, reason, replace=True)
     found.write()
     found.close(clean=True)

@@ -183,15 +183,14 @@ def force(
     before = read_properties(fs)
     salvaged = {each.copy.group for each in wanted.salvages}
     groups = [copy.group for copy in wanted.copies if copy.group not in salvaged]
+    states = _look(opened(OverlayFileSystem(fs), before, part_bytes, groups, Random(0)), wanted)
     found = opened(fs, before, part_bytes, groups, random)
-    _check_unchanged(found, wanted)
-    me, facts = wanted.properties.replica, _facts(wanted)
     try:
-        stores = [copy for copy in wanted.copies if copy.is_store]
-        states = {copy.group: recovered_state(found, copy, wanted.properties) for copy in stores}
+        _check_unchanged(found, wanted)
     except Misconfigured:
         found.close(clean=False)
         raise
+    me, facts = wanted.properties.replica, _facts(wanted)
     audit.record(fs, wall_ms, "forced recovery begins", facts)
     _save_founders(fs, found)
     if before != wanted.properties:
@@ -216,6 +215,16 @@ def force(
     found.write()
     found.close(clean=True)
     audit.record(fs, wall_ms, "forced recovery is durable", facts)
+
+
+def _look(found: Opened, wanted: Forced) -> dict[int, bytes]:
+    """Check the plan on an overlay, and return the states that the stores continue with."""
+    try:
+        _check_unchanged(found, wanted)
+        stores = [copy for copy in wanted.copies if copy.is_store]
+        return {copy.group: recovered_state(found, copy, wanted.properties) for copy in stores}
+    finally:
+        found.close(clean=False)
 
 
 def _rebuild(
@@ -245,7 +254,6 @@ def _check_unchanged(found: Opened, wanted: Forced) -> None:
         else:
             is_same = found.copies.get(copy.group, NO_COPY) == copy
         if not is_same:
-            found.close(clean=False)
             raise Misconfigured(
                 f"{copy.name}: it has changed since the inspection; has the broker run in "
                 "between? Start over"

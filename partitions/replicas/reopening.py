@@ -13,7 +13,7 @@ from partitions.replicas.directories import partition_directories
 from partitions.storage import FileCache, LogConfig, PartitionLog
 from partitions.storage.file_system import PartitionFileSystem
 from partitions.storage.scrub import verify
-from raftlog.engine.returning import RETIRED
+from raftlog.engine.returning import retired_by
 from raftlog.errors import CorruptLog, Inaccessible
 from raftlog.seams import FileSystem
 from raftlog.storage import GroupLog
@@ -54,7 +54,7 @@ class PartitionReopener:
             not known.is_marked_with_end
             and f"{creation.topic}:{creation.partition}" in self._retired
         ):
-            raise CorruptLog(f"its partition {RETIRED}")
+            raise CorruptLog(retired_by("its partition"))
         self.check_mounted()
         return creation.path(group)
 

@@ -12,7 +12,7 @@ Positions, in order: start <= commit <= last, and start <= stable <= handed <= l
 
 from __future__ import annotations
 
-from raftlog.errors import Compacted, CorruptLog
+from raftlog.errors import Compacted, Diverged
 from raftlog.storage import LogReader
 from raftlog.types import Entry, EntryKind, LogPosition
 
@@ -243,7 +243,7 @@ def check_chain(previous: LogPosition, entries: tuple[Entry, ...]) -> str:
 def check_offset(log: Log, entry: Entry) -> None:
     """Raise CorruptLog if the entry's offset is not the log's next one: the log has diverged."""
     if entry.base != log.next_offset:
-        raise CorruptLog(
+        raise Diverged(
             f"the leader's entry {entry.index} starts at offset {entry.base}, but this replica's "
             f"log ends at offset {log.next_offset}: it must be re-replicated"
         )

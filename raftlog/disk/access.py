@@ -42,8 +42,3 @@ def explain(error: OSError, path: str) -> None:
     """Raise AccessDenied if `error` is one of `DENIED`."""
     if error.errno in DENIED:
         raise AccessDenied(error.errno, error.strerror, path) from None
-
-
-def is_out_of_reach(text: str) -> bool:
-    """Does the text of an error say that a file was forbidden or missing?"""
-    return any(f": {os.strerror(code)}" in text for code in (*DENIED, errno.ENOENT))

@@ -15,7 +15,7 @@ from typing import Any, Protocol, runtime_checkable
 from raftlog.disk.segment_log import SEGMENT_BYTES, SegmentLog
 from raftlog.disk.segments import last_in_files
 from raftlog.engine.engine import Engine
-from raftlog.engine.returning import Reopener, bring_back
+from raftlog.engine.returning import Reopener, bring_back, check_readable, hold_back
 from raftlog.engine.state_machine import MachineReplica
 from raftlog.errors import CorruptLog, Misconfigured
 from raftlog.seams import FileSystem
@@ -75,12 +75,7 @@ def open_groups(engine: Engine, recovered: Recovered, *keepers: GroupKeeper) -> 
     `engine` is new, and its `wal` was opened together with `recovered`. Raises Misconfigured for a
     group that belongs to no keeper, and CorruptLog, DiskFailed and OSError.
     """
-    for group in sorted(recovered.groups):
-        if not any(keeper.keeps(group) for keeper in keepers):
-            raise Misconfigured(
-                f"the data directory holds group {group}, for which there is no state machine: "
-                "add it under that id, or point the service to the right directory"
-            )
+    refuse_strangers(recovered.groups, *keepers)
     owned = [
         (keeper, {g: known for g, known in recovered.groups.items() if keeper.keeps(g)})
         for keeper in keepers
@@ -90,6 +85,8 @@ def open_groups(engine: Engine, recovered: Recovered, *keepers: GroupKeeper) -> 
     for keeper, known in owned:
         if isinstance(keeper, ReturningKeeper) and any(each.offline for each in known.values()):
             known.update(bring_back(engine.wal, keeper.reopener(known), known))
+        if isinstance(keeper, ReturningKeeper) and not recovered.incomplete.isdisjoint(known):
+            known.update(hold_back(recovered, keeper.reopener(known), known))
         opened = keeper.open(engine, known)
         logs.update(opened)
         owners.update(dict.fromkeys(opened, keeper))
@@ -102,6 +99,16 @@ def open_groups(engine: Engine, recovered: Recovered, *keepers: GroupKeeper) -> 
     engine.wal.kept.remove(engine.reachability.offline, others=True)
     for keeper, known in owned:
         keeper.start(engine, known)
+
+
+def refuse_strangers(known: Known, *keepers: GroupKeeper) -> None:
+    """Raise Misconfigured for a group that belongs to no keeper."""
+    for group in sorted(known):
+        if not any(keeper.keeps(group) for keeper in keepers):
+            raise Misconfigured(
+                f"the data directory holds group {group}, for which there is no state machine: "
+                "add it under that id, or point the service to the right directory"
+            )
 
 
 def _replay(
@@ -168,6 +175,13 @@ class StateMachines:
         self._segment_bytes = segment_bytes
         self._logs: dict[int, SegmentLog] = {}
         self._damaged: dict[int, CorruptLog] = {}
+
+    def check(self, known: Known, last_round: int) -> None:
+        """For `Wal.open`, if this is the only keeper: raise what would end the start."""
+        refuse_strangers(known, self)
+        for group in known:
+            if not known[group].offline:
+                check_readable(self._fs, self._directory(group))
 
     def open_logs(self, known: Known) -> None:
         """Do the blocking part of `open` ahead, on any thread."""

@@ -19,8 +19,8 @@ allows for any length of time. So these are the rules:
    at their end before the mark, by a power loss just before the start that made it.
 4. **Some never return.** A log that differs from its leader's may do so in entries of the same
    index and term, which no election or append would notice. One that a forced recovery has retired
-   still has the former voters, and could elect a second leader with them. The recorded reason
-   tells, because that is all that earlier releases keep.
+   still has the former voters, and could elect a second leader with them. The mark's `Cause`
+   tells.
 5. **The fault is gone.** A start reads little, so a replica with rot would return, lead, and go
    offline again. Unless its files were only out of reach, all of them are read first.
 6. **Durable first.** The proof runs over an overlay, so files that fail it are not changed. Then
@@ -30,27 +30,21 @@ allows for any length of time. So these are the rules:
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, suppress
 from typing import Final, Protocol, runtime_checkable
 
-from raftlog.disk.access import DENIED, NO_ROOM, describe, is_out_of_reach
+from raftlog.disk.access import DENIED, NO_ROOM, describe
 from raftlog.disk.overlay import OverlayFileSystem
-from raftlog.errors import CorruptLog
+from raftlog.errors import Cause, CorruptLog, Inaccessible, Reason, cause_of
 from raftlog.seams import FileSystem
 from raftlog.storage import Checkpoint, GroupLog
 from raftlog.wal.kept_entries import Tail
-from raftlog.wal.wal import RecoveredGroup, Wal
+from raftlog.wal.wal import Recovered, RecoveredGroup, Wal
 
 RETIRED: Final = "continued without it after a forced recovery"
-HALF_RECOVERED: Final = "its forced recovery was interrupted: repeat `quorate cluster recover`"
-_FINAL: Final = (
-    "it must be re-replicated",
-    "This replica differs from its leader",
-    "went on without it by a forced recovery",
-    RETIRED,
+HALF_RECOVERED: Final = Reason(
+    "its forced recovery was interrupted: repeat `quorate cluster recover`", Cause.HALF_RECOVERED
 )
-"""Parts of reasons, as all releases have written them."""
-_IN_A_REPLAY: Final = ("control entry", "control batch", "had been durable, and are damaged")
 _PROBE: Final = "probe"
 
 
@@ -75,7 +69,45 @@ class Reopener(Protocol):
 
 def is_final(reason: str) -> bool:
     """Has a replica that went offline for this reason diverged, or was it retired?"""
-    return any(text in reason for text in _FINAL)
+    return cause_of(reason) in (Cause.DIVERGED, Cause.RETIRED)
+
+
+def retired_by(who: str) -> Reason:
+    """The reason for a replica that `who` has continued without."""
+    return Reason(f"{who} {RETIRED}", Cause.RETIRED)
+
+
+def hold_back(
+    recovered: Recovered, reopener: Reopener, known: Mapping[int, RecoveredGroup]
+) -> dict[int, RecoveredGroup]:
+    """The groups among `known` that the replay could not complete, as offline. It only reads.
+
+    Their logs must not be opened, which cuts them at their checkpoints: a payload that cannot be
+    read now may be intact.
+    """
+    held = {}
+    for group, each in known.items():
+        if group in recovered.incomplete and not recovered.groups[group].offline:
+            try:
+                with _reading():
+                    check_readable(reopener.fs, reopener.path(group, each))
+                    overlay = OverlayFileSystem(reopener.fs)
+                    with closing(reopener.reopen(overlay, group, each, whole=False)) as log:
+                        reason = recovered.loss(group, log.last().index)
+            except CorruptLog as error:
+                reason = str(error)
+            if reason:
+                held[group] = each._replace(offline=reason)
+    return held
+
+
+@contextmanager
+def _reading() -> Iterator[None]:
+    """An error of the file system keeps only this group offline."""
+    try:
+        yield
+    except OSError as error:
+        raise (Inaccessible if error.errno in DENIED else CorruptLog)(describe(error)) from error
 
 
 def bring_back(
@@ -88,7 +120,7 @@ def bring_back(
     """
     after = {group: each for group, each in known.items() if each.offline}
     for group, each in after.items():
-        if is_final(each.offline) or each.offline == HALF_RECOVERED:
+        if is_final(each.offline) or cause_of(each.offline) is Cause.HALF_RECOVERED:
             continue
         try:
             checkpoint = _restore(wal, reopener, group, each)
@@ -114,11 +146,10 @@ def bring_back(
 def _restore(wal: Wal, reopener: Reopener, group: int, known: RecoveredGroup) -> Checkpoint:
     fs, path = reopener.fs, reopener.path(group, known)
     tail = wal.tail(group, known)
-    try:
-        check_access(fs, path)
+    with _reading():
+        check_readable(fs, path)
         _prove(reopener, group, known, tail)
-    except OSError as error:
-        raise CorruptLog(describe(error)) from error
+        check_access(fs, path)
     whole = not tail.continues(known.trusted)
     with closing(reopener.reopen(fs, group, known, whole=whole)) as log:
         _complete(log, known, tail)
@@ -136,7 +167,7 @@ def _prove(reopener: Reopener, group: int, known: RecoveredGroup, tail: Tail) ->
             _check_uncut(reopener.fs, overlay, path, known.offline)
         _complete(log, known, tail)
         _check_term(log, known)
-        if whole or not is_out_of_reach(known.offline):
+        if whole or cause_of(known.offline) is not Cause.OUT_OF_REACH:
             reopener.verify(log, known.offline)
 
 
@@ -167,7 +198,7 @@ def _complete(log: GroupLog, known: RecoveredGroup, tail: Tail) -> None:
 
 def _check_uncut(fs: FileSystem, opened: FileSystem, path: str, reason: str) -> None:
     """Rule 3. `opened` has the files as they are after the log was opened."""
-    if any(text in reason for text in _IN_A_REPLAY):
+    if cause_of(reason) is Cause.CUT_BY_REPLAY:
         raise _unproven(f"an earlier release may have cut its files, and has said: {reason}")
     for name in fs.listdir(path):
         if name[0].isdigit() and _size(opened, f"{path}/{name}") < _size(fs, f"{path}/{name}"):
@@ -192,10 +223,16 @@ def _files(fs: FileSystem, path: str) -> Iterator[str]:
             yield f"{path}/{name}"
 
 
-def check_access(fs: FileSystem, path: str) -> None:
-    """Raise OSError unless all files of a directory can be opened, and one can be created."""
+def check_readable(fs: FileSystem, path: str) -> None:
+    """Raise OSError unless all files of a directory can be opened."""
     if fs.exists(path):
         list(_files(fs, path))
+
+
+def check_access(fs: FileSystem, path: str) -> None:
+    """Raise OSError unless all files of a directory can be opened, and one can be created."""
+    check_readable(fs, path)
+    if fs.exists(path):
         fs.open(f"{path}/{_PROBE}", create=True).close()
         fs.unlink(f"{path}/{_PROBE}")
 

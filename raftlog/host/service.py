@@ -413,7 +413,9 @@ class RaftHost:
         def read() -> None:
             refuse_old_copy(self._fs)
             size = self._wal_part_bytes
-            wal, recovered = Wal.open(self._fs, "wal", part_bytes=size, random=reactor.random)
+            wal, recovered = Wal.open(
+                self._fs, "wal", part_bytes=size, random=reactor.random, check=machines.check
+            )
             self._unstarted.callback(wal.close, clean=False)
             self._unstarted.callback(machines.close)
             opened.append((wal, recovered))

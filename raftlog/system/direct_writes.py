@@ -20,6 +20,9 @@ BUFFER_BYTES: Final = 1024 * 1024
 """The kernel wants aligned memory, so the bytes are copied to a buffer of this size."""
 BUFFERS_KEPT: Final = 4
 _buffers: Final[deque[memoryview]] = deque(maxlen=BUFFERS_KEPT)
+"""They are shared mappings, because a fork during a direct write from private memory may corrupt
+the data. So a child must not use its parent's."""
+os.register_at_fork(after_in_child=_buffers.clear)
 
 
 def write_direct(descriptor: int, path: str, buffers: Sequence[Buffer], offset: int) -> bool:
@@ -38,7 +41,7 @@ def write_direct(descriptor: int, path: str, buffers: Sequence[Buffer], offset: 
         try:
             aligned = _buffers.pop()
         except IndexError:
-            aligned = memoryview(mmap.mmap(-1, BUFFER_BYTES, mmap.MAP_PRIVATE))
+            aligned = memoryview(mmap.mmap(-1, BUFFER_BYTES, mmap.MAP_SHARED))
         is_written = _copy_and_write(descriptor, direct, aligned, buffers, offset)
         _buffers.append(aligned)
         return is_written

@@ -75,7 +75,7 @@ class RecordKind(IntEnum):
     RESET = 7
     """index, term, base = the snapshot's position; payload = encoded configuration."""
     OFFLINE = 8
-    """The replica is out of service; payload = the reason, as text; flag: index = its last."""
+    """The replica is out of service; term = the `Cause`; payload = a text; flag: index = last."""
     REFERENCE = 9
     """Like ENTRY, but payload = a `Reference` to the entry's. Earlier releases refuse the log."""
 
@@ -85,8 +85,9 @@ FLAG_HAS_CHECKPOINT: Final = 1
 FLAG_HAS_END: Final = 1
 """Row flag of OFFLINE. Earlier releases ignore it, and drop it when they carry the record on."""
 FLAG_TORN: Final = 1
+"""Row flag of a REFERENCE that may never have been durable; see `references`."""
 FLAG_LOST: Final = 2
-"""Row flags of a REFERENCE whose payload a recovery did not find; see `references`."""
+"""Row flag of a REFERENCE whose payload an earlier release did not find. It decides nothing."""
 
 
 class Reference(NamedTuple):

@@ -6,7 +6,9 @@ digest of the group's creation and vote tells the files of an earlier replica of
 Earlier releases ignore the folder.
 
 A file has 8 bytes of magic and version, and then records: a CRC-32C of the rest, a row as in a
-round, and its payload. An entry replaces all earlier ones from its index on.
+round, and its payload. An entry of another term replaces all earlier ones from its index on.
+
+A payload that is saved here is never given up for a reference: its file may have been cut since.
 """
 
 from __future__ import annotations
@@ -29,7 +31,7 @@ from raftlog.wal.format import (
     RecordKind,
     decode_reference,
 )
-from raftlog.wal.references import read_payload
+from raftlog.wal.references import as_entry, read_payload
 from raftlog.wal.replay import RecoveredGroup, describe_loss
 from raftlog.wal.scan import Row, read_round
 from raftlog.wal.state import GroupState, Part
@@ -102,10 +104,30 @@ class KeptEntries:
                         records[row.group].append((row, file.pread(row.length, row.position)))
         self._fs.mkdir(self._folder)
         self._fs.sync_directory(self._directory)
+        listed, replaced = self._by_stem(), []
         for group, (stem, _) in wanted.items():
-            self._write(f"{stem}{part.first_round:020d}", map(self._resolved, records.pop(group)))
+            # A recovery joins parts, so an earlier process may have made several files of this one.
+            first, last = f"{stem}{part.first_round:020d}", f"{stem}{part.last_round:020d}"
+            earlier = [name for name in listed.get(stem, ()) if first <= name <= last]
+            self._write(first, self._with_payloads(records.pop(group), earlier))
+            replaced += [name for name in earlier if name != first]
         self._fs.sync_directory(self._folder)
+        for name in replaced:
+            self._fs.unlink(f"{self._folder}/{name}")
+        if replaced:
+            self._fs.sync_directory(self._folder)
         part.kept.update(wanted)
+
+    def _with_payloads(self, records: list[_Record], earlier: list[str]) -> list[_Record]:
+        saved = {
+            (row.index, row.term): (row, payload)
+            for name in earlier
+            for row, payload in self._read(name)
+            if row.kind == RecordKind.ENTRY
+        }
+        return [
+            saved.get((each[0].index, each[0].term)) or self._resolved(each) for each in records
+        ]
 
     def _resolved(self, record: _Record) -> _Record:
         """An entry in place of a reference, if its payload can be read now."""
@@ -114,8 +136,15 @@ class KeptEntries:
             with suppress(OSError):
                 payload = read_payload(self._fs, decode_reference(encoded))
                 if payload is not None:
-                    return row._replace(kind=RecordKind.ENTRY, length=len(payload)), payload
+                    return as_entry(row, payload)
         return record
+
+    def _is_torn(self, row: Row, encoded: bytes) -> bool:
+        """No crash makes a file unreadable, so that is not taken for a torn write."""
+        if row.kind == RecordKind.REFERENCE and row.flags & FLAG_TORN:
+            with suppress(OSError):
+                return read_payload(self._fs, decode_reference(encoded)) is None
+        return False
 
     def _write(self, name: str, records: Iterable[_Record]) -> None:
         buffers = [_MAGIC]
@@ -133,20 +162,18 @@ class KeptEntries:
         without its own files, which may be cut at their checkpoint."""
         stem = _stem(group, known.creation, known.hard_state)
         if self._listed is None:
-            names, self._listed = self._names(), {}
-            for name in names:
-                self._listed.setdefault(name.rstrip(digits), []).append(name)
+            self._listed = self._by_stem()
+            if self._listed:
+                self._fs.sync_directory(self._folder)  # a killed process may have renamed a file
         run: list[_Record] = []
         for name in self._listed.get(stem, ()):
-            for row, payload in self._load(name):
-                keep = row.index - run[0][0].index if run else 0
-                del run[keep if 0 <= keep <= len(run) else 0 :]
-                run.append((row, payload))
+            for record in self._load(name):
+                _extend(run, record)
         tail = Tail([], {}, known.last_index if known.has_end else None)
         for row, payload in run:
             if row.index <= known.trusted or (known.has_end and row.index > known.last_index):
                 continue
-            if row.kind == RecordKind.REFERENCE and row.flags & FLAG_TORN and known.has_end:
+            if known.has_end and self._is_torn(row, payload):
                 return tail._replace(last_index=row.index - 1)  # it was never acknowledged
             if row.kind == RecordKind.REFERENCE:
                 tail.lost[row.index] = describe_loss(row.index, payload)
@@ -154,9 +181,12 @@ class KeptEntries:
             tail.entries.append(Entry(row.index, row.term, kind, row.base, row.extra, data))
         return tail
 
-    def _load(self, name: str) -> Sequence[_Record]:
+    def _read(self, name: str) -> list[_Record]:
         with closing(self._fs.open(f"{self._folder}/{name}")) as file:
-            stored = list(_decode(file.pread(file.size(), 0)))
+            return list(_decode(file.pread(file.size(), 0)))
+
+    def _load(self, name: str) -> Sequence[_Record]:
+        stored = self._read(name)
         records = [self._resolved(each) for each in stored]
         if records != stored:
             self._write(name, records)
@@ -174,6 +204,22 @@ class KeptEntries:
 
     def _names(self) -> list[str]:
         return self._fs.listdir(self._folder) if self._fs.exists(self._folder) else []
+
+    def _by_stem(self) -> dict[str, list[str]]:
+        listed: dict[str, list[str]] = {}
+        for name in self._names():
+            listed.setdefault(name.rstrip(digits), []).append(name)
+        return listed
+
+
+def _extend(run: list[_Record], record: _Record) -> None:
+    """Add a record to entries without gaps, as a follower would."""
+    row = record[0]
+    at = row.index - run[0][0].index if run else 0
+    if not 0 <= at < len(run) or run[at][0].term != row.term:
+        run[at if 0 <= at <= len(run) else 0 :] = [record]
+    elif run[at][0].kind == RecordKind.REFERENCE:
+        run[at] = record
 
 
 def _stem(group: int, creation: bytes, hard_state: HardState) -> str:

@@ -2,21 +2,26 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from itertools import takewhile
 from random import Random
 
-from raftlog.errors import CorruptLog
+from raftlog.errors import CorruptLog, DiskFailed
 from raftlog.seams import FileSystem
 from raftlog.wal.format import PartHeader, new_epoch
 from raftlog.wal.recovered_groups import ScannedGroups
 from raftlog.wal.recovery import SUFFIX, Listing, Scan, file_name, list_files, scan
 from raftlog.wal.references import Payloads
-from raftlog.wal.replay import Recovered, recovered_groups
+from raftlog.wal.replay import Recovered, RecoveredGroup, recovered_groups
 from raftlog.wal.spare_files import Spares
 from raftlog.wal.state import Part
-from raftlog.wal.synced_rounds import SyncedRounds
+from raftlog.wal.synced_rounds import MARK_SUFFIX, NAME, SyncedRounds, last_synced
 from raftlog.wal.tail_copy import copy_tail
+
+Check = Callable[[Mapping[int, RecoveredGroup], int], None]
+"""Gets the groups of a log and the number of its last round, before anything is written."""
 
 
 @dataclass(slots=True)
@@ -32,13 +37,38 @@ class OpenedLog:
     recovered: Recovered
 
 
-def recover(fs: FileSystem, directory: str, spares: Spares, random: Random) -> OpenedLog:
-    """Recover the log in `directory`, as described in `Wal.open`. Raises OSError and CorruptLog."""
+def recover(
+    fs: FileSystem, directory: str, spares: Spares, random: Random, check: Check | None = None
+) -> OpenedLog:
+    """Recover the log in `directory`, as described in `Wal.open`."""
+    with ExitStack() as on_refusal:
+        with _as_disk_failure(directory):
+            synced = last_synced(fs, directory)
+            listing = list_files(fs, directory) if fs.exists(directory) else Listing()
+            for item in listing.found:
+                on_refusal.callback(item.part.file.close)
+            result = scan(listing, directory)
+            _refuse_lost(fs, directory, synced, result)
+        if check is not None:
+            check(recovered_groups(result.scanned_groups), result.last_round)
+        on_refusal.pop_all()
+    with _as_disk_failure(directory):
+        return _repair(fs, directory, listing, result, spares, random)
+
+
+@contextmanager
+def _as_disk_failure(directory: str) -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise DiskFailed(f"write-ahead log {directory}: {error}") from error
+
+
+def _repair(
+    fs: FileSystem, directory: str, listing: Listing, result: Scan, spares: Spares, random: Random
+) -> OpenedLog:
     _make_directory(fs, directory)
     synced_rounds = SyncedRounds(fs, directory)
-    listing = list_files(fs, directory)
-    result = scan(listing, directory)
-    _refuse_lost(directory, synced_rounds, result)
     parts = result.parts
     payloads = Payloads(fs, result.scanned_groups, max(result.durable, synced_rounds.round))
     if not result.clean or any(map(payloads.needed_in, parts)):
@@ -87,10 +117,10 @@ def _remove_dead(fs: FileSystem, directory: str, listing: Listing, live: set[str
     fs.sync_directory(directory)
 
 
-def _refuse_lost(directory: str, synced_rounds: SyncedRounds, result: Scan) -> None:
+def _refuse_lost(fs: FileSystem, directory: str, synced: int, result: Scan) -> None:
     """Raise CorruptLog when the log ends before a round that was known to be durable."""
-    if result.last_round >= synced_rounds.round:
-        if synced_rounds.used and not result.last_round:
+    if result.last_round >= synced:
+        if fs.exists(directory + MARK_SUFFIX) and not result.last_round:
             raise CorruptLog(
                 f"{directory}/: the write-ahead log of this directory is missing or empty. It held "
                 "votes and entries that other replicas rely on, so this replica must not start as "
@@ -101,7 +131,7 @@ def _refuse_lost(directory: str, synced_rounds: SyncedRounds, result: Scan) -> N
     where = f" ({result.cut})" if result.cut else ""
     raise CorruptLog(
         f"{directory}: the log ends with round {result.last_round}{where}, but rounds up to "
-        f"{synced_rounds.round} had been durable, according to {synced_rounds.path}: a file was "
+        f"{synced} had been durable, according to {directory}/{NAME}: a file was "
         "removed, cut short or overwritten. The lost data may have been acknowledged, so this "
         "replica must not vote: restore the files, or format the data directory again under a "
         "new id"

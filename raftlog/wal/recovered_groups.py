@@ -11,6 +11,7 @@ from raftlog.errors import CorruptLog
 from raftlog.storage import Checkpoint
 from raftlog.types import HardState, LogPosition, ReplicaId
 from raftlog.wal.format import FLAG_HAS_CHECKPOINT, FLAG_HAS_END, RecordKind
+from raftlog.wal.marks import read_mark
 from raftlog.wal.scan import Round, Row
 from raftlog.wal.state import Fact, GroupState, Part
 
@@ -32,7 +33,7 @@ class ScannedGroup:
         self.lowest_cut = 0
         """Lowest first index truncated since the checkpoint was recorded; 0: none."""
         self.references: list[tuple[int, int, int]] = []
-        """(index, round, position) of the references that are neither truncated nor flagged."""
+        """(index, round, position) of the references that are not truncated."""
 
 
 class ScannedGroups:
@@ -42,8 +43,8 @@ class ScannedGroups:
         self.groups: dict[int, ScannedGroup] = {}
         self.cuts: dict[int, Cuts] = {}
         self.ordinal = 0
-        self.incomplete: set[int] = set()
-        """Groups with references whose payload was not found."""
+        self.missing: dict[int, dict[int, bytes | None]] = {}
+        """The references whose payload was not found, by group and index; None for a torn one."""
 
     def apply(self, part: Part, found: Round) -> None:
         """Apply the records of a round."""
@@ -57,10 +58,7 @@ class ScannedGroups:
                 self._entry(part, scanned, row)
             elif row.kind == RecordKind.REFERENCE:
                 self._entry(part, scanned, row)
-                if row.flags:
-                    self.incomplete.add(row.group)
-                else:
-                    scanned.references.append((row.index, number, row.position))
+                scanned.references.append((row.index, number, row.position))
             else:
                 self._fact(part, number, scanned, row)
 
@@ -104,7 +102,7 @@ class ScannedGroups:
         elif kind == RecordKind.RESET:
             self._reset(part, number, scanned, row)
         elif kind == RecordKind.OFFLINE:
-            state.offline = payload.decode(errors="replace")
+            state.offline = read_mark(row.term, payload.decode(errors="replace"))
             state.held[Fact.OFFLINE] = number
             state.is_marked_with_end = bool(row.flags & FLAG_HAS_END)
             if state.is_marked_with_end:
@@ -149,7 +147,7 @@ class ScannedGroups:
         needed: dict[int, set[int]] = {}
         for scanned in self.groups.values():
             for index, number, position in scanned.references:
-                if index > scanned.state.trusted and not scanned.state.offline:
+                if index > scanned.state.trusted:
                     needed.setdefault(number, set()).add(position)
         return needed
 

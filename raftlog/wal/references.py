@@ -5,12 +5,13 @@ the log, that file and the file's name are synced (`ReferencedFiles`), and no cl
 
 Recovery reads the payloads that no checkpoint covers, and writes them into its copy of the log's
 end as ordinary entries (`Payloads`). So nothing rests on the page cache, and a GroupLog is cut and
-replayed as if there had been no references. A payload that is not there is flagged in the copy:
+replayed as if there had been no references. A reference whose payload is not found stays in the
+copy, and every recovery looks again: the file may only be out of reach.
 
-- FLAG_TORN if its round is not proven durable. The group's log ends before this entry, which was
-  never acknowledged. Other records stay, because the same is seen after a trim has removed the file
-  of a round that was durable.
-- FLAG_LOST otherwise. This one replica is corrupt.
+- If its round is not proven durable, it gets FLAG_TORN, because the copy will be. If the file is
+  within reach, the group's log ends before this entry, which was never acknowledged. Other records
+  stay, because the same is seen after a trim has removed the file of a round that was durable.
+- Otherwise this one replica goes offline, and its files stay as they are.
 
 Neither counts if the GroupLog's snapshot covers the entry, which only the replay knows.
 """
@@ -30,7 +31,6 @@ from raftlog.errors import CorruptLog
 from raftlog.seams import FileSystem
 from raftlog.storage import PinnedFile
 from raftlog.wal.format import (
-    FLAG_LOST,
     FLAG_TORN,
     ROW,
     RecordKind,
@@ -45,15 +45,8 @@ Job = Callable[[], None]
 RunAll = Callable[[Sequence[Job]], None]
 """Runs blocking jobs, at once if it can. Returns when all have succeeded, or raises an error."""
 
-_NO_DAMAGE: Final = (
-    errno.EMFILE,
-    errno.ENFILE,
-    errno.ENOMEM,
-    errno.EACCES,
-    errno.EPERM,
-    errno.EROFS,
-)
-"""These end the recovery: the payload may be there when it is tried again."""
+_SHORTAGES: Final = (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
+"""These end the recovery, because they concern all groups."""
 
 
 def in_order(jobs: Sequence[Job]) -> None:
@@ -143,17 +136,25 @@ class Payloads:
         return b"".join(rows), payloads
 
     def _entry(self, number: int, row: Row, encoded: bytes) -> tuple[Row, bytes]:
-        flag = FLAG_LOST if number <= self._proven else FLAG_TORN
+        reference = decode_reference(encoded)
         try:
-            payload = read_payload(self._fs, decode_reference(encoded))
+            payload = read_payload(self._fs, reference)
+            if payload is not None:
+                return as_entry(row, payload)
+            is_within_reach = self._fs.exists(reference.path.rpartition("/")[0])
         except OSError as error:
-            if error.errno in _NO_DAMAGE:
+            if error.errno in _SHORTAGES:
                 raise
-            payload, flag = None, FLAG_LOST  # no crash makes a file unreadable
-        if payload is not None:
-            return row._replace(kind=RecordKind.ENTRY, length=len(payload)), payload
-        self._groups.incomplete.add(row.group)
-        return row._replace(flags=flag), encoded
+            is_within_reach = False
+        flags = FLAG_TORN if number > self._proven else row.flags & FLAG_TORN
+        missing = self._groups.missing.setdefault(row.group, {})
+        missing[row.index] = None if flags and is_within_reach else encoded
+        return row._replace(flags=flags), encoded
+
+
+def as_entry(row: Row, payload: bytes) -> tuple[Row, bytes]:
+    """The record that takes the place of a reference."""
+    return row._replace(kind=RecordKind.ENTRY, flags=0, length=len(payload)), payload
 
 
 def read_payload(fs: FileSystem, reference: Reference) -> bytes | None:

@@ -12,7 +12,7 @@ from raftlog.errors import CorruptLog
 from raftlog.storage import Checkpoint
 from raftlog.thresholds import threshold
 from raftlog.types import NO_HARD_STATE, Entry, EntryKind, HardState, LogPosition
-from raftlog.wal.format import FLAG_TORN, RecordKind, decode_reference
+from raftlog.wal.format import RecordKind, decode_reference
 from raftlog.wal.recovered_groups import Cuts, ScannedGroups
 from raftlog.wal.scan import Row, rounds_of
 from raftlog.wal.state import Part
@@ -67,8 +67,8 @@ class _Cursor:
     next_index: int
     matched: bool
     """True once the WAL's entry at a newer snapshot's index has the snapshot's term."""
-    missing: tuple[Part, Row] | None = None
-    """The first entry that is needed and has no payload."""
+    missing: int | None = None
+    """The index of the first entry that is needed and has no payload."""
 
 
 class Recovered:
@@ -92,7 +92,8 @@ class Recovered:
         """Where the log ended, as text for the operator; "" for a new log."""
         self.last_round = last_round
         scanned = former_names.scanned_groups(scanned_groups, books)
-        self.incomplete = scanned.incomplete
+        self._missing = scanned.missing
+        self.incomplete = set(scanned.missing)
         """Groups with references whose payload was not found; `replay` decides what that means."""
         self.truncate: Callable[[int, int], None]
         """`Wal.stage_truncate`, set by `Wal.open`."""
@@ -130,9 +131,16 @@ class Recovered:
                     ordinal += 1
                     cursor = cursors.get(row.group)
                     if row.kind in _ENTRIES and cursor is not None and cursor.missing is None:
-                        _offer(cursor, ordinal, part, row, batches)
+                        _offer(cursor, ordinal, row, batches)
                 batches.flush()
         return self._finish(cursors, lost or _refuse)
+
+    def loss(self, group: int, end: int) -> str:
+        """Why `replay` cannot complete a log that was opened up to index `end`; "" if it can."""
+        for index, reference in self._missing.get(group, {}).items():
+            if index > end:
+                return "" if reference is None else describe_loss(index, reference)
+        return ""
 
     def _cursor(self, group: int, position: LogPosition) -> _Cursor:
         known = self.groups[group]
@@ -153,11 +161,10 @@ class Recovered:
             if not cursor.matched:
                 replaced.append(group)
             elif cursor.missing is not None:
-                part, row = cursor.missing
-                if row.flags & FLAG_TORN:
-                    self.truncate(group, row.index)
+                if reason := self.loss(group, cursor.opened.index):
+                    lost(group, reason)
                 else:
-                    lost(group, describe_loss(row.index, part.file.pread(row.length, row.position)))
+                    self.truncate(group, cursor.missing)
             elif cursor.next_index != known.last_index + 1:
                 raise CorruptLog(
                     f"group {group}: the write-ahead log holds entries up to "
@@ -179,7 +186,7 @@ def _refuse(group: int, reason: str) -> None:
     raise CorruptLog(f"group {group}: {reason}")
 
 
-def _offer(cursor: _Cursor, ordinal: int, part: Part, row: Row, batches: _Batches) -> None:
+def _offer(cursor: _Cursor, ordinal: int, row: Row, batches: _Batches) -> None:
     later = bisect_right(cursor.ordinals, ordinal)
     if later < len(cursor.cuts) and cursor.cuts[later][1] <= row.index:
         return
@@ -193,7 +200,7 @@ def _offer(cursor: _Cursor, ordinal: int, part: Part, row: Row, batches: _Batche
             )
         cursor.next_index += 1
         if row.kind == RecordKind.REFERENCE:
-            cursor.missing = part, row
+            cursor.missing = row.index
         else:
             batches.add(row)
 

@@ -18,6 +18,7 @@ sent, and is never removed.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import closing
 from struct import Struct
 from typing import Final
 
@@ -54,12 +55,7 @@ class SyncedRounds:
         """True if the directory has ever held a durable round."""
         self._file = fs.open(self.path, create=True)
         content = self._file.pread(SLOTS * SLOT_BYTES, 0)
-        claims = [_decode(self.path, content[slot * SLOT_BYTES :]) for slot in range(SLOTS)]
-        if any(content) and not any(claims):
-            raise CorruptLog(
-                f"{self.path}: both records are damaged. This replica must not vote: "
-                "restore the file, or format the data directory again under a new id"
-            )
+        claims = _claims(self.path, content)
         self.round = max(claims)
         """The last round recorded as durable; 0 if none."""
         self._slot = claims.index(self.round)
@@ -109,6 +105,25 @@ class SyncedRounds:
     def close(self) -> None:
         """Close the file without a sync."""
         self._file.close()
+
+
+def last_synced(fs: FileSystem, directory: str) -> int:
+    """The last round that is recorded as durable, or 0. It only reads."""
+    path = f"{directory}/{NAME}"
+    if not fs.exists(path):
+        return 0
+    with closing(fs.open(path)) as file:
+        return max(_claims(path, file.pread(SLOTS * SLOT_BYTES, 0)))
+
+
+def _claims(path: str, content: bytes) -> list[int]:
+    claims = [_decode(path, content[slot * SLOT_BYTES :]) for slot in range(SLOTS)]
+    if any(content) and not any(claims):
+        raise CorruptLog(
+            f"{path}: both records are damaged. This replica must not vote: "
+            "restore the file, or format the data directory again under a new id"
+        )
+    return claims
 
 
 def _encode(number: int) -> bytes:

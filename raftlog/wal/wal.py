@@ -31,7 +31,7 @@ from crc32c import crc32c
 
 from raftlog import former_names
 from raftlog.core.membership import encode_configuration
-from raftlog.errors import DiskFailed
+from raftlog.errors import DiskFailed, Reason, cause_of
 from raftlog.seams import File, FileSystem
 from raftlog.storage import Checkpoint, PinnedFile
 from raftlog.types import Buffer, Entry, HardState, SnapshotMeta
@@ -146,17 +146,16 @@ class Wal:
         spare_parts: int = 1,
         random: Random,
         run_all: RunAll = in_order,
+        check: opening.Check | None = None,
     ) -> tuple[Wal, Recovered]:
         """Recover the log in `directory`, or create it. Blocks; call it before the loop.
 
         `random` draws the epochs: in production it must be seeded by the operating system. Raises
-        CorruptLog if durable bytes have changed, and DiskFailed on a disk error.
+        CorruptLog if durable bytes have changed, and DiskFailed on a disk error. Nothing is
+        written before the log is verified and `check` has returned, which raises to refuse it.
         """
         spares = Spares(fs, directory, part_bytes, spare_parts)
-        try:
-            opened = opening.recover(fs, directory, spares, random)
-        except OSError as error:
-            raise DiskFailed(f"write-ahead log {directory}: {error}") from error
+        opened = opening.recover(fs, directory, spares, random, check)
         wal = cls(
             fs, directory, spares, opened, part_bytes=part_bytes, random=random, run_all=run_all
         )
@@ -299,7 +298,7 @@ class Wal:
         """
         state = self._open[group]
         if replace or not state.offline:
-            state.offline = reason[:OFFLINE_REASON_MAX] or "unknown"
+            state.offline = Reason(reason[:OFFLINE_REASON_MAX] or "unknown", cause_of(reason))
             self.kept.forget_listing()
             self._stage_offline(state)
         elif state.has_end and not state.is_marked_with_end:
@@ -428,7 +427,10 @@ class Wal:
         if state.offline:
             state.is_marked_with_end = state.has_end
             flags, reason = FLAG_HAS_END if state.has_end else 0, state.offline.encode()
-            self._row(RecordKind.OFFLINE, state.group, state.last, flags=flags, payload=reason)
+            code = int(cause_of(state.offline))
+            self._row(
+                RecordKind.OFFLINE, state.group, state.last, code, flags=flags, payload=reason
+            )
             self._changes.append(PendingChange(state, Fact.OFFLINE, 0))
 
     def _stage_checkpoint(self, state: GroupState) -> None:

@@ -53,7 +53,7 @@ from partitions.storage.states.transactions import AbortedTransaction
 from partitions.storage.syncing import SyncState, encode_detail
 from partitions.storage.tables.catalog import Catalog
 from raftlog.core import decode_configuration, encode_configuration
-from raftlog.errors import Compacted, CorruptLog
+from raftlog.errors import Compacted, CorruptLog, Diverged
 from raftlog.only_reads import only_reads
 from raftlog.seams import FileSystem
 from raftlog.storage import Checkpoint, FileEnd
@@ -512,7 +512,7 @@ class PartitionLog:
         return header
 
     def _diverged(self, entry: Entry, text: str) -> CorruptLog:
-        return CorruptLog(
+        return Diverged(
             f"{self.path}: entry {entry.index} (term {entry.term}, offset {entry.base}, span "
             f"{entry.span}) cannot be appended: {text}. This replica differs from its leader"
         )

@@ -12,7 +12,7 @@ from partitions.records import iter_records, split_batches
 from partitions.recover import examine, forcing, markers, salvage
 from partitions.recover.batches import CompactedScan, FileScan
 from partitions.testing.logs import quiet_logs
-from raftlog.engine.returning import RETIRED
+from raftlog.engine.returning import retired_by
 from raftlog.errors import Misconfigured
 from raftlog.testing.disk import PowerCut
 from raftlog.wal import Wal
@@ -281,7 +281,7 @@ def test_a_retired_replica_and_a_full_disk_are_refused():
         damaged.plan()
     damaged.disk.capacity_bytes = None
     wal, _ = Wal.open(damaged.disk, "wal", part_bytes=PART_BYTES, random=Random(0))
-    wal.stage_offline(damaged.group, f"node 2 {RETIRED}")
+    wal.stage_offline(damaged.group, retired_by("node 2"))
     wal.close()
     with pytest.raises(Misconfigured, match="must not lead"):
         damaged.plan()

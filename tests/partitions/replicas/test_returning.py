@@ -14,10 +14,10 @@ from partitions.replicas.reopening import RECOVERY_LOG, PartitionReopener
 from partitions.storage import PartitionLog
 from raftlog.core.log import Log, check_offset
 from raftlog.engine import returning
-from raftlog.errors import CorruptLog
+from raftlog.errors import CorruptLog, Inaccessible
 from raftlog.testing.disk import PowerCut, VirtualDisk
 from raftlog.types import HardState
-from raftlog.wal import Wal, references
+from raftlog.wal import Wal, marks
 from raftlog.wal import wal as wal_module
 from tests.partitions.recover.kit import content
 from tests.partitions.storage.references.follower import (
@@ -129,9 +129,10 @@ def denied(prefix, code=errno.EACCES):
 
 @contextmanager
 def earlier_release():
-    """It keeps neither the end nor the entries of an offline group."""
+    """It keeps neither the cause, the end nor the entries of an offline group."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(wal_module, "FLAG_HAS_END", 0)
+        patch.setattr(wal_module, "cause_of", lambda reason: 0)
         patch.setattr(Wal, "keep_job", lambda self, sequence: None)
         yield
 
@@ -183,11 +184,12 @@ def test_access_that_is_lost_while_running_loses_nothing(size):
     assert node.is_whole()
 
 
-def test_a_payload_without_access_ends_the_start_and_is_not_taken_for_lost():
+def test_a_payload_without_access_is_not_taken_for_lost():
     node = written(size=LARGE * 3)
     assert node.wal.has_references(1)
-    with denied(PATH), pytest.raises(Exception, match=PATH):
+    with denied(PATH):
         node.restart()
+    assert "chown" in node.one.reason
     node.restart()
     assert node.is_whole()
 
@@ -310,7 +312,7 @@ def test_one_that_diverged_never_returns():
 def test_one_that_was_retired_never_returns():
     node = written()
     node.one.group.take_offline("test")
-    node.wal.stage_offline(1, f"node 2 {returning.RETIRED}", replace=True)
+    node.wal.stage_offline(1, returning.retired_by("node 2"), replace=True)
     node.recycle()
     node.restart()
     assert returning.RETIRED in node.one.reason
@@ -342,7 +344,7 @@ def test_rot_keeps_it_offline_until_the_file_is_restored():
 def test_one_file_without_access_keeps_it_offline():
     node = written()
     node.checkpoint()
-    node.one.group.take_offline("x cannot be opened: Permission denied")
+    node.one.group.take_offline(str(Inaccessible("x cannot be opened")))
     node.run()
     with denied(path := node.files(".producers")[0]):
         node.restart()
@@ -442,15 +444,11 @@ def skip_the_syncs(patch):
             partial(test_access_that_is_lost_while_running_loses_nothing, 300),
         ),
         (
-            without(references, "_NO_DAMAGE", ()),
-            test_a_payload_without_access_ends_the_start_and_is_not_taken_for_lost,
-        ),
-        (
             without(returning, "_check_uncut"),
             test_one_that_an_earlier_release_marked_stays_offline_with_a_torn_end,
         ),
         (
-            without(returning, "_IN_A_REPLAY", ()),
+            without(marks, "_FORMER_TEXTS", {}),
             test_one_whose_replay_an_earlier_release_gave_up_needs_the_write_ahead_log,
         ),
         (without(returning, "is_final"), test_one_that_diverged_never_returns),

@@ -151,7 +151,7 @@ def ignores_the_checksum(patch) -> None:
 
 
 def takes_a_torn_write_for_corruption(patch) -> None:
-    patch.setattr(references, "FLAG_TORN", references.FLAG_LOST)
+    patch.setattr(references, "FLAG_TORN", 0)
 
 
 MUTANTS = (

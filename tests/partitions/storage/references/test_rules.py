@@ -77,19 +77,15 @@ def test_a_file_that_cannot_stay_open_is_not_referred_to() -> None:
     assert ends(follower.start()) == [4, 4]
 
 
-@pytest.mark.parametrize("damage", ["flipped", "cut", "unreadable"])
+@pytest.mark.parametrize("damage", ["flipped", "cut"])
 def test_damage_to_a_durable_reference_takes_one_replica_offline(damage: str) -> None:
     follower = written()
     disk = follower.disk
     disk.kill()
     if damage == "flipped":
         disk.flip_bit(SEGMENT, disk.size(SEGMENT) - 1)
-    elif damage == "cut":
-        disk.open(SEGMENT).truncate(disk.size(SEGMENT) - 1)
     else:
-        disk.make_unreadable(SEGMENT)
-        follower.wal.open(disk, "wal", random=disk.random)
-        disk._inode(SEGMENT).unreadable = False
+        disk.open(SEGMENT).truncate(disk.size(SEGMENT) - 1)
     for _ in range(2):
         assert ends(follower.start()) == [None, 4]
         assert SEGMENT in follower.partitions[1].reason
