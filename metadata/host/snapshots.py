@@ -24,19 +24,24 @@ from metadata.store.values import Saved
 from raftlog import system
 from raftlog.addresses import split
 from raftlog.disk.bootstrap import found_with
-from raftlog.disk.fs import OsFileSystem
+from raftlog.disk.fs import OsFileSystem, replace_file
 from raftlog.disk.properties import (
     DIRECTORY_ID_BYTES,
+    FORMATTING_BYTES,
+    FORMATTING_VERSION,
     LOCK_NAME,
     DirectoryLock,
+    Properties,
     Voter,
-    mark_directory,
+    encode_properties,
 )
 from raftlog.disk.properties import FILE_NAME as PROPERTIES
 from raftlog.errors import Misconfigured
-from raftlog.host.service import WAL_PART_BYTES, format_directory
+from raftlog.host.service import WAL_PART_BYTES
 from raftlog.logs import get_logger
+from raftlog.seams import FileSystem
 from raftlog.types import Configuration, ReplicaId
+from raftlog.wal.synced_rounds import MARK_SUFFIX
 
 log = get_logger()
 
@@ -45,6 +50,9 @@ SNAPSHOT = Kind("a snapshot", 32 * 1024 * MIB)
 DRAFT = ".restoring"
 NO_DATA = ("lost+found", LOCK_NAME, DRAFT)
 """What an empty directory may have: of a new file system, and of a restore that was interrupted."""
+_DRAFTED = f"{DRAFT}/{PROPERTIES}"
+_WAL_MARK = f"wal{MARK_SUFFIX}"
+_RULE = "a store can only be restored to a new or an empty directory"
 
 
 async def save_parts(parts: AsyncGenerator[bytes, None], path: Path) -> Saved:
@@ -108,58 +116,63 @@ def restore(file: str | os.PathLike[str], directory: str | os.PathLike[str], add
     """
     file, directory = arguments.path("file", file), Path(arguments.path("directory", directory))
     check_address(address)
-    _check_empty(directory)
+    if directory.is_dir():
+        _check_empty(OsFileSystem(directory), str(directory))
+    elif directory.exists():
+        raise Misconfigured(f"{directory} exists, and is no directory: {_RULE}")
     state = b"".join(_read(Path(file)).snapshot())
     if directory.exists():
-        _restore_into(directory, state, address)
+        with DirectoryLock(directory):
+            restore_into(OsFileSystem(directory), str(directory), state, address)
         return
     draft = directory.with_name(f".{directory.name}.{os.getpid()}")
     try:
-        _create(draft, state, address)
+        restore_into(OsFileSystem(draft), str(draft), state, address)
         draft.rename(directory)
     finally:
         shutil.rmtree(draft, ignore_errors=True)
     OsFileSystem(directory.parent).sync_directory("")
 
 
-def _check_empty(directory: Path) -> None:
-    if not directory.exists():
-        return
-    rule = "a store can only be restored to a new or an empty directory"
-    if not directory.is_dir():
-        raise Misconfigured(f"{directory} exists, and is no directory: {rule}")
-    if found := {*os.listdir(directory)} - {*NO_DATA}:
-        raise Misconfigured(f"{directory} exists, and has {min(found)}: {rule}")
+def _check_empty(fs: FileSystem, name: str) -> None:
+    if found := {*fs.listdir("")} - {*NO_DATA, *_leftovers(fs)}:
+        raise Misconfigured(f"{name} exists, and has {min(found)}: {_RULE}")
 
 
-def _restore_into(directory: Path, state: bytes, address: str) -> None:
-    """A mount point cannot be replaced, so the files are moved into it. The write-ahead log comes
-    first and the properties last: no member starts with only the former."""
-    draft, fs = directory / DRAFT, OsFileSystem(directory)
-    with DirectoryLock(directory):
-        _check_empty(directory)
-        shutil.rmtree(draft, ignore_errors=True)
-        try:
-            _create(draft, state, address)
-            for name in ("wal", *sorted({*os.listdir(draft)} - {"wal", PROPERTIES}), PROPERTIES):
-                (draft / name).rename(directory / name)
-                fs.sync_directory("")
-        finally:
-            shutil.rmtree(draft, ignore_errors=True)
+def _leftovers(fs: FileSystem) -> list[str]:
+    """What an interrupted restore has made, in the order for its removal."""
+    if not fs.exists(_DRAFTED) or fs.exists(PROPERTIES):
+        return []
+    return [name for name in (f"group-{GROUP}", _WAL_MARK, "wal") if fs.exists(name)]
 
 
-def _create(directory: Path, state: bytes, address: str) -> None:
+def restore_into(
+    fs: FileSystem, name: str, state: bytes, address: str, *, part_bytes: int = WAL_PART_BYTES
+) -> None:
+    """Make a member with `state` in the root of `fs`, which may be a mount point.
+
+    The properties wait in DRAFT until the rest is durable. So no member starts with a part of it,
+    and a repetition knows that the other files are its own.
+    """
+    _check_empty(fs, name)
+    for each in _leftovers(fs):
+        (fs.unlink if each == _WAL_MARK else fs.rmtree)(each)
+        fs.sync_directory("")
     me = ReplicaId(1, os.urandom(DIRECTORY_ID_BYTES))
-    format_directory(directory, str(uuid4()), me, [Voter(*me, *split(address))])
-    mark_directory(OsFileSystem(directory), level_mark.VERSION)
-    found_with(
-        OsFileSystem(directory),
-        GROUP,
-        Configuration((me,)),
-        state,
-        part_bytes=WAL_PART_BYTES,
-        random=SystemRandom(),
+    properties = Properties(str(uuid4()), *me, (Voter(*me, *split(address)),))._replace(
+        formatting=os.urandom(FORMATTING_BYTES), upgraded=level_mark.VERSION - FORMATTING_VERSION
     )
+    fs.mkdir(DRAFT)
+    replace_file(fs, _DRAFTED, encode_properties(properties))
+    fs.sync_directory(DRAFT)
+    fs.sync_directory("")
+    fs.mkdir("wal")
+    fs.sync_directory("")
+    found_with(fs, GROUP, Configuration((me,)), state, part_bytes=part_bytes, random=SystemRandom())
+    fs.rename(_DRAFTED, PROPERTIES)
+    fs.sync_directory("")
+    fs.sync_directory(DRAFT)
+    fs.rmtree(DRAFT)
 
 
 def _read(path: Path) -> StoreMachine:
