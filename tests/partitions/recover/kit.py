@@ -97,3 +97,15 @@ def write_to(disk: VirtualDisk, root: Path) -> Path:
         target.parent.mkdir(parents=True, exist_ok=True)
         target.write_bytes(data)
     return root
+
+
+def read_from(root: Path) -> VirtualDisk:
+    """The reverse of `write_to`."""
+    disk = VirtualDisk(Random(1))
+    for path in sorted(root.rglob("*")):
+        name = str(path.relative_to(root))
+        if path.is_dir():
+            disk.mkdir(name)
+        else:
+            disk.open(name, create=True).pwrite([path.read_bytes()], 0)
+    return disk.copy(Random(1))

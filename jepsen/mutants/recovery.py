@@ -1,0 +1,66 @@
+"""Mutants: starts, and the return of offline replicas."""
+
+from __future__ import annotations
+
+from jepsen.mutants.table import Patch, mutant
+from partitions.broker import directory
+from raftlog.engine import opening
+from raftlog.wal.format import FLAG_LOST, RecordKind
+from raftlog.wal.kept_entries import KeptEntries
+from raftlog.wal.recovered_groups import ScannedGroups
+from raftlog.wal.references import Payloads
+from raftlog.wal.scan import Row
+
+
+@mutant()
+def write_before_looking(patch: Patch) -> None:
+    """A start repairs the write-ahead log before it finds out that it must refuse."""
+    patch.setattr(directory, "_check", lambda *arguments: None)
+
+
+@mutant()
+def cut_before_looking(patch: Patch) -> None:
+    """A log is cut at its checkpoint although the replay lacks a payload."""
+    patch.setattr(opening, "hold_back", lambda *arguments: {})
+
+
+@mutant()
+def take_unreachable_for_lost(patch: Patch) -> None:
+    """A payload that one start did not find is never looked for again, and its file is cut."""
+    right = Payloads._entry
+
+    def entry(self: Payloads, number: int, row: Row, encoded: bytes) -> tuple[Row, bytes]:
+        if row.flags:
+            missing = self._groups.missing.setdefault(row.group, {})
+            missing[row.index] = encoded if row.flags == FLAG_LOST else None
+            return row, encoded
+        row, payload = right(self, number, row, encoded)
+        if row.kind == RecordKind.REFERENCE:
+            row = row._replace(flags=row.flags or FLAG_LOST)
+        return row, payload
+
+    patch.setattr(Payloads, "_entry", entry)
+    write_before_looking(patch)
+    cut_before_looking(patch)
+
+
+@mutant()
+def skip_references_of_offline_groups(patch: Patch) -> None:
+    """A batch that was torn as its replica went offline counts as a lost one."""
+    right = ScannedGroups.needed_references
+
+    def needed(self: ScannedGroups) -> dict[int, set[int]]:
+        for scanned in self.groups.values():
+            if scanned.state.offline:
+                scanned.references.clear()
+        return right(self)
+
+    patch.setattr(ScannedGroups, "needed_references", needed)
+
+
+@mutant()
+def keep_entries_again(patch: Patch) -> None:
+    """Each start replaces the saved entries of an offline replica by what its files have now."""
+    right = KeptEntries._with_payloads
+    patch.setattr(KeptEntries, "_with_payloads", lambda self, records, _: right(self, records, []))
+    skip_references_of_offline_groups(patch)

@@ -1,0 +1,113 @@
+"""Every recovery can be interrupted and repeated."""
+
+from __future__ import annotations
+
+from functools import partial
+from random import Random
+
+import pytest
+
+from jepsen.mutants import MUTANTS
+from metadata.host import snapshots
+from metadata.store.state.machine import StoreMachine
+from partitions import recover
+from partitions.recover.object_store import NO_BUCKET
+from partitions.recover.store import saved_parts
+from partitions.testing import Violation
+from partitions.testing.logs import quiet_logs
+from raftlog.disk.properties import FILE_NAME
+from raftlog.errors import Misconfigured
+from raftlog.testing.disk import VirtualDisk
+from tests.interruptions import Recovery, interrupt_everywhere
+from tests.partitions.recover.kit import DIGITS, PART_BYTES, force, look, named
+from tests.partitions.recover.stopped import COUNT, PATH, served, start, stopped, write
+from tests.partitions.replicas.test_returning import earlier_release
+
+
+@pytest.fixture(autouse=True)
+def quiet():
+    with quiet_logs():
+        yield
+
+
+def a_start(**log):
+    return Recovery(stopped(**log), start, served)
+
+
+def a_return(**log):
+    return Recovery(stopped(offline=True, **log), start, served)
+
+
+def a_migration(references, recycled):
+    """Of a replica that an earlier release has marked."""
+    with earlier_release():
+        disk = write(references, recycled, True, 1)
+    return Recovery(disk.copy(Random(1)), start, served)
+
+
+def a_salvage(**log):
+    def run(disk):
+        here = recover.examine(disk, PART_BYTES, [1])
+        copies = named(here, "t:0")
+        if salvages := recover.plan_salvages(disk, copies, NO_BUCKET, PART_BYTES):
+            plan = partial(recover.plan, accept_worse=False, digits=DIGITS, salvages=salvages)
+            force(disk, plan(here.properties, copies, ()))
+
+    disk = stopped(offline=True, **log)
+    disk.flip_bit(f"{PATH}/{0:020d}.log", 500)
+    return Recovery(disk, run, served)
+
+
+def a_forced_recovery(**log):
+    def run(disk):
+        here = look(disk)
+        if not all(copy.alone(here.properties.replica) for copy in here.copies):
+            plan = recover.plan(here.properties, here.copies, (), accept_worse=False, digits=DIGITS)
+            force(disk, plan)
+
+    return Recovery(stopped(nodes=2, **log), run, served)
+
+
+def a_restore():
+    def run(disk):
+        if not disk.exists(FILE_NAME):
+            snapshots.restore_into(disk, "volume", state, "127.0.0.1:1", part_bytes=4096)
+
+    def records(disk):
+        with saved_parts(disk) as parts:
+            assert state in b"".join(parts)
+        return {state}
+
+    state = b"".join(StoreMachine().snapshot())
+    return Recovery(VirtualDisk(Random(1)), run, records)
+
+
+AGAIN = [pytest.param(1, marks=pytest.mark.guard), pytest.param(None, marks=pytest.mark.soak)]
+
+
+@pytest.mark.parametrize("again", AGAIN)
+@pytest.mark.parametrize("recycled", [False, True], ids=["fresh", "recycled"])
+@pytest.mark.parametrize("references", [False, True], ids=["entries", "references"])
+@pytest.mark.parametrize("kind", [a_start, a_return, a_migration, a_salvage, a_forced_recovery])
+def test_no_record_is_lost(kind, references, recycled, again):
+    records = interrupt_everywhere(kind(references=references, recycled=recycled), again)
+    assert len(records) == COUNT - (kind is a_salvage)
+
+
+def test_a_restore_of_the_store():
+    interrupt_everywhere(a_restore())
+
+
+def test_a_restore_that_takes_its_own_files_for_data_is_caught(monkeypatch):
+    monkeypatch.setattr(snapshots, "_leftovers", lambda fs: [])
+    with pytest.raises(Misconfigured, match="exists, and has"):
+        interrupt_everywhere(a_restore())
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize("kind", [a_return, a_salvage])
+def test_saved_entries_that_are_replaced_are_caught(kind, monkeypatch):
+    recovery = kind()
+    MUTANTS["keep-entries-again"].patch(monkeypatch)
+    with pytest.raises(Violation, match="records after"):
+        interrupt_everywhere(recovery, 0)
