@@ -30,7 +30,7 @@ def twin(disk, seed=0):
 
 def interrupt_everywhere(recovery, again=None):
     """Raise Violation if a result lacks a record of the uninterrupted one. Each repetition is
-    interrupted at `again` of the pairs of a call and an end, or at all. Returns the records."""
+    interrupted at all places, or on average at `again` drawn ones. Returns the records."""
     calls, wanted = _completed(recovery, recovery.disk, ())
     assert calls and wanted
 
@@ -43,8 +43,8 @@ def interrupt_everywhere(recovery, again=None):
     for first in _places(calls):
         once = _interrupted(recovery, recovery.disk, [first])
         places = _places(check(once, [first]))
-        Random(str(first)).shuffle(places)
-        for second in places[:again]:
+        random = Random(str(first))
+        for second in [x for x in places if again is None or random.random() * len(places) < again]:
             check(_interrupted(recovery, once, [first, second]), [first, second])
     return wanted
 

@@ -16,7 +16,6 @@ log = structlog.get_logger()
 def sync_files(fs: FileSystem, path: str) -> None:
     """Sync the files of an offline partition (blocking).
 
-    The files are only kept for inspection, since the write-ahead log drops its copy of the data.
     The replica acknowledges nothing any more, so errors are not fatal: entries that are not files
     are skipped, and a failed sync is logged and not retried.
     """

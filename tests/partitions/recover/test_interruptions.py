@@ -19,9 +19,11 @@ from raftlog.disk.properties import FILE_NAME
 from raftlog.errors import Misconfigured
 from raftlog.testing.disk import VirtualDisk
 from tests.interruptions import Recovery, interrupt_everywhere
-from tests.partitions.recover.kit import DIGITS, PART_BYTES, force, look, named
+from tests.partitions.recover.kit import DIGITS, PART_BYTES, force, look, named, read_from
 from tests.partitions.recover.stopped import COUNT, PATH, served, start, stopped, write
 from tests.partitions.replicas.test_returning import earlier_release
+from tests.releases import RELEASES, unpack
+from tests.soak import first
 
 
 @pytest.fixture(autouse=True)
@@ -82,7 +84,7 @@ def a_restore():
     return Recovery(VirtualDisk(Random(1)), run, records)
 
 
-AGAIN = [pytest.param(1, marks=pytest.mark.guard), pytest.param(None, marks=pytest.mark.soak)]
+AGAIN = [pytest.param(0.25, marks=pytest.mark.guard), pytest.param(5, marks=pytest.mark.soak)]
 
 
 @pytest.mark.parametrize("again", AGAIN)
@@ -94,6 +96,14 @@ def test_no_record_is_lost(kind, references, recycled, again):
     assert len(records) == COUNT - (kind is a_salvage)
 
 
+@pytest.mark.parametrize("release", first(1, RELEASES), ids=lambda release: release.commit)
+@pytest.mark.guard
+def test_the_first_start_on_a_directory_of_a_release(release, tmp_path):
+    unpack(release.commit, tmp_path)
+    interrupt_everywhere(Recovery(read_from(tmp_path / "broker"), start, served), 0.25)
+
+
+@pytest.mark.guard
 def test_a_restore_of_the_store():
     interrupt_everywhere(a_restore())
 

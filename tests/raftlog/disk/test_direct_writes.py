@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import errno
 import os
+import subprocess
+import sys
 from collections import deque
 from contextlib import closing
 from random import Random
@@ -85,3 +87,22 @@ def test_an_error_of_the_device_is_not_hidden_by_a_second_try(file, monkeypatch)
     monkeypatch.setattr(os, "pwrite", failing)
     with pytest.raises(OSError, match="Input/output"):
         file.pwrite_direct([bytes(BLOCK_BYTES)], 0)
+
+
+FORK = """
+import os, sys
+from raftlog.system.direct_writes import _buffers, write_direct
+
+os.O_DIRECT = 0
+assert write_direct(os.open(sys.argv[1], os.O_RDWR | os.O_CREAT), sys.argv[1], [b"a"], 0)
+(buffer,) = _buffers
+if not os.fork():
+    buffer[0] = len(_buffers)
+    os._exit(0)
+os.wait()
+sys.exit(buffer[0])
+"""
+
+
+def test_a_fork_neither_copies_the_buffers_nor_uses_them(tmp_path) -> None:
+    subprocess.run([sys.executable, "-c", FORK, tmp_path / "file"], check=True, timeout=60)

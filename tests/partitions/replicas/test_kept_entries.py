@@ -1,0 +1,140 @@
+"""The last entries of an offline replica survive whatever happens around its mark."""
+
+from __future__ import annotations
+
+import pytest
+
+from jepsen.mutants import MUTANTS
+from partitions.testing import Violation
+from raftlog.errors import Cause, DiskFailed, Diverged, Reason
+from raftlog.wal import marks, recovered_groups
+from tests.interruptions import Recovery, interrupt_everywhere
+from tests.partitions.replicas.test_returning import PATH, Node, denied, marked_earlier, written
+from tests.partitions.storage.references.follower import LARGE
+
+
+def require_whole(node):
+    if not node.is_whole():
+        raise Violation("lost-write", f"the replica is not whole: {node.one.reason}")
+
+
+def test_a_power_loss_just_after_the_mark_does_not_strand_it():
+    for seed in range(40):
+        node = Node(seed).warm_up()
+        node.one.append(LARGE * 3)
+        node.run(0)
+        node.one.group.take_offline("test")
+        node.wal.write_round()
+        node.wal._contents.parts[-1].file.sync()  # the kernel writes back what it likes
+        node.restart()
+        require_whole(node)
+
+
+def test_an_unproven_batch_that_is_out_of_reach_is_not_taken_for_torn():
+    node = written(size=LARGE * 3)
+    node.disk.unlink("wal/witness")
+    node.disk.make_unreadable(path := node.files()[-1])
+    for _ in range(2):
+        node.restart("kill")
+        assert path in node.one.reason
+        node.recycle()
+    node.disk._inode(path).unreadable = False
+    node.restart()
+    require_whole(node)
+
+
+def test_the_page_cache_is_not_trusted_after_a_failed_sync():
+    for seed in range(6):
+        node = Node(seed).warm_up()
+        node.one.append(LARGE * 3)
+        node.disk.fail_sync(1 + seed % 2)
+        with pytest.raises(DiskFailed):
+            node.run()
+        with denied(PATH):
+            node.restart("kill")
+        node.restart("kill")
+        node.one.promised = node.one.last.index
+        node.restart()
+        require_whole(node)
+
+
+@pytest.mark.guard
+def test_entries_of_several_parts_survive_the_recovery_that_joins_these():
+    node = Node(part_bytes=4000).warm_up()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(type(node.wal), "retirable", lambda *a, **k: iter(()))
+        node.write(LARGE * 3, LARGE * 3, LARGE * 3)
+        node.one.overwrite(2, LARGE * 3)
+        node.run()
+        node.write(LARGE * 3)
+        node.one.group.take_offline("test")
+        node.run()
+    jobs = [node.wal.keep_job(part.sequence) for part in node.wal._contents.parts]
+    for job in [job for job in jobs if job][:2]:
+        job()
+    assert len(node.disk.listdir("wal/offline")) == 2
+
+    def start(disk):
+        node.disk = disk
+        node.start()
+
+    def records(disk):
+        start(disk)
+        require_whole(node)
+        return {entry[:2] for entry in node.one.entries()}
+
+    interrupt_everywhere(Recovery(node.disk, start, records), 1)
+
+
+def test_the_cause_decides_and_not_the_text():
+    for reason, returns in (
+        ("/srv/it must be re-replicated/1.log is damaged", True),
+        (str(Diverged("in other words")), False),
+        (Reason("x" * 5000, Cause.RETIRED), False),
+    ):
+        node = written()
+        node.one.group.take_offline(reason)
+        node.recycle()
+        node.recycle()
+        node.restart()
+        if node.is_whole() != returns:
+            raise Violation("wrong-return", f"the text has decided: {reason}")
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "log ends at offset 3: it must be re-replicated",
+        "cannot be appended. This replica differs from its leader",
+        "node 2 went on without it by a forced recovery",
+        "node 2 continued without it after a forced recovery",
+        "its forced recovery was interrupted: repeat `quorate cluster recover`",
+    ],
+)
+def test_the_marks_of_earlier_releases_still_hold(text):
+    node = marked_earlier(text)
+    for _ in range(2):
+        node.restart()
+        assert node.one.reason == text
+        node.recycle()
+
+
+def decide_by_the_text(patch):
+    patch.setattr(recovered_groups, "read_mark", lambda code, text: marks.read_mark(0, text))
+
+
+@pytest.mark.parametrize(
+    ("mutant", "test", "harm"),
+    [
+        (decide_by_the_text, test_the_cause_decides_and_not_the_text, "the text has decided"),
+        (
+            MUTANTS["skip-references-of-offline-groups"].patch,
+            test_a_power_loss_just_after_the_mark_does_not_strand_it,
+            "had been durable",
+        ),
+    ],
+)
+def test_mutants(mutant, test, harm, monkeypatch):
+    mutant(monkeypatch)
+    with pytest.raises(Violation, match=harm):
+        test()
