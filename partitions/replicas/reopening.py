@@ -51,7 +51,8 @@ class PartitionReopener:
         """See `Reopener`."""
         creation = Creation.decode(known.creation)
         if (
-            not known.is_marked_with_end
+            known.offline
+            and not known.is_marked_with_end
             and f"{creation.topic}:{creation.partition}" in self._retired
         ):
             raise CorruptLog(retired_by("its partition"))

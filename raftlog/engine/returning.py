@@ -90,10 +90,11 @@ def hold_back(
         if group in recovered.incomplete and not recovered.groups[group].offline:
             try:
                 with _reading():
-                    check_readable(reopener.fs, reopener.path(group, each))
-                    overlay = OverlayFileSystem(reopener.fs)
+                    path, overlay = reopener.path(group, each), OverlayFileSystem(reopener.fs)
                     with closing(reopener.reopen(overlay, group, each, whole=False)) as log:
                         reason = recovered.loss(group, log.last().index)
+                    if reason:
+                        check_readable(reopener.fs, path)  # its error would name the cure
             except CorruptLog as error:
                 reason = str(error)
             if reason:

@@ -2,14 +2,25 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 import pytest
 
 from jepsen.mutants import MUTANTS
+from partitions.replicas.reopening import RECOVERY_LOG
 from partitions.testing import Violation
 from raftlog.errors import Cause, DiskFailed, Diverged, Reason
-from raftlog.wal import marks, recovered_groups
+from raftlog.wal import marks, recovered_groups, references
+from raftlog.wal.kept_entries import Tail
 from tests.interruptions import Recovery, interrupt_everywhere
-from tests.partitions.replicas.test_returning import PATH, Node, denied, marked_earlier, written
+from tests.partitions.replicas.test_returning import (
+    PATH,
+    Node,
+    cut,
+    denied,
+    marked_earlier,
+    written,
+)
 from tests.partitions.storage.references.follower import LARGE
 
 
@@ -30,13 +41,24 @@ def test_a_power_loss_just_after_the_mark_does_not_strand_it():
         require_whole(node)
 
 
+def test_a_torn_batch_does_not_retire_the_successor_of_a_retired_replica():
+    node = Node().warm_up()
+    node.disk.open(RECOVERY_LOG, create=True).pwrite([b'{"retired": ["words:0"]}'], 0)
+    node.one.append(LARGE * 3)
+    node.run(0)
+    cut(node, node.files()[-1], 0)
+    node.restart("kill")
+    require_whole(node)
+
+
 def test_an_unproven_batch_that_is_out_of_reach_is_not_taken_for_torn():
     node = written(size=LARGE * 3)
     node.disk.unlink("wal/witness")
     node.disk.make_unreadable(path := node.files()[-1])
     for _ in range(2):
         node.restart("kill")
-        assert path in node.one.reason
+        if path not in node.one.reason:
+            raise Violation("lost-write", "it is in service without its last batch")
         node.recycle()
     node.disk._inode(path).unreadable = False
     node.restart()
@@ -119,6 +141,18 @@ def test_the_marks_of_earlier_releases_still_hold(text):
         node.recycle()
 
 
+def take_unreadable_for_absent(patch):
+    def read(fs, reference, right=references.read_payload):
+        with suppress(OSError):
+            return right(fs, reference)
+
+    patch.setattr(references, "read_payload", read)
+
+
+def return_with_the_files_as_they_seem(patch):
+    patch.setattr(Tail, "continues", lambda self, trusted: False)
+
+
 def decide_by_the_text(patch):
     patch.setattr(recovered_groups, "read_mark", lambda code, text: marks.read_mark(0, text))
 
@@ -126,6 +160,16 @@ def decide_by_the_text(patch):
 @pytest.mark.parametrize(
     ("mutant", "test", "harm"),
     [
+        (
+            take_unreadable_for_absent,
+            test_an_unproven_batch_that_is_out_of_reach_is_not_taken_for_torn,
+            "without its last batch",
+        ),
+        (
+            return_with_the_files_as_they_seem,
+            test_the_page_cache_is_not_trusted_after_a_failed_sync,
+            "not whole",
+        ),
         (decide_by_the_text, test_the_cause_decides_and_not_the_text, "the text has decided"),
         (
             MUTANTS["skip-references-of-offline-groups"].patch,

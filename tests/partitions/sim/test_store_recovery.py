@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
-from copy import deepcopy
 from random import Random
 
 import pytest
@@ -15,7 +13,7 @@ from partitions import recover
 from partitions.recover.store import copy_of_store, saved_parts
 from partitions.testing import SimCluster
 from raftlog.disk.forced_recovery import TERM_JUMP
-from raftlog.testing.disk import PowerCut
+from tests.interruptions import Recovery, interrupt_everywhere
 from tests.partitions.recover.kit import DIGITS, PART_BYTES, look
 from tests.partitions.sim.test_store import value, write
 from tests.partitions.sim.test_store_voters import (  # noqa: F401
@@ -96,20 +94,17 @@ def test_learners_that_were_ahead_get_the_recovered_state() -> None:
 @pytest.mark.guard
 @pytest.mark.parametrize("node", [3, 4], ids=["from a copy", "empty"])
 def test_it_is_repeated_wherever_the_power_fails(left_behind: SimCluster, node: int) -> None:
-    stopped = left_behind.brokers[node].disk
-    whole = deepcopy(stopped)
-    force(whole)
-    for cut in range(1, whole.calls - stopped.calls):
-        disk = deepcopy(stopped)
-        disk.random, disk.cut_at_call = Random(cut), disk.calls + cut
-        with suppress(PowerCut):
-            force(disk)
-        disk.crash()
+    def run(disk):
         here = look(disk)
         if not copy_of_store(here).alone(here.properties.replica):
             force(disk)
+
+    def records(disk):
         copy = copy_of_store(look(disk))
         assert copy.hard_state.term >= copy.last.term >= TERM_JUMP
         with saved_parts(disk) as parts:
             keys = replayed(b"".join(parts)).keys
         assert (len(keys), keys.revision) == ((1, 2 + GAP) if node == 3 else (0, 1 + GAP))
+        return {keys.revision}
+
+    interrupt_everywhere(Recovery(left_behind.brokers[node].disk, run, records), 0.1)
