@@ -2,17 +2,19 @@
 
 pytest imports this in every project of an environment with quorate, as
 `_quorate.partitions.pytest_plugin`. The project may have its own `partitions` or `raftlog`, so
-none of our packages is imported by its name, here or in this package's `__init__`.
+none of our packages is imported by its name, here or in this package's `__init__`. It may also have
+an old pytest, so this uses no stash and no new-style hook wrappers.
 """
 
 from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Generator, Iterator
+from contextlib import ExitStack, suppress
 from importlib import import_module
 from pathlib import Path
 from types import ModuleType
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
@@ -30,9 +32,20 @@ TOO_SHORT = (
     "have it do more, for some seconds"
 )
 FAULTS = ("kill", "pause", "partition", "slow")
-DAY = pytest.StashKey["Kafka"]()
-"""The brokers of a marked test, in its stash."""
-SEED = pytest.StashKey[int]()
+NO_FIXTURE = (
+    "the test is marked for faults, but there are no brokers to inject them into: "
+    "have it use the fixture `kafka` or `kafka_broker`"
+)
+NO_CLIENT = (
+    "the faults hit the brokers at {}, to which no client of the test has sent a request: "
+    "connect to `kafka.bootstrap`, or name `kafka_broker` among the test's fixtures"
+)
+OTHER_SIZE = (
+    "the test asks for brokers={}, but uses `kafka_broker`, which has {} for the whole session: "
+    "give all marked tests that use it the same number"
+)
+ARGUMENTS = {"bad_day": ("brokers",), "nemesis": ("seed", "faults", "brokers")}
+BROKERS = 3
 
 
 def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginManager) -> None:
@@ -55,9 +68,14 @@ def _testbroker() -> ModuleType:
 
 
 @pytest.fixture(scope="session")
-def kafka_broker() -> Iterator[Kafka]:
+def kafka_broker(
+    request: pytest.FixtureRequest, _bad_days: Callable[[int], Kafka]
+) -> Iterator[Kafka]:
     """A Kafka broker for the whole session, which keeps its topics; `kafka_broker.bootstrap` is its
-    address."""
+    address. If a test that is marked for faults uses it, it is the cluster that they hit."""
+    if size := _faults(request).shared_size:
+        yield _bad_days(size)
+        return
     with _testbroker().kafka_broker() as broker:
         yield broker
 
@@ -65,11 +83,27 @@ def kafka_broker() -> Iterator[Kafka]:
 @pytest.fixture(scope="session")
 def _bad_days() -> Iterator[Callable[[int], Kafka]]:
     """A function that returns a cluster of this many brokers, started at first use."""
-    from contextlib import ExitStack
     from functools import cache
 
     with ExitStack() as stack:
         yield cache(lambda brokers: stack.enter_context(_testbroker().bad_day(brokers)))
+
+
+@pytest.fixture
+def _kafka_faults(
+    request: pytest.FixtureRequest, _bad_days: Callable[[int], Kafka]
+) -> Iterator[Kafka]:
+    """The brokers of a marked test."""
+    faults = _faults(request)
+    try:
+        size = faults.size_for(request.node)
+    except ValueError as error:
+        raise pytest.fail.Exception(str(error), pytrace=False) from None
+    brokers = _bad_days(size)
+    brokers.begin_test()
+    faults.brokers[request.node] = brokers
+    yield brokers
+    brokers.heal()
 
 
 @pytest.fixture
@@ -78,24 +112,43 @@ def kafka(request: pytest.FixtureRequest) -> Iterator[Kafka]:
 
     `kafka.bootstrap` is its address, and `kafka.schema_registry` the URL of an empty registry.
     """
-    marker = _marker(request.node)
-    if marker is None:
-        broker: Kafka = request.getfixturevalue("kafka_broker")
-    else:
-        broker = request.getfixturevalue("_bad_days")(marker.kwargs.get("brokers", 3))
-        broker.begin_test()
-        if faults := request.config.pluginmanager.get_plugin(Faults.NAME):
-            faults.watch(request.node, broker)
+    is_marked = _is_marked(request.node)
+    broker: Kafka = request.getfixturevalue("_kafka_faults" if is_marked else "kafka_broker")
     before = broker.topics()
     with broker.own_schema_registry():
         yield broker
-    if marker is not None:
+    if is_marked or _faults(request).shared_size:
         broker.heal()
     broker.delete_topics(broker.topics() - before)
 
 
-def _marker(item: pytest.Item) -> pytest.Mark | None:
-    return item.get_closest_marker("nemesis") or item.get_closest_marker("bad_day")
+def _faults(request: pytest.FixtureRequest) -> Faults:
+    faults: Any = request.config.pluginmanager.get_plugin(Faults.NAME)
+    return faults or Faults()
+
+
+def _is_marked(item: pytest.Item) -> bool:
+    return any(map(item.get_closest_marker, ARGUMENTS))
+
+
+def _shares(item: pytest.Item) -> bool:
+    return "kafka_broker" in getattr(item, "fixturenames", ())
+
+
+def _arguments(item: pytest.Item) -> dict[str, Any]:
+    """The arguments of a test's marks, by name. Raises ValueError."""
+    found: dict[str, Any] = {}
+    for name, known in ARGUMENTS.items():
+        if mark := item.get_closest_marker(name):
+            if len(mark.args) > len(known) or mark.kwargs.keys() - known[len(mark.args) :]:
+                raise ValueError(f"the mark `{name}` takes only {', '.join(known)}, each once")
+            found |= dict(zip(known, mark.args, strict=False), **mark.kwargs)
+    size = found.get("brokers", BROKERS)
+    if type(size) is not int or size < 1:
+        raise ValueError(f"brokers={size!r} is not a number of brokers")
+    if isinstance(found.get("faults"), str):
+        found["faults"] = found["faults"].split(",")
+    return found
 
 
 class Faults:
@@ -104,50 +157,81 @@ class Faults:
 
     NAME = "quorate-faults"
 
+    def __init__(self) -> None:
+        self.shared_size = 0
+        """The number of brokers of `kafka_broker`, if marked tests use it."""
+        self.brokers: dict[pytest.Item, Kafka] = {}
+        self._seeds: dict[pytest.Item, int] = {}
+
     def pytest_configure(self, config: pytest.Config) -> None:
         for marker in MARKERS:
             config.addinivalue_line("markers", marker)
 
-    def watch(self, item: pytest.Item, brokers: Kafka) -> None:
-        """The test's faults concern these brokers."""
-        item.stash[DAY] = brokers
+    def pytest_collection_finish(self, session: pytest.Session) -> None:
+        """Decide what `kafka_broker` is, before the first test can start it."""
+        sharing: list[Any] = [item for item in session.items if _shares(item) and _is_marked(item)]
+        sizes = []
+        for item in sharing:
+            if "_kafka_faults" not in item.fixturenames:
+                item.fixturenames.append("_kafka_faults")
+            with suppress(ValueError, KeyError):  # a wrong mark fails its own test
+                sizes.append(_arguments(item)["brokers"])
+        if sharing:
+            self.shared_size = sizes[0] if sizes else BROKERS
 
-    @pytest.hookimpl(wrapper=True)
-    def pytest_runtest_call(self, item: pytest.Item) -> Generator[None, object, object]:
-        """Inject faults only during the test itself, not during the setup and teardown of its
-        fixtures."""
-        if DAY not in item.stash:
-            return (yield)
-        brokers, marker = item.stash[DAY], item.get_closest_marker("nemesis")
-        try:
-            if marker is not None:
-                from random import getrandbits
+    def size_for(self, item: pytest.Item) -> int:
+        """The number of brokers that a marked test gets. Raises ValueError."""
+        shared = self.shared_size if _shares(item) else 0
+        size: int = _arguments(item).get("brokers", shared or BROKERS)
+        if shared and size != shared:
+            raise ValueError(OTHER_SIZE.format(size, shared))
+        return size
 
-                asked = item.config.getoption("nemesis_seed")
-                seed = marker.kwargs.get("seed") if asked is None else asked
-                item.stash[SEED] = getrandbits(32) if seed is None else seed
-                brokers.nemesis(marker.kwargs.get("faults", FAULTS), item.stash[SEED])
-            result = yield
-            if marker is not None and not brokers.story():
-                item.warn(pytest.PytestWarning(TOO_SHORT))
-            return result
-        finally:
-            brokers.heal()
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtest_call(self, item: pytest.Item) -> None:
+        """Inject faults only during the test itself, not during the setup of its fixtures."""
+        if not item.get_closest_marker("nemesis"):
+            return
+        if item not in self.brokers:
+            pytest.fail(NO_FIXTURE, pytrace=False)
+        from random import getrandbits
 
-    @pytest.hookimpl(wrapper=True)
+        arguments, asked = _arguments(item), item.config.getoption("nemesis_seed")
+        seed = arguments.get("seed") if asked is None else asked
+        self._seeds[item] = getrandbits(32) if seed is None else seed
+        self.brokers[item].nemesis(arguments.get("faults", FAULTS), self._seeds[item])
+
+    @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_makereport(
         self, item: pytest.Item, call: pytest.CallInfo[None]
-    ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-        """Add the injected faults to the report of a failed test, and the command to repeat it."""
-        report = yield
-        if DAY in item.stash and call.when == "call" and report.failed:
-            story = item.stash[DAY].story()
-            if SEED in item.stash:
-                from shlex import quote
-
-                story += [
-                    "",
-                    f"again: pytest {quote(item.nodeid)} --nemesis-seed={item.stash[SEED]}",
-                ]
+    ) -> Generator[None, Any, None]:
+        """Heal before the teardown. Add the faults to the report of a failed test, and the command
+        to repeat it."""
+        story: list[str] = []
+        if call.when == "call" and item in self.brokers:
+            try:
+                self._finish(item, story, has_passed=call.excinfo is None)
+            except (Exception, pytest.fail.Exception):
+                call.excinfo = call.excinfo or pytest.ExceptionInfo.from_current()
+        outcome = yield
+        if story and (report := outcome.get_result()).failed:
             report.sections.append(("Faults of the Kafka brokers", "\n".join(story)))
-        return report
+
+    def _finish(self, item: pytest.Item, story: list[str], *, has_passed: bool) -> None:
+        """End the faults, add them to `story`, and check that they have reached the test."""
+        from shlex import quote
+
+        brokers = self.brokers[item]
+        had_faults, (requests, unmet) = bool(brokers.story()), brokers.traffic()
+        brokers.heal()
+        story += brokers.story()
+        if item in self._seeds:
+            story += ["", f"again: pytest {quote(item.nodeid)} --nemesis-seed={self._seeds[item]}"]
+        if not has_passed:
+            return
+        if had_faults and not requests:
+            pytest.fail(NO_CLIENT.format(brokers.bootstrap), pytrace=False)
+        if item in self._seeds and not had_faults:
+            item.warn(pytest.PytestWarning(TOO_SHORT))
+        for api in unmet:
+            item.warn(pytest.PytestWarning(f"no request has met the fault that waited for {api}"))

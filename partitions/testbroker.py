@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 
 STOP_S = 20.0
 ADMIN_S = 30.0
+OWN_CLIENT = "quorate-fixture"
 ONE_BROKER = (
     "dev",
     "--nodes=1",
@@ -102,7 +103,9 @@ class Kafka:
         from confluent_kafka.admin import AdminClient
 
         # Without log output: the client outlives the broker for a moment.
-        return AdminClient({"bootstrap.servers": self.bootstrap, "log_level": 0})
+        return AdminClient(
+            {"bootstrap.servers": self.bootstrap, "client.id": OWN_CLIENT, "log_level": 0}
+        )
 
     # --- fault injection
 
@@ -110,6 +113,10 @@ class Kafka:
         """Kill the broker that leads the partition (kill -9). The others, if any, elect a new
         leader."""
         return self._begin("kill:one", topic, partition)
+
+    def kill_coordinator(self, group: str) -> Fault:
+        """Kill the broker that coordinates a group (kill -9). Another one, if any, takes over."""
+        return Fault(partial(self._do, "end", self._do("begin_at_coordinator", "kill:one", group)))
 
     def pause(self, topic: str, partition: int = 0) -> Fault:
         """Pause the leader's process: its connections stay open, but it does not respond."""
@@ -155,6 +162,12 @@ class Kafka:
         """The injected faults, with their times."""
         story: list[str] = self._do("story")
         return story
+
+    def traffic(self) -> tuple[int, list[str]]:
+        """The number of the clients' requests since `begin_test`, and the APIs for which a fault of
+        `fail_next` or `lose_next` has not met any request yet."""
+        requests, unmet = self._do("traffic", OWN_CLIENT)
+        return requests, unmet
 
     def rebalance(self, group: str) -> None:
         """Cause a rebalance: another consumer joins the group, gets partitions, and leaves

@@ -32,6 +32,7 @@ class _RequestFault:
     error: ErrorCode | None
     """None: the broker executes the request, and the response is lost."""
     times: float
+    was_met: bool = False
 
 
 class RequestFaults:
@@ -42,6 +43,7 @@ class RequestFaults:
         """Number of requests by API key."""
         self._faults: defaultdict[int, deque[_RequestFault]] = defaultdict(deque)
         self._delays_s: dict[int, float] = {}
+        self._clients = Counter[str]()
         self._lock = Lock()
 
     def fail_next(self, key: ApiKey, error: ErrorCode, times: float = 1) -> None:
@@ -69,14 +71,32 @@ class RequestFaults:
             self._faults.clear()
             self._delays_s.clear()
 
-    def next_fault(self, key: int) -> tuple[_RequestFault | None, float]:
+    def forget_clients(self) -> None:
+        """Count the clients' requests from zero."""
+        with self._lock:
+            self._clients.clear()
+
+    def requests_without(self, client_id: str) -> int:
+        """The number of requests of all other clients."""
+        with self._lock:
+            return self._clients.total() - self._clients[client_id]
+
+    def unmet(self) -> list[str]:
+        """The APIs with a fault that no request has met."""
+        with self._lock:
+            waiting = self._faults.items()
+            return [ApiKey(key).name for key, left in waiting if left and not left[-1].was_met]
+
+    def next_fault(self, key: int, client_id: str = "") -> tuple[_RequestFault | None, float]:
         """Called for each request: returns its fault, if any, and its delay."""
         with self._lock:
             self.seen[key] += 1
+            self._clients[client_id] += 1
             delay_s, waiting = self._delays_s.get(key, 0.0), self._faults[key]
             if not waiting:
                 return None, delay_s
             waiting[0].times -= 1
+            waiting[0].was_met = True
             return waiting.popleft() if waiting[0].times <= 0 else waiting[0], delay_s
 
 
@@ -124,7 +144,7 @@ class KafkaRelay:
 
     def _ask(self, frame: bytes) -> Iterator[Chunk]:
         key, version, _ = wire.peek_header(frame)
-        fault, after_s = self._request_faults.next_fault(key)
+        fault, after_s = self._request_faults.next_fault(key, _client_id(frame))
         error = None if fault is None else fault.error
         is_answered = True
         if key == ApiKey.PRODUCE and wire.supports(key, version):
@@ -175,6 +195,12 @@ def _batches(body: wire.produce.ProduceRequest) -> Iterator[tuple[Origin, BatchH
                     (0, topic.name or topic.topic_id.hex(), part.index),
                     parse_header(part.records),
                 )
+
+
+def _client_id(frame: bytes) -> str:
+    """Every request has it behind its API key, version and correlation id."""
+    size = int.from_bytes(frame[8:10], signed=True)
+    return bytes(frame[10 : 10 + size]).decode(errors="replace")
 
 
 def _sized(frame: bytes) -> bytes:

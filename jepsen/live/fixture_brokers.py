@@ -35,7 +35,7 @@ from jepsen.live.nemesis import Nemesis
 from jepsen.systems.processes import POLL_S, READY_S
 from jepsen.systems.quorate import Quorate
 from partitions import wire
-from partitions.client import Address, Client
+from partitions.client import Address, Client, Coordinator
 from partitions.errors import ErrorCode
 from partitions.wire import ApiKey
 
@@ -91,6 +91,18 @@ class Brokers(Quorate):
             time.sleep(POLL_S)
         raise Unsuitable(f"partition {partition} of {topic} has no leader to inject a fault into")
 
+    def coordinator_of(self, group: str) -> int:
+        """Wait for a running coordinator of the group."""
+        running, deadline = self.running(), monotonic() + READY_S
+        while running and monotonic() < deadline:
+            for node in running:
+                address = Address(self.links.listens(node), self.clients[node])
+                found = ask(address, lambda client: client.coordinator(Coordinator(group)))
+                if found is not None and found in running:
+                    return found
+            time.sleep(POLL_S)
+        raise Unsuitable(f"group {group!r} has no coordinator to inject a fault into")
+
     def _metadata(self, node: int) -> wire.metadata.MetadataResponse | None:
         """The node's metadata of the cluster and of all topics, if it responds."""
         return ask(Address(self.links.listens(node), self.clients[node]), Client.metadata)
@@ -122,6 +134,12 @@ class FaultInjector:
         """Start a new log of faults."""
         self._began = monotonic()
         self._story.clear()
+        self._brokers.request_faults.forget_clients()
+
+    def traffic(self, own_client: str) -> tuple[int, list[str]]:
+        """See `Kafka.traffic`."""
+        faults = self._brokers.request_faults
+        return faults.requests_without(own_client), faults.unmet()
 
     def story(self) -> list[str]:
         """The log of faults since the beginning of the test."""
@@ -135,7 +153,14 @@ class FaultInjector:
 
     def begin(self, fault: str, topic: str, partition: int) -> int:
         """Inject a fault of the suite, like `partition:clients`, into the leader of a partition."""
-        self._brokers.chosen = self._brokers.leader_of(topic, partition)
+        return self._begin(fault, self._brokers.leader_of(topic, partition))
+
+    def begin_at_coordinator(self, fault: str, group: str) -> int:
+        """Inject a fault into the coordinator of a group."""
+        return self._begin(fault, self._brokers.coordinator_of(group))
+
+    def _begin(self, fault: str, node: int) -> int:
+        self._brokers.chosen = node
         number, begun = next(self._numbers), new_fault(fault, Random(0))
         whom = begun.begin(self._brokers)
         self._faults[number] = begun, whom
@@ -229,7 +254,7 @@ class Commands:
             nursery.start_soon(self._schedule.run)
             return None
         if self._schedule is not None:
-            if name == "begin":
+            if name in ("begin", "begin_at_coordinator"):
                 raise ValueError("this test has random faults, so it cannot inject others")
             if name == "heal":
                 await self._schedule.end()

@@ -118,3 +118,67 @@ def test_nothing_is_left_of_a_bad_day(project: Path) -> None:
     done = run(project, "test_killed.py")
     assert done.returncode == -signal.SIGKILL, done.stdout + done.stderr
     wait_for(lambda: not left(project), PATIENCE_S, "the broker's end")
+
+
+SHARED = """
+import pytest
+from confluent_kafka import Consumer, Producer, TopicPartition
+
+@pytest.fixture(scope="session")
+def send(kafka_broker):
+    producer = Producer({"bootstrap.servers": kafka_broker.bootstrap})
+    def send():
+        errors = []
+        producer.produce("orders", "1", on_delivery=lambda error, _: errors.append(error))
+        producer.flush(30)
+        return errors[0] and errors[0].name()
+    return send
+
+def test_unmarked(send):
+    assert send() is None
+
+@pytest.mark.bad_day(3)
+def test_refused(kafka, send):
+    kafka.fail_next("Produce", "INVALID_RECORD")
+    kafka.lose_next("DeleteGroups")
+    assert send() == "INVALID_RECORD"
+
+@pytest.mark.bad_day
+def test_coordinator(kafka_broker, send):
+    send()
+    consumer = Consumer({"bootstrap.servers": kafka_broker.bootstrap, "group.id": "billing"})
+    consumer.commit(offsets=[TopicPartition("orders", 0, 1)], asynchronous=False)
+    before = kafka_broker._describe("billing").coordinator.id
+    with kafka_broker.kill_coordinator("billing"):
+        assert kafka_broker.story()[0].endswith(f"kill [{before}]")
+    consumer.close()
+
+@pytest.mark.bad_day(1)
+def test_other_size(send): pass
+
+@pytest.mark.bad_day(broker=1)
+def test_misspelled(kafka): pass
+
+@pytest.mark.nemesis
+def test_no_fixture(): pass
+
+@pytest.mark.bad_day(1)
+def test_no_client(kafka):
+    assert "," not in kafka.bootstrap
+    kafka.fail_next("Produce", "INVALID_RECORD")
+"""
+
+
+@pytest.mark.guard
+def test_faults_reach_the_test_or_it_fails(project: Path) -> None:
+    (project / "test_shared.py").write_text(SHARED, encoding="utf-8")
+    said = run(project, "test_shared.py").stdout
+    assert "2 failed, 3 passed, 1 warning, 2 errors" in said, said
+    for reason in (
+        "asks for brokers=1, but uses `kafka_broker`, which has 3",
+        "the mark `bad_day` takes only brokers",
+        "there are no brokers to inject them into",
+        "no client of the test has sent a request",
+        "the fault that waited for DELETE_GROUPS",
+    ):
+        assert reason in said
