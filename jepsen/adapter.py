@@ -6,11 +6,13 @@
 - A client implements `Client`. It raises `Failed` or `Unknown`. For a key-value store, it is enough
   to implement `Keys`: `KEY_VALUE_CLIENTS` has the clients on top of it by their kinds.
   `KafkaClients` makes those for a broker with Kafka's protocol.
-- A workload implements `Workload`: it gets a history of `Op`, and returns a `Verdict`.
+- A workload implements `Workload`: it gets a history of `Op`, and returns a `Verdict`. `Expects`
+  declares what must have happened in a valid run.
 """
 
 from __future__ import annotations
 
+from jepsen.checkers.expectations import Expects
 from jepsen.checkers.verdict import Verdict
 from jepsen.clients.client import Client, Failed, Unknown, Unsuitable
 from jepsen.clients.key_value import CLIENTS as KEY_VALUE_CLIENTS
@@ -44,6 +46,7 @@ __all__ = [
     "Counter",
     "KafkaClients",
     "Workload",
+    "Expects",
     "Verdict",
     "Op",
     "calls",

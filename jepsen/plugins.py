@@ -7,6 +7,7 @@ from importlib import import_module
 from importlib.machinery import PathFinder
 from importlib.util import find_spec
 from pathlib import Path
+from traceback import walk_tb
 from types import ModuleType
 from typing import TypeVar
 
@@ -30,6 +31,17 @@ def _import(module: str, here: str) -> ModuleType:
     return import_module(f"{PROJECT}.{module}")
 
 
+def _reason(error: BaseException, module: str) -> str:
+    """Why a module could not be imported, with the place in it."""
+    said = f"{type(error).__name__}: {error}"
+    if isinstance(error, SyntaxError):
+        return said
+    for frame, line in reversed(list(walk_tb(error.__traceback__))):
+        if frame.f_globals.get("__name__") in (module, f"{PROJECT}.{module}"):
+            return f"{Path(frame.f_code.co_filename).name}:{line} raised {said}"
+    return str(error)
+
+
 class Registry(dict[str, T]):
     """A table of built-in classes that also imports others, for example from the working directory.
 
@@ -48,8 +60,8 @@ class Registry(dict[str, T]):
             sys.path.append(here)
         try:
             found: T = getattr(_import(module, here), attribute)
-        except (ImportError, AttributeError) as error:
-            raise Unsuitable(f"{name}: {error}") from error
+        except (Exception, SystemExit) as error:
+            raise Unsuitable(f"{name}: {_reason(error, module)}") from error
         if not isinstance(found, type):
             raise Unsuitable(f"{name} is not a class")
         return found

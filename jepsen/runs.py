@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import logging
-import re
 import shutil
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
@@ -49,6 +48,7 @@ REPORT: Final = "report.html"
 LATEST: Final = "latest"
 NO_FAULT: Final = "none of the requested faults is supported"
 NO_EFFECT: Final = "no fault had an effect"
+NO_EFFECT_SEEN: Final = "neither the system nor its clients showed an effect of any fault"
 ADMINISTRATION: Final = "administration"
 """Counts, by kind, what the simulation's operators did that was accepted and had work to do."""
 LEFT_BEHIND: Final = "left behind"
@@ -63,8 +63,6 @@ OF_THE_RUN: Final = (
     ADMINISTRATION,
 )
 """Figures that no history shows."""
-EXCEPTION: Final = re.compile(r"[A-Z][A-Za-z]\w*")
-"""The names of anomalies that a simulation finds inside the brokers."""
 log = logging.getLogger(__name__)
 
 
@@ -207,8 +205,9 @@ def _doubt_faults(verdict: Verdict, faults: Sequence[str]) -> None:
     """A live run has not tested what it should if all its faults came to nothing."""
     if len(verdict.figures.get("not injectable", ())) == len(faults) > 0:
         verdict.doubt(NO_FAULT)
-    if {row["had_effect"] for row in verdict.figures.get(evidence.EFFECTS, ())} == {False}:
-        verdict.doubt(NO_EFFECT)
+    effects = {row["had_effect"] for row in verdict.figures.get(evidence.EFFECTS, ())}
+    if effects and True not in effects:
+        verdict.doubt(NO_EFFECT_SEEN if None in effects else NO_EFFECT)
 
 
 def _forget_disks(directory: Path) -> None:
@@ -302,8 +301,8 @@ def add_stored(verdict: Verdict, results: dict[str, Any]) -> None:
     verdict.figures |= {name: figures[name] for name in OF_THE_RUN if name in figures}
     doubt_tiering(verdict)
     if results["system"] == "simulated":
-        for name in filter(EXCEPTION.fullmatch, anomalies):
-            verdict.valid, verdict.anomalies[name] = False, anomalies[name]
+        if CUT in verdict.doubts() and anomalies:  # an exception has ended the run
+            verdict.valid, verdict.anomalies = False, anomalies | verdict.anomalies
     else:
         _doubt_faults(verdict, results["faults"])
 

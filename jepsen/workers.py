@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from random import Random
 from typing import Any, Final
 
-from jepsen.checkers.availability import written
+from jepsen.checkers.expectations import UNDECLARED, Expects, expects_of
 from jepsen.clients.client import AsyncClient, Failed, Unknown
 from jepsen.histories.operation import FAIL, INFO, INVOKE, NEMESIS, OK, Op
 from jepsen.workloads.workload import Invocation, Workload
@@ -17,6 +17,39 @@ RECOVERY_S: Final = 40.0
 RETRY_S: Final = 0.05
 LAST_S: Final = 60.0
 """Time limit for the last reads after the heal."""
+
+
+class Awaited:
+    """What must still succeed after the last heal, before the clients may stop."""
+
+    def __init__(self, expects: Expects) -> None:
+        self._expects = expects
+        self._keys: set[Hashable] = set(expects.keys)
+        self._needs = list(expects.needs.values())
+        self._failed: set[str] = set()
+        self._back: set[str] = set()
+        self.has_writes = False
+
+    def is_write(self, f: str, value: Any) -> bool:
+        """In a workload without a known write, each operation stands for one."""
+        is_known = self.has_writes or (self._expects is not UNDECLARED and self._expects.writes)
+        return bool(self._expects.written(f, value)) or not is_known
+
+    def note(self, op: Op, wanted: Invocation, *, is_healed: bool) -> None:
+        """Process the completion of an operation."""
+        expects, keys = self._expects, self._expects.written(*wanted)
+        self.has_writes |= bool(keys)
+        if op.type == OK:
+            self._needs = [holds for holds in self._needs if not holds(op)]
+            if is_healed:
+                self._keys.difference_update(keys)
+                self._back.add(op.f)
+        elif expects is UNDECLARED or op.f in expects.writes or op.f in expects.reads:
+            self._failed.add(op.f)
+
+    def is_over(self) -> bool:
+        """Whether each key, and each operation that has ever failed, has succeeded since."""
+        return not self._keys and not self._needs and self._failed <= self._back
 
 
 class RunContext(ABC):
@@ -29,6 +62,9 @@ class RunContext(ABC):
         self.healed = False
         """All nodes are up, and there will be no more faults."""
         self.recovery_s = RECOVERY_S
+        self.expects = expects_of(workload)
+        self.awaited = Awaited(self.expects)
+        self._invoked: dict[int | str, Invocation] = {}
         self._note = note
         self._processes = 0
 
@@ -61,7 +97,10 @@ class RunContext(ABC):
         """Append a line to the history."""
         op = Op(kind, process, *wanted, self.now_ns(), error)
         self._note(op)
-        if kind != INVOKE and process != NEMESIS:
+        if kind == INVOKE:
+            self._invoked[process] = wanted
+        elif process != NEMESIS:
+            self.awaited.note(op, self._invoked.pop(process, wanted), is_healed=self.healed)
             self.workload.ended(op)
 
 
@@ -79,7 +118,7 @@ class Worker:
         self._client = self._context.new_client(self._number)
 
     async def work(self) -> bool:
-        """Work until everything is healed and a write has succeeded. Returns False if none does."""
+        """Work until everything is healed and the service is back. Returns False if it is not."""
         context = self._context
         while not context.healed:
             await self._do(self._next())
@@ -87,7 +126,11 @@ class Worker:
         give_up_ns = context.now_ns() + context.recovery_s * 1e9
         while context.now_ns() < give_up_ns:
             wanted = self._next()
-            if await self._do(wanted) and written(*wanted):
+            if (
+                await self._do(wanted)
+                and context.awaited.is_write(*wanted)
+                and context.awaited.is_over()
+            ):
                 return True
             await context.pause(RETRY_S)
         return False

@@ -5,7 +5,7 @@ Each checker is for one kind of workload: `queue` for logs like Kafka's (with th
 the locks of `deliveries`), `tables` for compacted topics, `topics` for topic administration,
 `linearizability` for registers, `locks`, `watches`, `sets`, `bank`, and the package `transactions`.
 The package `foreign` is for workloads of other programs.
-Three checkers are for all workloads: `availability` (does the system accept writes after the
+These are for all workloads: `availability` and `refusals` (does the system serve after the
 heal?), `crashes` (did nodes stop by themselves?) and `coverage` (was enough tested?).
 
 Checkers are pure functions from a history to a `verdict.Verdict`. An operation with an unknown

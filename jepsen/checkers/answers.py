@@ -13,6 +13,8 @@ from jepsen.checkers.verdict import EXAMPLES_MAX, Verdict
 from jepsen.histories.operation import INVOKE, OK, Op, named
 
 ANOMALY: Final = "wrong-answer"
+GARBLED: Final = "got a garbled value"
+"""The beginning of the error of a client that cannot decode what the system has returned."""
 SHOWN_MAX: Final = 200
 """Characters of a value in a sentence."""
 
@@ -47,10 +49,14 @@ class Requests:
                 request = asked.get(op.process)
                 if request is None or op.value is None or answers[op.f](request, op.value):
                     continue
-                self.count += 1
-                if self.count <= EXAMPLES_MAX:
-                    said = f"was asked for {shown(request)}, and returned {shown(op.value)}"
-                    self._wrong.append(f"{named(op)} {said}")
+                self._add(op, f"was asked for {shown(request)}, and returned {shown(op.value)}")
+            elif isinstance(op.error, str) and op.error.startswith(GARBLED):
+                self._add(op, op.error)
+
+    def _add(self, op: Op, said: str) -> None:
+        self.count += 1
+        if self.count <= EXAMPLES_MAX:
+            self._wrong.append(f"{named(op)} {said}")
 
     def add_to(self, verdict: Verdict) -> None:
         """Make the verdict invalid if a result was no answer."""

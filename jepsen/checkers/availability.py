@@ -14,6 +14,7 @@ from collections.abc import Hashable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
+from jepsen.checkers.expectations import UNDECLARED, WHOLE, Expects
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import FAIL, HEAL, INVOKE, NEMESIS, OK, RUN, Op, named, unpaired
 
@@ -27,17 +28,6 @@ PENDING_S: Final = 1
 """A write without a completion counts as failed after this time."""
 IDLE_S: Final = 1
 """Clients have left a key if they write others, and do not try it for this time."""
-WHOLE: Final = "the system"
-"""The key of writes that affect the whole system."""
-OF_WHOLE: Final = frozenset(
-    [
-        *("add", "open", "transfer", "acquire", "join", "change", "generate"),
-        *("create", "delete", "grow", "set", "register", "enqueue"),
-    ]
-)
-"""Writes without their own key."""
-CONDITIONAL: Final = frozenset(["cas", "transfer", "acquire"])
-"""Operations that may fail in a healthy system."""
 
 
 class Row(NamedTuple):
@@ -55,21 +45,6 @@ def judge(history: Iterable[Op]) -> Verdict:
     recovery = Recovery()
     recovery.read(history)
     return recovery.verdict()
-
-
-def written(f: str, value: Any) -> list[Hashable]:
-    """The keys that an operation writes."""
-    if f in ("send", "txn"):
-        keys = []
-        for part in value:
-            if part[0] in ("send", "append"):
-                keys.append(part[1])
-            elif part[0] == "w":
-                keys.append(WHOLE)  # their keys are short-lived
-        return keys
-    if f in ("write", "cas", "commit"):
-        return [value[0] if value and isinstance(value, list | tuple) else WHOLE]
-    return [WHOLE] if f in OF_WHOLE else []
 
 
 class _Failures(NamedTuple):
@@ -221,7 +196,8 @@ class _FaultSet:
 class Recovery:
     """The same for a history that comes in parts."""
 
-    def __init__(self) -> None:
+    def __init__(self, expects: Expects = UNDECLARED) -> None:
+        self._expects = expects
         self.fault_sets = [_FaultSet(healed=_WritesSince(0, 0))]
         """The first item has no faults: a system may also be stuck without them."""
         self._open: dict[int | str, tuple[Op, list[Hashable]]] = {}
@@ -243,7 +219,7 @@ class Recovery:
                 continue
             self._now = time
             if type_ == INVOKE:
-                keys = written(f, value)
+                keys = self._expects.written(f, value)
                 open_[process] = op, keys
                 if keys:
                     keys.append(WHOLE)
@@ -255,7 +231,7 @@ class Recovery:
             for since in current if keys else ():
                 if type_ == OK:
                     since.succeed(invoke, keys, time)
-                elif type_ != FAIL or f not in CONDITIONAL:
+                elif type_ != FAIL or f not in self._expects.conditional:
                     since.fail(invoke, keys, time)
 
     def _current(self) -> list[_WritesSince]:

@@ -6,25 +6,13 @@ Jepsen's checker for this is stats.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from typing import Any, Final
+from collections.abc import Hashable, Iterable, Iterator
+from typing import Final
 
+from jepsen.checkers.expectations import UNDECLARED, Expects
 from jepsen.checkers.verdict import Verdict
-from jepsen.histories.operation import INVOKE, NEMESIS, OK, RUN, Op
+from jepsen.histories.operation import HEAL, INVOKE, NEMESIS, OK, RUN, Op
 
-WRITE, READ, OTHER = 1, 2, 4
-"""What an operation does. An `OTHER` one, such as `acquire` or one of a user's workload, may do
-both."""
-ROLES: Final = {
-    **dict.fromkeys(("write", "cas", "add", "send", "append", "w", "transfer", "commit"), WRITE),
-    **dict.fromkeys(("change", "create", "delete", "grow", "set", "register", "enqueue"), WRITE),
-    **dict.fromkeys(("read", "r", "poll", "fetch", "look", "watch", "use"), READ),
-    **dict.fromkeys(("dequeue", "drain"), READ),
-    **dict.fromkeys(("assign", "subscribe", "crash", "trim", "open", "join", "leave", "late"), 0),
-    **dict.fromkeys(("release", "acknowledge", "letters", "copy", "rebalance"), 0),
-    "acquire": WRITE | OTHER,
-}
-"""By the name of an operation, or of a part of a transaction."""
 CUT: Final = "the end of the run is missing"
 TIERING: Final = "tiering"
 """The figure of a run with tiered storage, which no history shows."""
@@ -41,16 +29,22 @@ def doubt_tiering(verdict: Verdict) -> None:
 
 
 class Coverage:
-    """The counts of the operations that `read` got."""
+    """Compares the operations that `read` got with what their workload expects."""
 
-    def __init__(self) -> None:
+    def __init__(self, expects: Expects = UNDECLARED) -> None:
         self.faults: list[Op] = []
         """The lines of the nemesis."""
-        self._tried = 0
-        """The roles of all operations."""
-        self._succeeded = [0] * (2 * OTHER)
-        """Operations by their roles."""
+        self._expects = expects
+        self._counts = {"all": 0, "writes": 0, "reads": 0}
+        self._tried: set[str] = set()
+        self._succeeded: set[str] = set()
+        self._tried_keys: set[Hashable] = set()
+        self._written_keys: set[Hashable] = set()
+        self._unmet = dict(expects.needs)
         self._is_ours = self._has_ended = False
+        self._is_back = True
+        """An operation has succeeded since the last fault."""
+        self._invoked: dict[int | str, list[Hashable]] = {}
         self._readers: set[int | str] = set()
         """Processes that have invoked an operation since the last successful write."""
         self._was_read = False
@@ -58,60 +52,82 @@ class Coverage:
 
     def read(self, history: Iterable[Op]) -> None:
         """Count the next lines."""
-        succeeded, readers = self._succeeded, self._readers
+        expects = self._expects
         for op in history:
             if op.process == NEMESIS:
                 self._note(op)
             elif op.type == INVOKE:
-                readers.add(op.process)
+                self._readers.add(op.process)
+                if not self._written_keys.issuperset(expects.keys):
+                    self._invoked[op.process] = expects.written(op.f, op.value)
             else:
-                roles = _roles(op.value) if op.f == "txn" else ROLES.get(op.f, OTHER)
-                self._tried |= roles
+                names, keys = expects.names(op.f, op.value), self._invoked.pop(op.process, ())
+                self._tried.update(names)
+                self._tried_keys.update(keys)
                 if op.type == OK:
-                    succeeded[roles] += 1
-                    if roles & WRITE:
-                        readers.clear()
-                        self._was_read = False
-                    elif roles & READ and op.process in readers:
-                        self._was_read = True
+                    self._written_keys.update(keys)
+                    self._succeed(op, set(names))
+
+    def _succeed(self, op: Op, names: set[str]) -> None:
+        writes = not names.isdisjoint(self._expects.writes)
+        reads = not names.isdisjoint(self._expects.reads)
+        self._succeeded |= names
+        self._is_back = True
+        self._counts["all"] += 1
+        self._counts["writes"] += writes
+        self._counts["reads"] += reads
+        if writes:
+            self._readers.clear()
+            self._was_read = False
+        elif reads and op.process in self._readers:
+            self._was_read = True
+        if self._unmet:
+            self._unmet = {text: holds for text, holds in self._unmet.items() if not holds(op)}
 
     def _note(self, op: Op) -> None:
         if op.f == RUN:
             self._is_ours, self._has_ended = True, op.value is not None
         else:
             self.faults.append(op)
-
-    def _of(self, role: int) -> int:
-        return sum(count for roles, count in enumerate(self._succeeded) if roles & role)
+            self._is_back &= op.f == HEAL
 
     def figures(self) -> dict[str, int]:
         """The number of successful operations."""
-        return {"all": sum(self._succeeded), "writes": self._of(WRITE), "reads": self._of(READ)}
+        return dict(self._counts)
 
     def gaps(self, *, needs_both: bool, reads_last: bool) -> Iterator[str]:
         """What is missing for a valid verdict.
 
-        `needs_both`: writes and reads, even if no client tried them. `reads_last`: see `Workload`.
+        `needs_both`: writes and reads, even if they are neither declared nor tried. `reads_last`:
+        see `Workload`.
         """
-        is_cut = self._is_ours and not self._has_ended
-        if is_cut:
+        if self._is_ours and not self._has_ended:
             yield CUT
-        if not any(self._succeeded):
+        if not self._counts["all"]:
             yield "no operation succeeded"
             return
-        for role, name in (WRITE, "write"), (READ, "read"):
-            is_needed = self._tried & role or (needs_both and not self._of(OTHER))
-            if is_needed and not self._of(role):
-                yield f"no {name} succeeded"
-        if reads_last and self._has_ended and self._of(READ) and not self._was_read:
+        yield from list(self._missing_kinds(needs_both=needs_both)) or self._missing_details()
+        if self._has_ended and not self._is_back:
+            yield "no operation succeeded after the last fault"
+        if reads_last and self._has_ended and self._counts["reads"] and not self._was_read:
             yield "no read succeeded after the last write"
 
+    def _missing_kinds(self, *, needs_both: bool) -> Iterator[str]:
+        expects = self._expects
+        # An operation with another name, a lock and a new id may both write and read.
+        plain = {*expects.writes, *expects.reads, *expects.setup} - {"acquire", "generate"}
+        needs_all = expects is not UNDECLARED or (needs_both and self._succeeded <= plain)
+        for kind, names in ("write", expects.writes), ("read", expects.reads):
+            is_needed = names and (needs_all or not self._tried.isdisjoint(names))
+            if is_needed and self._succeeded.isdisjoint(names):
+                yield f"no {kind} succeeded"
 
-def _roles(parts: Any) -> int:
-    roles = 0
-    try:
-        for part in parts:
-            roles |= ROLES.get(part[0], OTHER)
-    except (TypeError, LookupError):  # a failure may have no value, a user's workload any
-        return OTHER
-    return roles
+    def _missing_details(self) -> Iterator[str]:
+        expects, failed = self._expects, self._tried - self._succeeded
+        failed &= {*expects.writes, *expects.reads, *expects.conditional}
+        if expects is not UNDECLARED or self._is_ours:
+            yield from (f"no {name} succeeded" for name in sorted(failed))
+        for key in expects.keys:
+            if key in self._tried_keys and key not in self._written_keys:
+                yield f"key {key} took no write"
+        yield from self._unmet

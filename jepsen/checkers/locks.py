@@ -17,12 +17,13 @@ from operator import attrgetter
 from typing import Any
 
 from jepsen.checkers.verdict import Verdict, collected
-from jepsen.histories.operation import OK, Op, Span, named, new
+from jepsen.histories.operation import HEAL, NEMESIS, OK, RUN, Op, Span, named, new
 from jepsen.histories.subhistories import Success, indexed, successes
 
 
-def judge(history: Iterable[Op], *, expires: bool = False) -> Verdict:
-    """Check a history. Overlapping holds are always reported, but allowed if the lock `expires`."""
+def judge(history: Iterable[Op], *, expires: bool = False, lease_s: float = 0) -> Verdict:
+    """Check a history. Overlapping holds are always reported, but allowed if the lock `expires`,
+    unless they begin without a fault, and within `lease_s` of the first holder's request."""
     history = list(history)
     calls = indexed(history)
     acquired, uses = successes(calls, "acquire"), successes(calls, "use")
@@ -39,6 +40,7 @@ def judge(history: Iterable[Op], *, expires: bool = False) -> Verdict:
         "future-read": _early(acquired, uses, history),
         "unexpected": _foreign(calls),
         "overlapping-holds": _overlaps(_holds(calls), history),
+        "broken-lease": _within_leases(calls, history, lease_s),
     }
     anomalies, counts = collected((name, each) for name in found for each in found[name])
     wrong = anomalies.keys() - ({"overlapping-holds"} if expires else set())
@@ -104,6 +106,30 @@ def _overlaps(holds: list[Success], ops: list[Op]) -> Iterator[str]:
             yield f"{_name(hold, ops)} got the lock while {_name(longest, ops)} held it"
         if longest is None or hold.ended > longest.ended:
             longest = hold
+
+
+def _within_leases(calls: list[Span], ops: list[Op], lease_s: float) -> Iterator[str]:
+    """Overlaps that no expiry explains. A lease does not begin before it is requested."""
+    asked = {ended: begun for _, begun, ended, _, _ in calls}
+    faults = [place for place, op in enumerate(ops) if op.process == NEMESIS and op.f != RUN]
+
+    def is_calm(first: int, last: int) -> bool:
+        before = bisect(faults, last)
+        if not before:
+            return True
+        line = faults[before - 1]
+        return line < first and ops[line].f == HEAL and ops[line].value is not None
+
+    held: list[Success] = []
+    for hold in sorted(_holds(calls), key=attrgetter("begun")):
+        held = [each for each in held if each.ended > hold.begun]
+        for other in held:
+            first = min(asked[other.begun], asked[hold.begun])
+            age_s = (ops[hold.begun].time - ops[first].time) / 1e9
+            if 0 < age_s < lease_s and is_calm(first, hold.begun):
+                yield f"{_name(hold, ops)} got the lock during the lease of {_name(other, ops)}"
+                break
+        held.append(hold)
 
 
 def _name(each: Success, ops: list[Op]) -> str:

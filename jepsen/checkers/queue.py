@@ -100,6 +100,9 @@ class _Judged:
             yield from self._torn()
         if self._final.ended:
             yield from self._unseen()
+        for number, first, began in self._final.late_starts(self._log.key):
+            said = f"began at offset {began} of log {self._log.key}, and another one at {first}"
+            yield "poll-skip", f"the final read after {self._named(number)} {said}"
 
     def _places(self) -> Iterator[Found]:
         log = self._log
@@ -214,7 +217,9 @@ def _several(pairs: Iterable[tuple[Any, Any]]) -> Iterator[tuple[Any, list[Any]]
 class _FinalReader:
     """A process that assigned all logs to itself after the last send."""
 
-    def __init__(self) -> None:
+    def __init__(self, number: int) -> None:
+        self.number = number
+        """The invocation number of its assignment."""
         self.began: dict[str, int] = {}
         """The offset of the first record that it polled from each log."""
         self.reached: dict[str, int] = {}
@@ -242,7 +247,9 @@ class _FinalRead:
         last_send = max(sends, default=-1)
         for number, call in orders.since:
             if number > last_send:
-                self._follow(call)
+                self._follow(number, call)
+        self._first = {line[0]: number for number, line in reversed(orders.invoked.items())}
+        """The invocation number of the first operation of each process."""
         readers = self._readers.values()
         there = any(log.order for log in orders.logs)
         done = [each for each in readers if there and self._is_done(each)]
@@ -263,14 +270,23 @@ class _FinalRead:
         ]
         return min(gave_up or [max(reader.reached.get(key, -1) for reader in readers)])
 
-    def _follow(self, call: Call) -> None:
+    def late_starts(self, key: str) -> Iterator[tuple[int, int, int]]:
+        """New processes that missed the start of a log which another reader got: the number of
+        the assignment, the log's first offset, and theirs."""
+        if self.complete and key in self._bounds:
+            first = self._bounds[key][0]
+            for process, reader in self._readers.items():
+                if self._first[process] == reader.number and reader.began.get(key, first) > first:
+                    yield reader.number, first, reader.began[key]
+
+    def _follow(self, number: int, call: Call) -> None:
         invoke, end = call
         if end is None or end.type != OK:
             self._readers.pop(invoke.process, None)
         elif invoke.f == POLL and invoke.process in self._readers:
             self._readers[invoke.process].poll(end.value)
         elif invoke.f == ASSIGN and self._bounds.keys() <= set(map(str, invoke.value)):
-            self._readers[invoke.process] = _FinalReader()
+            self._readers[invoke.process] = _FinalReader(number)
 
     def _is_done(self, reader: _FinalReader) -> bool:
         return all(reader.reached.get(key, -1) >= last for key, (_, last) in self._bounds.items())

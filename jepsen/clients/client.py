@@ -40,3 +40,10 @@ class AsyncClient(Protocol):
 
     async def close(self) -> None:
         """Called once, after the last operation."""
+
+
+def number_in(data: bytes | str | None) -> int:
+    """The number that a record holds. A garbled record has -1, which no workload writes, so that
+    checkers report it."""
+    is_whole = data and len(data) < 19 and data.isascii() and data.isdigit()
+    return int(data) if data and is_whole else -1

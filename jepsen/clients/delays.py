@@ -18,7 +18,7 @@ from jepsen.checkers.delays import (
     PARTITIONS,
     PLAIN,
 )
-from jepsen.clients.client import Failed
+from jepsen.clients.client import Failed, number_in
 from jepsen.clients.protocol import VERSIONS, name_of, outcome
 from partitions import wire
 from partitions.client import (
@@ -220,7 +220,7 @@ def _value(number: int, record: Record) -> bytes:
 def _number(record: Record) -> int:
     """-1 if the value has none."""
     word = (record.value or b"").partition(b" ")[0]
-    return int(word) if word.isdigit() else -1
+    return number_in(word)
 
 
 def _is_intact(record: Record) -> bool:

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
-from jepsen.clients.client import Client, Failed, Unknown
+from jepsen.clients.client import Client, Failed, Unknown, number_in
 from jepsen.clients.key_value import CLIENTS, Found
 from jepsen.clients.watches import PREFIX, Event, WatchClient, Watching
 
@@ -25,7 +25,7 @@ _BROKEN: Final = (OSError, http.client.HTTPException, ValueError, KeyError)
 
 
 def _text(encoded: str) -> str:
-    return b64decode(encoded).decode()
+    return b64decode(encoded).decode(errors="replace")
 
 
 def _bytes(text: str) -> str:
@@ -153,7 +153,10 @@ class _EtcdEvents:
             for line in self._answers:
                 rows = [event["kv"] for event in json.loads(line)["result"].get("events", ())]
                 for row in rows:
-                    key, value = _text(row["key"]).removeprefix(PREFIX), int(_text(row["value"]))
+                    key, value = (
+                        _text(row["key"]).removeprefix(PREFIX),
+                        number_in(_text(row.get("value", ""))),
+                    )
                     yield int(row["mod_revision"]), key, value
                 if rows:
                     self.revision = int(rows[-1]["mod_revision"])

@@ -22,7 +22,7 @@ from confluent_kafka import (
 )
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from jepsen.clients.client import Failed, Unknown, Unsuitable
+from jepsen.clients.client import Failed, Unknown, Unsuitable, number_in
 
 SEND_S: Final = 5.0
 """After this time, the outcome of a record is unknown."""
@@ -250,7 +250,7 @@ class KafkaClient:
         assert offset is not None
         key = key_at(topic, partition)
         self._next[key] = offset + 1
-        records.setdefault(key, []).append([offset, int(message.value() or b"")])
+        records.setdefault(key, []).append([offset, number_in(message.value())])
 
     def close(self) -> None:
         self._producer.purge()

@@ -9,6 +9,7 @@ import json
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, Protocol
 
+from jepsen.checkers.answers import GARBLED, shown
 from jepsen.clients.client import Client, Failed
 
 ATTEMPTS: Final = 20
@@ -16,6 +17,14 @@ ATTEMPTS: Final = 20
 
 Found = dict[str, tuple[str, int]]
 """Values and revisions by key, without missing keys."""
+
+
+def _decoded(text: str) -> Any:
+    """Values are decoded before anything is written, so the operation has had no effect."""
+    try:
+        return json.loads(text)
+    except ValueError as error:
+        raise Failed(f"{GARBLED}: {shown(text)}") from error
 
 
 class Keys(Protocol):
@@ -47,7 +56,7 @@ class KeysClient:
         """Apply `change` to the values of some keys, as a transaction."""
         for _ in range(ATTEMPTS):
             found = self._keys.get(names)
-            before = {name: json.loads(text) for name, (text, _) in found.items()}
+            before = {name: _decoded(text) for name, (text, _) in found.items()}
             after = dict(before)
             result = change(after)
             changed = {n: json.dumps(v) for n, v in after.items() if before.get(n) != v}
@@ -64,7 +73,7 @@ class Register(KeysClient):
         """Value: the key and None."""
         name = str(value[0])
         found = self._keys.get([name])
-        return [value[0], json.loads(found[name][0]) if name in found else None]
+        return [value[0], _decoded(found[name][0]) if name in found else None]
 
     def do_write(self, value: Any) -> Any:
         """Value: the key and the new value."""
@@ -76,7 +85,7 @@ class Register(KeysClient):
         key, (old, new) = value
         name = str(key)
         found = self._keys.get([name])
-        if name not in found or json.loads(found[name][0]) != old:
+        if name not in found or _decoded(found[name][0]) != old:
             raise Failed("the value is different")
         if not self._keys.put({name: json.dumps(new)}, {name: found[name][1]}):
             raise Failed("the value was changed meanwhile")
@@ -135,7 +144,7 @@ class Counter(KeysClient):
     def do_read(self, value: Any) -> Any:
         """Value: None. Returns the sum."""
         found = self._keys.get(["counter"])
-        return json.loads(found["counter"][0]) if found else 0
+        return _decoded(found["counter"][0]) if found else 0
 
     def _add(self, number: int) -> Any:
         def change(found: dict[str, Any]) -> Any:
@@ -152,7 +161,7 @@ class Bank(KeysClient):
         """Value: a list of account numbers. Returns the balances by account."""
         names = [f"account-{each}" for each in value]
         found = self._keys.get(names)
-        return {str(each): json.loads(found[n][0]) for each, n in zip(value, names, strict=True)}
+        return {str(each): _decoded(found[n][0]) for each, n in zip(value, names, strict=True)}
 
     def do_open(self, value: Any) -> Any:
         """Value: the balances by account."""
@@ -185,7 +194,7 @@ class Set(KeysClient):
     def do_read(self, value: Any) -> Any:
         """Value: None. Returns all elements."""
         found = self._keys.get(["set"])
-        return json.loads(found["set"][0]) if found else []
+        return _decoded(found["set"][0]) if found else []
 
 
 CLIENTS: Final[dict[str, Callable[[Keys], Client]]] = {

@@ -11,7 +11,7 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 from redis.sentinel import Sentinel
 
-from jepsen.clients.client import Failed, Unknown
+from jepsen.clients.client import Failed, Unknown, number_in
 
 TIMEOUT_S: Final = 3.0
 POLL_MS: Final = 100
@@ -110,7 +110,7 @@ class StreamsClient:
         found: Any = primary.xread(after, POLLED_MAX, POLL_MS)
         records = {
             int(name.decode().removeprefix("log-")): [
-                [offset_of(entry), int(fields[b"value"])] for entry, fields in entries
+                [offset_of(entry), number_in(fields.get(b"value"))] for entry, fields in entries
             ]
             for name, entries in found
         }

@@ -6,7 +6,7 @@ from contextlib import closing
 from typing import Any, Final
 
 from jepsen.checkers.deliveries import REPLACED
-from jepsen.clients.client import Failed, Unknown
+from jepsen.clients.client import Failed, Unknown, number_in
 from jepsen.clients.members import Group
 from jepsen.clients.protocol import name_of, outcome
 from partitions.client import Client, ClientError, Leader, TopicPartition, configs, records
@@ -176,5 +176,5 @@ class _Leader:
             raise failures[0]
         if self._compacted and acquired > len(messages):
             raise AssertionError(f"{acquired} offsets were acquired for {len(messages)} records")
-        found = [[m.record.offset, int(m.record.value or b""), m.deliveries] for m in messages]
+        found = [[m.record.offset, number_in(m.record.value), m.deliveries] for m in messages]
         return {**value, "refused": bool(refusals), "node": self._node, "records": found}

@@ -7,7 +7,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from typing import Any, Final
 
 import metadata.blocking
-from jepsen.clients.client import Failed, Unknown
+from jepsen.clients.client import Failed, Unknown, number_in
 from jepsen.clients.key_value import Found
 from jepsen.clients.watches import PREFIX, Event, Watching
 from metadata.store.errors import OutcomeUnknown, StoreError
@@ -39,7 +39,9 @@ class StoreKeys:
     def get(self, keys: Sequence[str]) -> Found:
         with _outcomes():
             rows = [each for each in self._read(keys) if each is not None]
-        return {row.key.decode(): (row.value.decode(), row.modified) for row in rows}
+        return {
+            row.key.decode(): (row.value.decode(errors="replace"), row.modified) for row in rows
+        }
 
     def _read(self, keys: Sequence[str]) -> list[KeyValue | None]:
         if len(keys) == 1:
@@ -89,7 +91,11 @@ class _StoreEvents:
         with _outcomes():
             for event in self._events:
                 assert event.value is not None
-                yield event.revision, event.key.decode().removeprefix(PREFIX), int(event.value)
+                yield (
+                    event.revision,
+                    event.key.decode().removeprefix(PREFIX),
+                    number_in(event.value),
+                )
 
     def close(self) -> None:
         with suppress(StoreError):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from jepsen.clients.client import Failed, Unknown
+from jepsen.clients.client import Failed, Unknown, number_in
 from jepsen.clients.protocol import name_of, new_client
 from partitions.client import Address, ClientError, Leader, Network, TopicPartition, records, topics
 from partitions.errors import ErrorCode
@@ -84,7 +84,11 @@ class TableClient:
                 raise Unknown(f"no records at offset {offset}")
             for header, batch in split_batches(bytes(part.records or b"")):
                 found += [
-                    [record.offset, int(record.key or b""), record.value and int(record.value)]
+                    [
+                        record.offset,
+                        number_in(record.key),
+                        None if record.value is None else number_in(record.value),
+                    ]
                     for record in iter_records(batch)
                 ]
                 offset = header.next_offset

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import time
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
@@ -16,11 +17,10 @@ from typing import Any, Final
 
 import trio
 
-from jepsen.checkers.availability import written
 from jepsen.clients.client import AsyncClient, Client, Unknown, Unsuitable
 from jepsen.faults import evidence
 from jepsen.faults.schedule import at_pace, fault_sets, in_turn
-from jepsen.histories.operation import HEAL, INFO, INVOKE, NEMESIS, OK, Op
+from jepsen.histories.operation import FAIL, HEAL, INFO, INVOKE, NEMESIS, OK, Op
 from jepsen.live.nemesis import Nemesis
 from jepsen.live.periodic_check import check_periodically
 from jepsen.systems.kafka_compatible import KafkaCompatible
@@ -30,10 +30,14 @@ from jepsen.workers import RunContext, Worker
 from jepsen.workloads.results import Result, results_of
 from jepsen.workloads.workload import Invocation, Workload
 
+log = logging.getLogger(__name__)
+
 INVOKED_S: Final = 20.0
 """The time limit of an operation and of `close`, after which the client is abandoned."""
 BACK_S: Final = 8.0
 """The maximum time to wait for a system to accept writes before the next fault."""
+NOTICED_NS: Final = 250_000_000
+"""A write that takes this long during a fault shows its effect, if the system does not tell."""
 WATCH_S: Final = 2.0
 BEFORE_HEAL: Final = "no fault now"
 
@@ -97,6 +101,10 @@ class Run(RunContext):
         self._recent: set[int | str] = set()
         """The processes that have invoked an operation since `count_writes`."""
         self._writes = 0
+        self._writing: dict[int | str, int] = {}
+        """When each process began the write that it waits for."""
+        self._noticed_ns = -1
+        """When an operation last failed, or a write was slow."""
         self._plan = plan
         self._system = system
         self._random = Random(plan.seed)
@@ -201,11 +209,17 @@ class Run(RunContext):
         super().record(kind, process, wanted, error)
         if kind == INVOKE:
             self._recent.add(process)
+            if self.awaited.is_write(*wanted):
+                self._writing[process] = self.now_ns()
         elif process != NEMESIS:
             self.progress.ended[kind] += 1
-            if kind == OK and written(*wanted):
+            now_ns, began_ns = self.now_ns(), self._writing.pop(process, None)
+            if kind == OK and began_ns is not None:
                 self._wrote.set()
-                self._writes += process in self._recent
+                self._writes += process in self._recent and self.awaited.has_writes
+            is_refused = kind == FAIL and wanted[0] not in self.expects.conditional
+            if is_refused or kind == INFO or now_ns - (began_ns or now_ns) >= NOTICED_NS:
+                self._noticed_ns = now_ns
 
     # --- faults
 
@@ -227,6 +241,9 @@ class Run(RunContext):
 
     def saw(self, fault: str, whom: Any, began_ns: int, found: evidence.Evidence, /) -> None:
         """See `Witness`."""
+        is_waiting = any(self.now_ns() - each >= NOTICED_NS for each in self._writing.values())
+        if found.had_effect is None and (is_waiting or self._noticed_ns >= began_ns):
+            found = evidence.Evidence(True, "operations of clients failed or waited")
         self.effects.append(evidence.row(fault, whom, began_ns, found))
 
     async def _takes_writes(self) -> None:
@@ -286,6 +303,8 @@ class _InThreads:
             with trio.move_on_after(INVOKED_S) as limit:
                 limit.shield = True
                 await trio.to_thread.run_sync(self._close, abandon_on_cancel=True)
+            if limit.cancelled_caught:
+                log.warning("a client's close() did not return within %g s: abandoned", INVOKED_S)
 
     def _close(self) -> None:
         with self._in_use:

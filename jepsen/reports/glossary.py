@@ -90,6 +90,7 @@ MEANINGS: Final = {
     "version-gap": "the versions of a subject do not count from 1",
     # locks and watches
     "duplicate-token": "two holders of a lock got the same fencing token",
+    "broken-lease": "two processes held the lock without a fault, before a lease could end",
     "overlapping-holds": "two processes held the lock at once",
     "token-order": "a later holder of a lock got a lower fencing token",
     "use-after-loss": "a former holder used the lock after its successor",
@@ -106,7 +107,7 @@ MEANINGS: Final = {
     "wrong-answer": "a result does not answer its request: it lacks a part, or names another key",
     # nodes
     "ended": "a node stopped by itself",
-    "stuck": "the system accepted no writes after all faults were healed",
+    "stuck": "the system did not serve again after all faults were healed",
     "AssertionError": "an invariant of Raft was violated",
     "CorruptLog": "a broker rejected its own log",
     "PeerFault": "a broker rejected the message of another one",

@@ -7,7 +7,7 @@ from operator import itemgetter
 from random import Random
 from typing import Any, Final
 
-from jepsen.clients.client import Failed, Unknown
+from jepsen.clients.client import Failed, Unknown, number_in
 from partitions.client import ClientError
 from partitions.records import Record, build_batch
 from partitions.testing.client import ProducerIdentity, SimClient
@@ -92,7 +92,7 @@ class QueueClient:
             await poll
         found = {
             key: [
-                [offset, int(value[:DIGITS_MAX].rstrip(b"\0"))]
+                [offset, number_in(value[:DIGITS_MAX].rstrip(b"\0"))]
                 for offset, value in enumerate(self._consumer.values[key][start:], start)
                 if value is not None
             ]

@@ -11,6 +11,7 @@ from random import Random
 from typing import ClassVar, Final
 
 from jepsen.checkers import topics
+from jepsen.checkers.expectations import Expects
 from jepsen.checkers.topics import Known
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import Op
@@ -32,6 +33,7 @@ class Admin:
     reads_last: ClassVar[bool] = True
     needs_all_nodes: ClassVar[bool] = True
     """Topics have a replica on each broker, so none can be created while a broker is missing."""
+    expects = Expects(writes=["create", "delete", "grow", "set"], reads=["look"])
 
     def __init__(self) -> None:
         self._known = Known()

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import ClassVar, Final
 
+from jepsen.checkers.expectations import Expects, keys_of_parts
 from jepsen.checkers.transactions import list_append
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import Op
@@ -22,6 +23,7 @@ class Append(KeyTransactions):
     reads_last: ClassVar[bool] = True
     write = "append"
     writes = APPENDS
+    expects = Expects(writes=["append"], reads=["r"], keys_of=keys_of_parts)
 
     def judge(self, history: Iterable[Op]) -> Verdict:
         return list_append.judge(history, model=self.consistency_model)

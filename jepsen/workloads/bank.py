@@ -7,6 +7,7 @@ from random import Random
 from typing import ClassVar, Final
 
 from jepsen.checkers import bank
+from jepsen.checkers.expectations import Expects
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import OK, Op
 from jepsen.workloads.workload import Invocation
@@ -21,6 +22,7 @@ class Bank:
 
     client: ClassVar[str] = "bank"
     checks: ClassVar[str] = "every read has the same total, and no negative balance"
+    expects = Expects(writes=["transfer"], reads=["read"], conditional=["transfer"], setup=["open"])
 
     def __init__(self) -> None:
         self._opened = False

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable
+from dataclasses import replace
 from random import Random
 from typing import Any, ClassVar, Final
 
 from jepsen.checkers import copies
+from jepsen.checkers.expectations import Expects
 from jepsen.checkers.logs import polled
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import OK, Op
@@ -25,6 +27,11 @@ class Copy(Queue):
     checks = "records are copied in order, and twice only if they were polled twice"
     keys = (0, 1, 2, 3)
     once: ClassVar[bool] = False
+
+    @property
+    def expects(self) -> Expects:
+        needs = {"no record was copied": lambda op: op.f == "copy" and any(polled(op.value))}
+        return replace(super().expects, keys=SOURCES, needs=needs)
 
     def __init__(self) -> None:
         super().__init__()

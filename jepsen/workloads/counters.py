@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from random import Random
 from typing import ClassVar, Final
 
+from jepsen.checkers.expectations import Expects
 from jepsen.checkers.foreign import counter, unique_ids
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import Op
@@ -20,6 +21,7 @@ class Counter(OneLastRead):
 
     client: ClassVar[str] = "counter"
     checks: ClassVar[str] = "each read is within the bounds of the additions"
+    expects = Expects(writes=["add"], reads=["read"])
 
     def next(self, process: int, random: Random) -> Invocation:
         return ("read", None) if random.random() < 0.5 else ("add", random.randint(1, ADDED_MAX))
@@ -33,6 +35,7 @@ class UniqueIds:
 
     client: ClassVar[str] = "unique-ids"
     checks: ClassVar[str] = "no id is generated twice"
+    expects = Expects(writes=["generate"])
 
     def next(self, process: int, random: Random) -> Invocation:
         return "generate", None

@@ -9,6 +9,7 @@ from typing import Any, ClassVar, Final
 
 from jepsen.checkers import delays
 from jepsen.checkers.delays import ABORT, AFTER, AT, COMMIT, DEFAULT, IDEMPOTENT, PLAIN
+from jepsen.checkers.expectations import Expects, first_item
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import FAIL, INFO, OK, Op
 from jepsen.workloads.workload import Invocation
@@ -36,6 +37,7 @@ class Delay:
 
     client: ClassVar[str] = "delay"
     checks: ClassVar[str] = "delayed records arrive once, in order and not early, unless cancelled"
+    expects = Expects(writes=["write"], reads=["read"], keys=KEYS, keys_of=first_item)
 
     def __init__(self) -> None:
         self._written = 0

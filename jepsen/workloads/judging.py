@@ -9,6 +9,8 @@ from typing import Final, Protocol
 
 from jepsen.checkers import answers, availability, crashes
 from jepsen.checkers.coverage import Coverage
+from jepsen.checkers.expectations import expects_of
+from jepsen.checkers.refusals import Refusals
 from jepsen.checkers.verdict import Verdict, merged
 from jepsen.garbage_collection import gc_disabled
 from jepsen.histories.operation import Op
@@ -36,10 +38,16 @@ def judge(
     """
     if model is not None and hasattr(workload, "consistency_model"):
         workload.consistency_model = model
-    coverage, recovery = Coverage(), availability.Recovery()
+    expects = expects_of(workload)
+    coverage, recovery, refusals = (
+        Coverage(expects),
+        availability.Recovery(expects),
+        Refusals(expects),
+    )
     results = results_of(workload).items()
     requests = answers.Requests({f: each.answers for f, each in results if each.answers})
-    shared = _Shared(history, [coverage.read, requests.read, *[recovery.read] * recovers])
+    of_recovery = [recovery.read, refusals.read] * recovers
+    shared = _Shared(history, [coverage.read, requests.read, *of_recovery])
     try:
         promises = workload.judge(history if isinstance(history, Sequence) else shared)
     except ValueError:  # a checker may take a wrong answer for a history of another workload
@@ -50,6 +58,7 @@ def judge(
     shared.finish()
     verdict = merged([promises, recovery.verdict(), crashes.judge(coverage.faults)])
     requests.add_to(verdict)
+    refusals.add_to(verdict)
     checks = getattr(workload, "checks", None)
     said = {"checked": checks or f"the rules of {type(workload).__name__}"}
     verdict.figures = said | {"succeeded": coverage.figures()} | verdict.figures

@@ -7,12 +7,15 @@ from random import Random
 from typing import ClassVar, Final
 
 from jepsen.checkers import locks
+from jepsen.checkers.expectations import Expects
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import OK, Op
 from jepsen.workloads.workload import Invocation
 
 KEPT: Final = 0.85
 """The probability that a holder uses the lock again."""
+LEASE_S_MIN: Final = 0.5
+"""Every system's leases are taken to last at least this long."""
 
 
 class Lock:
@@ -20,6 +23,7 @@ class Lock:
 
     client: ClassVar[str] = "lock"
     checks: ClassVar[str] = "tokens rise, and none is used after a higher one"
+    expects = Expects(writes=["acquire"], reads=["use"], conditional=["acquire", "use"])
 
     def __init__(self) -> None:
         self._holders: set[int | str] = set()
@@ -39,4 +43,4 @@ class Lock:
             self._holders.discard(op.process)
 
     def judge(self, history: Iterable[Op]) -> Verdict:
-        return locks.judge(history, expires=True)
+        return locks.judge(history, expires=True, lease_s=LEASE_S_MIN)

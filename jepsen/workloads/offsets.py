@@ -11,6 +11,7 @@ from random import Random
 from typing import ClassVar, Final
 
 from jepsen.checkers import offsets
+from jepsen.checkers.expectations import Expects, first_item
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import FAIL, OK, Op
 from jepsen.workloads.queue import KEYS
@@ -26,6 +27,7 @@ class Offsets:
     client: ClassVar[str] = "offsets"
     checks: ClassVar[str] = "commits are not lost, and only members of the group commit"
     reads_last: ClassVar[bool] = True
+    expects = Expects(writes=["commit"], reads=["fetch"], setup=["join"], keys_of=first_item)
 
     def __init__(self) -> None:
         self._committed = Counter[int]()

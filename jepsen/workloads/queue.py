@@ -7,10 +7,12 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from random import Random
 from typing import Any, ClassVar, Final
 
 from jepsen.checkers import queue
+from jepsen.checkers.expectations import Expects, keys_of_parts
 from jepsen.checkers.logs import polled
 from jepsen.checkers.transactions import logs
 from jepsen.checkers.verdict import Verdict
@@ -40,6 +42,10 @@ class Queue:
     """The operations that change an assignment."""
     moved: ClassVar[float] = ASSIGNED_ANEW
     """The probability of such an operation."""
+
+    @property
+    def expects(self) -> Expects:
+        return Expects(writes=["send"], reads=["poll"], keys=self.keys, keys_of=keys_of_parts)
 
     def __init__(self) -> None:
         self._sent = Counter[int]()
@@ -106,6 +112,23 @@ class Subscribe(Queue):
     client = "group"
     ways = ("assign", "subscribe", "subscribe")
     moved = MOVED
+
+    @property
+    def expects(self) -> Expects:
+        is_member: dict[int | str, bool] = {}
+
+        def member_got_a_record(op: Op) -> bool:
+            if op.f in ("assign", "subscribe"):
+                is_member[op.process] = op.f == "subscribe"
+            return (
+                op.f in ("poll", "txn")
+                and is_member.get(op.process, False)
+                and any(polled(op.value))
+            )
+
+        return replace(
+            super().expects, needs={"no member of the group got a record": member_got_a_record}
+        )
 
     def judge(self, history: Iterable[Op]) -> Verdict:
         return queue.judge(history, subscribed=True)

@@ -7,6 +7,7 @@ from random import Random
 from typing import ClassVar, Final
 
 from jepsen.checkers import linearizability, models
+from jepsen.checkers.expectations import Expects, first_item
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import FAIL, Op
 from jepsen.workloads.workload import Invocation
@@ -26,6 +27,9 @@ class Register:
 
     client: ClassVar[str] = "register"
     checks: ClassVar[str] = "each key is linearizable"
+    expects = Expects(
+        writes=["write", "cas"], reads=["read"], conditional=["cas"], keys_of=first_item
+    )
 
     def __init__(self) -> None:
         self._calls = 0

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from random import Random
 from typing import ClassVar, Final
 
+from jepsen.checkers.expectations import Expects
 from jepsen.checkers.transactions import long_fork, registers
 from jepsen.checkers.transactions.isolation import STRICT
 from jepsen.checkers.verdict import Verdict
@@ -19,6 +20,10 @@ GROUP: Final = 3
 """Keys that `long-fork` reads together."""
 
 
+def _saw_a_write(op: Op) -> bool:
+    return any(part[0] == "r" and part[2] is not None for part in op.value)
+
+
 class RwRegister(KeyTransactions):
     """See `Workload`. The values written to a key are 1, 2, 3..."""
 
@@ -26,6 +31,7 @@ class RwRegister(KeyTransactions):
     checks: ClassVar[str] = "transactions are isolated, as far as the order of writes is known"
     write = "w"
     writes = WRITES
+    expects = Expects(writes=["w"], reads=["r"], needs={"no read saw a write": _saw_a_write})
 
     def judge(self, history: Iterable[Op]) -> Verdict:
         return registers.judge(history, model=self.consistency_model)
@@ -37,6 +43,7 @@ class LongFork:
     client: ClassVar[str] = "rw-register"
     checks: ClassVar[str] = "reads agree on the order of writes"
     consistency_model = STRICT
+    expects = Expects(writes=["w"], reads=["r"], needs={"no read saw a write": _saw_a_write})
 
     def __init__(self) -> None:
         self._key = -1

@@ -12,6 +12,7 @@ from random import Random
 from typing import ClassVar, Final
 
 from jepsen.checkers import schemas
+from jepsen.checkers.expectations import Expects
 from jepsen.checkers.schemas import SHORT_LIVED
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import OK, Op
@@ -31,6 +32,7 @@ class Schemas:
     client: ClassVar[str] = "schemas"
     checks: ClassVar[str] = "an id has one schema, and every instance has what was acknowledged"
     reads_last: ClassVar[bool] = True
+    expects = Expects(writes=["register", "delete"], reads=["read", "look"])
 
     def __init__(self) -> None:
         self._schemas = self._short_lived = 0

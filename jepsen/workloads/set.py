@@ -7,6 +7,7 @@ from random import Random
 from typing import ClassVar
 
 from jepsen.checkers import sets
+from jepsen.checkers.expectations import Expects
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import Op
 from jepsen.workloads.bases import OneLastRead
@@ -18,6 +19,7 @@ class Set(OneLastRead):
 
     client: ClassVar[str] = "set"
     checks: ClassVar[str] = "no element is lost, and reads are linearizable"
+    expects = Expects(writes=["add"], reads=["read"])
 
     def __init__(self) -> None:
         super().__init__()

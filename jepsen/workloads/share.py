@@ -9,6 +9,7 @@ from typing import Any, ClassVar, Final
 
 from jepsen.checkers import share_groups
 from jepsen.checkers.deliveries import ACCEPT, IDLE_POLLS, IDLE_READS, REJECT, RELEASE, RENEW
+from jepsen.checkers.expectations import Expects, keys_of_parts
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import FAIL, OK, Op
 from jepsen.workloads.workload import Invocation
@@ -46,6 +47,13 @@ class Share:
 
     client: ClassVar[str] = "share"
     checks: ClassVar[str] = "every record is accepted once, or has a dead letter"
+    expects = Expects(
+        writes=["send"],
+        reads=["poll"],
+        keys=KEYS,
+        keys_of=keys_of_parts,
+        needs={"no worker got a record": lambda op: op.f == "poll" and op.value["records"]},
+    )
 
     def __init__(self) -> None:
         self._sent = Counter[int]()

@@ -7,6 +7,7 @@ from random import Random
 from typing import ClassVar, Final
 
 from jepsen.checkers import tables
+from jepsen.checkers.expectations import Expects, first_item
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import Op
 from jepsen.workloads.bases import OneLastRead
@@ -24,6 +25,7 @@ class Table(OneLastRead):
 
     client: ClassVar[str] = "table"
     checks: ClassVar[str] = "reads have the latest record of each key, at its offset"
+    expects = Expects(writes=["write"], reads=["read"], keys_of=first_item)
 
     def __init__(self) -> None:
         super().__init__()

@@ -7,6 +7,7 @@ from random import Random
 from typing import ClassVar, Final
 
 from jepsen.checkers import total_queue
+from jepsen.checkers.expectations import Expects
 from jepsen.checkers.total_queue import IDLE_DEQUEUES
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import FAIL, OK, Op
@@ -23,6 +24,7 @@ class TotalQueue:
 
     client: ClassVar[str] = "total-queue"
     checks: ClassVar[str] = "no message is lost or invented; duplicates are counted"
+    expects = Expects(writes=["enqueue"], reads=["dequeue", "drain"])
 
     def __init__(self) -> None:
         self._enqueued = 0

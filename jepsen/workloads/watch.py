@@ -11,6 +11,7 @@ from random import Random
 from typing import ClassVar, Final
 
 from jepsen.checkers import watches
+from jepsen.checkers.expectations import Expects
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import OK, Op
 from jepsen.workloads.workload import Invocation
@@ -26,6 +27,11 @@ class Watch:
     client: ClassVar[str] = "watch"
     checks: ClassVar[str] = "watches get every change once, in order, and whole"
     reads_last: ClassVar[bool] = True
+    expects = Expects(
+        writes=["change"],
+        reads=["watch"],
+        needs={"no watch got an event": lambda op: op.f == "watch" and op.value["events"]},
+    )
 
     def __init__(self) -> None:
         self._changes = 0

@@ -16,9 +16,9 @@ Invocation = tuple[str, Any]
 class Workload(Protocol):
     """Generates the operations of each process, and is informed of every completion, in order.
 
-    Three attributes are optional. `checks` says in the verdict what `judge` checks; a workload that
-    has it needs both writes and reads. With `reads_last`, a run needs a read after its last write.
-    `consistency_model` is set by the option of that name.
+    Four attributes are optional. `expects` is an `Expects`: what must have happened in a valid run.
+    `checks` says in the verdict what `judge` checks. With `reads_last`, a run needs a read after
+    its last write. `consistency_model` is set by the option of that name.
     """
 
     client: ClassVar[str]

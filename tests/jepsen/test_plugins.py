@@ -33,3 +33,20 @@ def test_the_users_module_may_have_a_name_that_is_taken(name, tmp_path, monkeypa
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("sys.path", list(sys.path))
     assert Registry()[f"{name}:Service"].__name__ == "Service"
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        ("class Service(:", r"SyntaxError: .*broken.py, line 1"),
+        ("\nimport json\njson.loads('')", "broken.py:3 raised JSONDecodeError"),
+        ("raise SystemExit(0)", "broken.py:1 raised SystemExit"),
+        ("\0", "null bytes"),
+    ],
+)
+def test_a_broken_file_is_a_sentence(text, said, tmp_path, monkeypatch):
+    (tmp_path / "broken.py").write_text(text)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("sys.path", list(sys.path))
+    with pytest.raises(Unsuitable, match=said):
+        Registry()["broken:Service"]

@@ -5,7 +5,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from jepsen.checkers.availability import WHOLE, Row, judge, written
+from jepsen.checkers.availability import Row, judge
+from jepsen.checkers.expectations import UNDECLARED, WHOLE
 from jepsen.histories.operation import NEMESIS, Op
 from tests.jepsen.reports.links import assert_linked
 
@@ -172,4 +173,5 @@ def test_a_system_may_be_stuck_by_itself() -> None:
 
 
 def test_a_write_of_a_users_workload_needs_no_key() -> None:
+    written = UNDECLARED.written
     assert (written("write", 3), written("write", [0, 3])) == ([WHOLE], [0])

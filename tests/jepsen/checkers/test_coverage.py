@@ -72,7 +72,7 @@ def test_a_workload_of_a_user_needs_only_what_it_tries(text, valid) -> None:
 
 def test_analyze_knows_what_a_simulation_found_inside_the_brokers(tmp_path, capsys) -> None:
     ops = [BEGUN, *history(f"{WRITE}; {READ}")]
-    verdict = Verdict(False, {"Violation": ["replicas differ"]})
+    verdict = Verdict(False, {"divergent-replicas": ["replicas differ"]})
     directory = save(tmp_path, Outcome(Plan("register", "quiet", 1), verdict, ops, "", 2, 0, ""))
     assert main(["jepsen", "analyze", str(directory), "-o", "json"]) == 1
-    assert json.loads(capsys.readouterr().out)["anomalies"] == {"Violation": 1}
+    assert json.loads(capsys.readouterr().out)["anomalies"] == {"divergent-replicas": 1}

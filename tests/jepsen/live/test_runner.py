@@ -12,7 +12,7 @@ import pytest
 import trio
 
 from jepsen import workers
-from jepsen.checkers.availability import written
+from jepsen.checkers.expectations import UNDECLARED
 from jepsen.clients.client import Client, Failed, Unknown
 from jepsen.faults.network import Flapping
 from jepsen.faults.schedule import FaultSet
@@ -204,7 +204,11 @@ async def test_last_reads_are_not_waited_for_for_ever(monkeypatch: pytest.Monkey
 async def test_clients_go_on_until_they_have_written() -> None:
     history = await run(MemorySystem(), time_limit_s=0.05)
     healed = history.index(next(op for op in history if op.value == "done"))
-    wrote = {op.process for op in history[healed:] if op.type == OK and written(op.f, op.value)}
+    wrote = {
+        op.process
+        for op in history[healed:]
+        if op.type == OK and UNDECLARED.written(op.f, op.value)
+    }
     assert wrote == set(range(CLIENTS))
 
 
@@ -232,7 +236,7 @@ async def test_the_next_fault_waits_until_writes_are_taken_again() -> None:
     history = await run(LateSystem(times=0))
     healed = next(place for place, op in enumerate(history) if op.value == "done")
     again = next(place for place, op in enumerate(history) if place > healed and op.f == "kill")
-    assert any(op.type == OK and written(op.f, op.value) for op in history[healed:again])
+    assert any(op.type == OK and UNDECLARED.written(op.f, op.value) for op in history[healed:again])
 
 
 class WatchedSystem(MemorySystem):

@@ -1,0 +1,79 @@
+"""Finds operations that once succeeded, and fail without a fault until the history ends.
+
+`availability` follows the writes of each key. This covers what it cannot count: reads, conditional
+writes, and the operations of a workload that declares nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from jepsen.checkers.availability import SECOND, STUCK_S
+from jepsen.checkers.expectations import UNDECLARED, Expects
+from jepsen.checkers.verdict import Verdict
+from jepsen.histories.operation import HEAL, INVOKE, NEMESIS, OK, RUN, Op, named
+
+ATTEMPTS_MIN: Final = 3
+"""Fewer failures of a rare operation may be chance, however far apart they are."""
+
+
+class Refusals:
+    """The failures of each operation since its last success and the last heal."""
+
+    def __init__(self, expects: Expects) -> None:
+        self._expects = expects
+        self._is_calm = True
+        self._succeeded: dict[str, Op] = {}
+        self._failing: dict[str, tuple[int, int, Op]] = {}
+        """The time of the first failure, their number, and the last one."""
+        self._last: dict[int | str, Op] = {}
+        """The last line of each process since the last heal."""
+
+    def read(self, history: Iterable[Op]) -> None:
+        """Process the next lines."""
+        for op in history:
+            if op.process == NEMESIS:
+                if op.f != RUN and not (self._is_calm and op.f == HEAL):
+                    self._is_calm = op.f == HEAL and op.value is not None
+                    self._failing.clear()
+                    self._last.clear()
+                continue
+            if op.type == OK:
+                self._succeeded[op.f] = op
+                self._failing.pop(op.f, None)
+            elif op.type != INVOKE and self._is_calm:
+                invoked = self._last.get(op.process, op).time
+                since, count, _ = self._failing.get(op.f, (invoked, 0, op))
+                self._failing[op.f] = since, count + 1, op
+            self._last[op.process] = op
+
+    def add_to(self, verdict: Verdict) -> None:
+        """Report them as `stuck`. Of an undeclared operation that fails while others succeed,
+        nobody knows whether it may."""
+        if "stuck" in verdict.anomalies:
+            return
+        expects = self._expects
+        served = max((op.time for op in self._succeeded.values()), default=None)
+        for f, (since, count, last) in self._failing.items():
+            seconds = (last.time - since) / SECOND
+            if served is None or seconds < STUCK_S or count < ATTEMPTS_MIN or self._is_kept(f):
+                continue
+            said = f"no {f} succeeded in {seconds:.0f} s of attempts without a fault"
+            is_promised = f in self._succeeded and (f in expects.writes or f in expects.reads)
+            if is_promised or last.time - served >= STUCK_S * SECOND:
+                verdict.valid = False
+                verdict.anomalies.setdefault("stuck", []).append(
+                    f"{said}; the last was {named(last)}"
+                )
+            elif expects is UNDECLARED and f in self._succeeded:
+                verdict.doubt(said)
+
+    def _is_kept(self, f: str) -> bool:
+        """A client ends with a successful write, so it may have taken a lock with it."""
+        won = self._succeeded.get(f)
+        return (
+            f in self._expects.conditional
+            and won is not None
+            and self._last.get(won.process) is won
+        )
