@@ -124,9 +124,16 @@ class Store(AuthMethods):
         found.revision = wanted.revision or current
         return found
 
-    async def count(self, *, prefix: Key | None = None, revision: int = 0) -> int:
-        """The number of keys with this prefix; without one, of all keys."""
-        low, high = _readable(*span(None, prefix, None, None))
+    async def count(
+        self,
+        *,
+        prefix: Key | None = None,
+        start: Key | None = None,
+        end: Key | None = None,
+        revision: int = 0,
+    ) -> int:
+        """The number of keys that `range` would return."""
+        low, high = _readable(*span(None, prefix, start, end))
         wanted = Range(low, high, 0, _unless_none("revision", revision), count_only=True)
         _, (_, _, count) = await self._read(wanted, 0)
         return int(count)

@@ -59,7 +59,8 @@ async def test_keys_are_read_as_they_were_written(tmp_path: Path, address: str) 
         assert await store.get("b") is None
         await store.put("b", "")
         assert [each.key for each in await store.range()] == [b"a", b"b"]
-        assert await store.count(prefix="a") == 1
+        assert await store.count(prefix="a") == await store.count(start="a", end="b") == 1
+        assert await store.count(start="zz") == 0
         assert await store.delete("a") == 1
         assert await store.delete("a") == 0
 
