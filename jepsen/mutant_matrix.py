@@ -75,8 +75,8 @@ def _simulate(attempt: Attempt) -> Caught:
     MUTANTS[trial.mutant].patch(builtins)
     for number in range(SEEDS_MAX):
         verdict = run_seed(trial.workload, trial.faults, attempt.seed + number).verdict
-        if verdict.valid is False:
-            return Caught(number + 1, sorted(verdict.anomalies))
+        if found := trial.caught_by(verdict.anomalies):
+            return Caught(number + 1, found)
     return Caught(inf)
 
 
@@ -87,4 +87,5 @@ def _run(attempt: Attempt) -> Caught:
     began = time.monotonic()
     verdict = runs.make(options, runs.new_directory(attempt.store, options), lambda _: None)
     took_s = time.monotonic() - began
-    return Caught(took_s, sorted(verdict.anomalies)) if verdict.valid is False else Caught(inf)
+    found = trial.caught_by(verdict.anomalies)
+    return Caught(took_s, found) if found else Caught(inf)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
@@ -9,6 +10,7 @@ from raftlog.core import following, reads, replication
 from raftlog.core.node import Node
 from raftlog.core.replica import Replica
 from raftlog.core.roles import Leader
+from raftlog.errors import WouldBlock
 from raftlog.messages import AppendReply, AppendRequest
 from raftlog.ready import ReadState
 from raftlog.types import ReplicaId
@@ -71,7 +73,8 @@ def cut_to_commit_for_a_new_leader(patch: Patch) -> None:
     def become(self: Any, event: Any, term: int, leader: Any) -> None:
         right(self, event, term, leader)
         if leader is not None and self.installing is None and self.log.commit < self.log.last_index:
-            self.truncate(self.log.commit + 1)
+            with suppress(WouldBlock):  # a cold file is left as it is
+                self.truncate(self.log.commit + 1)
 
     patch.setattr(Replica, "become_follower", become)
 

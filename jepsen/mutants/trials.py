@@ -1,7 +1,12 @@
-"""Faults and workloads that reveal each mutant."""
+"""Faults and workloads that reveal each mutant, and the anomalies that it must cause.
+
+No trial names a seed, because every change of the brokers shifts them all. A bug that fewer than
+about a third of the seeds reveal gets a scenario of `jepsen.simulated.scripts`.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final, Literal, NamedTuple
 
 Level = Literal["simulated", "live"]
@@ -14,82 +19,96 @@ class Trial(NamedTuple):
     level: Level
     faults: str
     """The name of a scenario in simulations."""
-    seen: int = 1
-    """A seed that detects the mutant."""
+    anomalies: str
+    """The consequences of the bug, separated by spaces. Only these count as its detection."""
     workload: str = "queue"
     system: str = "quorate"
 
+    def caught_by(self, found: Iterable[str]) -> list[str]:
+        """Those of these anomalies that follow from the bug."""
+        return sorted(set(found).intersection(self.anomalies.split()))
 
+
+LOST: Final = "lost-write unseen inconsistent-offsets shrunken-log"
+"""The ways in which the loss of a committed record shows."""
 SIMULATED: Final = (
-    Trial("ack-before-sync", "simulated", "power", 2),
-    Trial("count-itself-before-sync", "simulated", "power", 2),
-    Trial("never-sync", "simulated", "power"),
-    Trial("ack-before-quorum", "simulated", "cut"),
-    Trial("sync-only-the-reference", "simulated", "power"),
-    Trial("count-a-minority", "simulated", "cut"),
-    Trial("forget-term-and-vote", "simulated", "power"),
-    Trial("vote-for-shorter-logs", "simulated", "storm"),
-    Trial("cut-to-commit-for-a-new-leader", "simulated", "storm", 3),
-    Trial("keep-what-conflicts", "simulated", "cut"),
-    Trial("serve-what-is-not-committed", "simulated", "cut"),
-    Trial("accept-every-sequence", "simulated", "cut", 6),
-    Trial("forget-producers-on-failover", "simulated", "storm", 3, "copy"),
-    Trial("answer-groups-before-commit", "simulated", "groups", 2, "offsets"),
-    Trial("serve-groups-before-they-are-loaded", "simulated", "groups", workload="offsets"),
-    Trial("take-commits-of-zombies", "simulated", "groups", workload="offsets"),
-    Trial("lose-a-marker", "simulated", "quiet", 5, "copy-once"),
-    Trial("keep-the-epoch", "simulated", "transactions", 4, "copy-once"),
-    Trial("ignore-the-last-stable-offset", "simulated", "quiet", 2, "copy-once"),
-    Trial("serve-aborted-records", "simulated", "quiet", workload="copy-once"),
-    Trial("drop-the-latest-value", "simulated", "compaction", workload="table"),
-    Trial("drop-deletions-at-once", "simulated", "compaction", workload="table"),
-    Trial("answer-workers-before-it-is-stored", "simulated", "share", workload="share"),
-    Trial("forget-single-records-on-failover", "simulated", "share", workload="share"),
-    Trial("count-deliveries-anew-on-failover", "simulated", "share", workload="share"),
-    Trial("take-acknowledgements-without-a-lock", "simulated", "share", workload="share"),
-    Trial("lose-dead-letters", "simulated", "share-letters", workload="share"),
-    Trial("take-offsets-for-records", "simulated", "share-compacted", workload="share"),
-    Trial("deliver-what-is-almost-due", "simulated", "delays", 2, "delay"),
-    Trial("let-retention-pass-waiting-records", "simulated", "delays", 2, "delay"),
-    Trial("go-on-before-the-target-commits", "simulated", "delays", 2, "delay"),
-    Trial("ignore-the-mark-of-a-room", "simulated", "delays", 2, "delay"),
-    Trial("let-the-mark-of-a-room-expire", "simulated", "delays", 4, "delay"),
-    Trial("deliver-aborted-records", "simulated", "delays", 2, "delay"),
-    Trial("forget-cancellations-on-failover", "simulated", "delays", 2, "delay"),
-    Trial("deliver-in-the-order-of-offsets", "simulated", "delays", 2, "delay"),
-    Trial("fence-members-that-join-again", "simulated", "rejoin", workload="offsets"),
-    Trial("delete-replicas-before-the-move", "simulated", "reassign"),
-    Trial("trust-old-assignments", "simulated", "reassign", 8),
-    Trial("vote-without-the-log", "simulated", "reassign", 34),
-    Trial("count-learners", "simulated", "reassign", 55),
-    Trial("prefer-replicas-that-do-not-vote", "simulated", "operator"),
-    Trial("leave-the-store-behind", "simulated", "voters", workload="admin"),
-    Trial("recover-without-checksums", "simulated", "power", 2),
-    Trial("trust-the-disk", "simulated", "rot", 3),
-    Trial("serve-reads-after-a-truncation", "simulated", "cold", 2),
-    Trial("trim-leaders-only", "simulated", "behind"),
-    Trial("vouch-for-what-a-follower-once-knew", "simulated", "idle", 2),
-    Trial("forget-the-duplicate", "simulated", "cut", workload="subscribe"),
-    Trial("go-on-with-a-bad-log", "simulated", "rot", 6),
-    Trial("call-late-changes-done", "simulated", "topics", workload="admin"),
-    Trial("let-engines-stand", "simulated", "disk-full", 2),
-    Trial("wait-for-tcp", "simulated", "blackout"),
-    Trial("hide-what-the-controller-does-not-hear", "simulated", "link", 2),
-    Trial("delete-before-the-commit", "simulated", "tiered"),
-    Trial("upload-the-index-of-another-segment", "simulated", "tiered"),
-    Trial("remove-before-the-manifest", "simulated", "tiered", 3),
-    Trial("keep-uploads-of-former-leaders", "simulated", "tiered", 7),
+    Trial("ack-before-sync", "simulated", "power", LOST),
+    Trial("count-itself-before-sync", "simulated", "power", LOST),
+    Trial("never-sync", "simulated", "power", "CorruptLog"),
+    Trial("ack-before-quorum", "simulated", "cut", LOST),
+    Trial("sync-only-the-reference", "simulated", "power", "stuck unsettled offline-replica"),
+    Trial("count-a-minority", "simulated", "cut", LOST),
+    Trial("forget-term-and-vote", "simulated", "power", "CorruptLog"),
+    Trial("vote-for-shorter-logs", "simulated", "brief-leader", LOST),
+    Trial("cut-to-commit-for-a-new-leader", "simulated", "brief-leader", LOST),
+    Trial("keep-what-conflicts", "simulated", "cut", "unsettled divergent-replicas"),
+    Trial("serve-what-is-not-committed", "simulated", "cut", LOST),
+    Trial("accept-every-sequence", "simulated", "cut", "duplicate"),
+    Trial("forget-producers-on-failover", "simulated", "storm", "duplicate", "copy"),
+    Trial("answer-groups-before-commit", "simulated", "groups", "lost-commit", "offsets"),
+    Trial("serve-groups-before-they-are-loaded", "simulated", "groups", "lost-commit", "offsets"),
+    Trial("take-commits-of-zombies", "simulated", "groups", "zombie-commit", "offsets"),
+    Trial("lose-a-marker", "simulated", "zombie-producer", "lost-write"),
+    Trial("keep-the-epoch", "simulated", "zombie-producer", "unfenced-producer"),
+    Trial("ignore-the-last-stable-offset", "simulated", "quiet", "lost-write G1a", "copy-once"),
+    Trial(
+        "serve-aborted-records", "simulated", "quiet", "unexpected duplicate-copy G1a", "copy-once"
+    ),
+    Trial("drop-the-latest-value", "simulated", "compaction", "lost-value", "table"),
+    Trial("drop-deletions-at-once", "simulated", "compaction", "lost-deletion", "table"),
+    Trial("answer-workers-before-it-is-stored", "simulated", "share", "redelivered", "share"),
+    Trial("forget-single-records-on-failover", "simulated", "share", "redelivered", "share"),
+    Trial(
+        "count-deliveries-anew-on-failover", "simulated", "share", "forgotten-deliveries", "share"
+    ),
+    Trial("take-acknowledgements-without-a-lock", "simulated", "share", "two-holders", "share"),
+    Trial("lose-dead-letters", "simulated", "share-letters", "lost-write", "share"),
+    Trial("take-offsets-for-records", "simulated", "share-compacted", "wrong-answer", "share"),
+    Trial("deliver-what-is-almost-due", "simulated", "delays", "early-delivery", "delay"),
+    Trial("let-retention-pass-waiting-records", "simulated", "delays", "lost-write", "delay"),
+    Trial("go-on-before-the-target-commits", "simulated", "delays", "lost-write", "delay"),
+    Trial("ignore-the-mark-of-a-room", "simulated", "delays", "duplicate", "delay"),
+    Trial("let-the-mark-of-a-room-expire", "simulated", "delays", "duplicate", "delay"),
+    Trial("deliver-aborted-records", "simulated", "delays", "G1a", "delay"),
+    Trial("forget-cancellations-on-failover", "simulated", "delays", "cancelled-delivery", "delay"),
+    Trial("deliver-in-the-order-of-offsets", "simulated", "delays", "delivery-order", "delay"),
+    Trial("fence-members-that-join-again", "simulated", "rejoin", "failed-rejoin", "offsets"),
+    Trial("delete-replicas-before-the-move", "simulated", "reassign", LOST),
+    Trial("trust-old-assignments", "simulated", "moved-back", "lost-write unreadable-partition"),
+    Trial("vote-without-the-log", "simulated", "empty-voter", "stale-leader"),
+    Trial("count-learners", "simulated", "lone-voter", "unreplicated-write"),
+    Trial("prefer-replicas-that-do-not-vote", "simulated", "preferred-learner", "Misconfigured"),
+    Trial("leave-the-store-behind", "simulated", "voters", "stranded-store", "admin"),
+    Trial("recover-without-checksums", "simulated", "power", "offline-replica"),
+    Trial("trust-the-disk", "simulated", "rotten-leader", "lost-write"),
+    Trial("serve-reads-after-a-truncation", "simulated", "cold", "offline-replica CorruptLog"),
+    Trial("trim-leaders-only", "simulated", "behind", "WatermarkWentBack divergent-replicas"),
+    Trial("vouch-for-what-a-follower-once-knew", "simulated", "idle", "unsettled"),
+    Trial(
+        "forget-the-duplicate", "simulated", "cut", "inconsistent-offsets duplicate", "subscribe"
+    ),
+    Trial("go-on-with-a-bad-log", "simulated", "rotten-leader", "unreadable-partition"),
+    Trial("call-late-changes-done", "simulated", "topics", "lost-change", "admin"),
+    Trial("let-engines-stand", "simulated", "disk-full", "unsettled stuck", "admin"),
+    Trial("wait-for-tcp", "simulated", "blackout", "slow-recovery"),
+    Trial("hide-what-the-controller-does-not-hear", "simulated", "link", "hidden-leader"),
+    Trial("delete-before-the-commit", "simulated", "tiered", "skipped-offsets"),
+    Trial("upload-the-index-of-another-segment", "simulated", "tiered", "wrong-index"),
+    Trial("remove-before-the-manifest", "simulated", "tiered", "lost-object"),
+    Trial("keep-uploads-of-former-leaders", "simulated", "orphaned-upload", "unsettled-tier"),
 )
 LIVE: Final = (
-    Trial("ack-before-sync", "live", "power:all"),
-    Trial("never-sync", "live", "power:all"),
-    Trial("ack-before-quorum", "live", "partition:one"),
-    Trial("count-a-minority", "live", "partition:one"),
-    Trial("forget-term-and-vote", "live", "kill:one"),
-    Trial("serve-what-is-not-committed", "live", "partition:one"),
-    Trial("read-without-a-quorum", "live", "freeze:one", workload="register", system="store"),
-    Trial("accept-every-sequence", "live", "kill:one,partition:clients"),
-    Trial("take-commits-of-zombies", "live", "pause:one", workload="offsets"),
-    Trial("serve-aborted-records", "live", "kill:one", workload="copy-once"),
+    Trial("ack-before-sync", "live", "power:all", LOST),
+    Trial("never-sync", "live", "power:all", f"ended {LOST}"),
+    Trial("ack-before-quorum", "live", "partition:one", LOST),
+    Trial("count-a-minority", "live", "partition:one", LOST),
+    Trial("forget-term-and-vote", "live", "kill:one", "ended"),
+    Trial("serve-what-is-not-committed", "live", "partition:one", LOST),
+    Trial("read-without-a-quorum", "live", "freeze:one", "nonlinearizable", "register", "store"),
+    Trial("accept-every-sequence", "live", "kill:one,partition:clients", "duplicate"),
+    Trial("take-commits-of-zombies", "live", "pause:one", "zombie-commit", "offsets"),
+    Trial(
+        "serve-aborted-records", "live", "kill:one", "unexpected duplicate-copy G1a", "copy-once"
+    ),
 )
 TRIALS: Final = (*SIMULATED, *LIVE)

@@ -8,7 +8,7 @@ from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from jepsen.faults.schedule import Span
-from jepsen.simulated import background_tasks, delays, mistakes, operator, rejoining, store
+from jepsen.simulated import background_tasks, delays, mistakes, operator, rejoining, scripts, store
 from jepsen.simulated.background_tasks import BackgroundTask
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.schedule import CALM_S, Step, in_turn, overlapping
@@ -113,6 +113,21 @@ def _turns(
     return lambda random: in_turn(faults, random, lasts_s, calm_s)
 
 
+_SCRIPTED: Final = Scenario(lambda random: (), calm_s=1, light=True)
+SCRIPTED: Final = {
+    "brief-leader": _SCRIPTED._replace(script=scripts.brief_leader),
+    "rotten-leader": _SCRIPTED._replace(script=scripts.rotten_leader),
+    "lone-voter": _SCRIPTED._replace(script=scripts.lone_voter, brokers=5),
+    "empty-voter": _SCRIPTED._replace(script=scripts.empty_voter, brokers=5),
+    "moved-back": _SCRIPTED._replace(script=scripts.moved_back),
+    "preferred-learner": _SCRIPTED._replace(
+        script=scripts.preferred_learner, settings={"leader.imbalance.check.interval.seconds": "1"}
+    ),
+    "zombie-producer": _SCRIPTED._replace(script=scripts.zombie_producer),
+    "orphaned-upload": Scenario(
+        _turns(["bucket:slow"], (0.2, 0.2)), script=scripts.orphaned_upload, calm_s=2
+    ),
+}
 SCENARIOS: Final[dict[str, Scenario]] = {
     "quiet": Scenario(_turns([], (0, 0)), calm_s=2),
     "leader": Scenario(_turns(["power:one"], (0.1, 3))),
@@ -224,6 +239,7 @@ SCENARIOS: Final[dict[str, Scenario]] = {
         light=True,
         prepare=operator.prepare,
     ),
+    **SCRIPTED,
     "tiered": Scenario(_tiered, workloads=["queue", "txn"]),
     "storm": Scenario(
         lambda random: overlapping([_to_each(STORM, random)[0] for _ in range(8)], random)

@@ -9,6 +9,7 @@ from partitions.client.offsets import EARLIEST
 from partitions.errors import ErrorCode
 from partitions.records import Record, iter_records, with_visibility
 from partitions.testing.client import Fetched, SimClient
+from partitions.testing.copies import Violation
 
 
 class WatermarkWentBack(AssertionError):
@@ -53,9 +54,9 @@ class Consumer:
         for record in visible(fetched.records, aborted):
             if record.offset < len(values):
                 continue  # the batch contains the requested offset, and begins before it
-            assert record.offset == len(values), (
-                f"{self._topic}-{partition}: offset {record.offset} follows {len(values) - 1}"
-            )
+            if record.offset != len(values):
+                said = f"offset {record.offset} follows {len(values) - 1}"
+                raise Violation("skipped-offsets", f"{self._topic}-{partition}: {said}")
             values.append(record.value)
         assert len(values) <= end, "records above the high watermark or the last stable offset"
 
@@ -81,9 +82,9 @@ class Consumer:
         """Skip deleted records; any other gap is an error."""
         start = await self._client.list_offsets(self._topic, partition, EARLIEST)
         values = self.values[partition]
-        assert start > len(values), (
-            f"{self._topic}-{partition}: {len(values)} is out of range, the log starts at {start}"
-        )
+        if start <= len(values):
+            said = f"{len(values)} is out of range, the log starts at {start}"
+            raise Violation("shrunken-log", f"{self._topic}-{partition}: {said}")
         values += [None] * (start - len(values))
 
     async def read_to_end(self) -> None:

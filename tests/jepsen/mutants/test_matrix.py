@@ -7,8 +7,9 @@ import pytest
 from jepsen.mutant_matrix import Caught, row
 from jepsen.mutants import BUGS, MUTANTS
 from jepsen.mutants.trials import LIVE, SIMULATED, TRIALS, Trial
+from jepsen.reports.glossary import MEANINGS
 
-TRIAL = Trial("never-sync", "live", "power")
+TRIAL = Trial("never-sync", "live", "power", "ended")
 ENGINE = {4, 17, 18}
 """Bugs that are only detected in simulations of single Raft groups."""
 
@@ -33,3 +34,10 @@ def test_a_row_says_how_soon_and_by_what() -> None:
     found = [Caught(9, ["stuck"]), Caught(inf), Caught(3, ["ended", "stuck"])]
     assert row(TRIAL, found) == (TRIAL, 9, ["stuck", "ended"])
     assert row(TRIAL, [Caught(inf), Caught(inf), Caught(3, ["ended"])]).median == inf
+
+
+def test_only_the_named_anomalies_count() -> None:
+    assert TRIAL.caught_by(["WouldBlock", "ended"]) == ["ended"]
+    names = {name for trial in TRIALS for name in trial.anomalies.split()}
+    assert names - MEANINGS.keys() == {"Misconfigured"}
+    assert not names & {"AssertionError", "Violation"}

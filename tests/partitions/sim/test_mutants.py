@@ -1,4 +1,4 @@
-"""The verdict is worth something: brokers with a fault put in are caught within a few seeds."""
+"""The verdict is worth something: brokers with a fault put in show that fault's anomaly."""
 
 from __future__ import annotations
 
@@ -9,7 +9,10 @@ from jepsen.mutants.trials import SIMULATED, Trial
 from jepsen.simulated import run_seed
 from tests.soak import first
 
-SEEDS = range(1, 13)
+SEEDS = range(1, 31)
+"""If a third of all seeds reveal a bug, these miss it after one change in 190,000."""
+ACCIDENTS = {"AttributeError", "NameError", "TypeError", "WouldBlock"}
+"""A patch raises these when it no longer fits the code."""
 
 
 @pytest.mark.sim
@@ -18,7 +21,11 @@ SEEDS = range(1, 13)
 )
 def test_mutant_is_caught(trial: Trial, monkeypatch: pytest.MonkeyPatch) -> None:
     MUTANTS[trial.mutant].patch(monkeypatch)
-    found = (run_seed(trial.workload, trial.faults, seed).verdict for seed in (trial.seen, *SEEDS))
-    verdict = next((verdict for verdict in found if verdict.valid is False), None)
-    assert verdict is not None, f"no seed of {trial.faults} noticed"
-    print(verdict.anomalies)
+    others = set()
+    for seed in SEEDS:
+        found = run_seed(trial.workload, trial.faults, seed).verdict.anomalies
+        assert not ACCIDENTS & found.keys(), found
+        if trial.caught_by(found):
+            return
+        others |= found.keys()
+    pytest.fail(f"no seed of {trial.faults} showed {trial.anomalies}, only {sorted(others)}")

@@ -1,0 +1,243 @@
+"""Situations that random faults seldom reach, built step by step.
+
+Each script works with any seed, on a topic of its own, while the workload's clients go on. With
+five brokers, 4 and 5 can fail without harm to the metadata quorum.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Final
+
+from jepsen.simulated.context import SimulatedContext
+from partitions.client import ClientError
+from partitions.records import HEADER_BYTES, Record, build_batch
+from partitions.replicas.replica import PartitionReplica
+from partitions.storage.remote.segments import parse_key
+from partitions.testing.cluster import SimCluster
+from partitions.testing.copies import SETTLE_US, Violation, settle
+from partitions.testing.network import US
+from partitions.testing.transactions import TransactionalProducer
+
+TOPIC: Final = "scripted"
+VALUE: Final = b"the record of the script"
+LOOK_US: Final = 10_000
+INSTANT_US: Final = 100
+"""Shorter than a round trip between brokers."""
+
+
+class _Partition:
+    """The partition of a script."""
+
+    def __init__(self, cluster: SimCluster) -> None:
+        self._cluster = cluster
+        self.client = cluster.client()
+
+    @classmethod
+    async def on(cls, cluster: SimCluster, *nodes: int) -> _Partition:
+        """Create it, with replicas on these brokers."""
+        made = cls(cluster)
+        await cluster.all_alive()
+        await made.client.create_topic(TOPIC, 1, len(nodes))
+        await made.move(*nodes)
+        await settle(cluster, TOPIC, 1)
+        return made
+
+    @property
+    def replicas(self) -> dict[int, PartitionReplica]:
+        return self._cluster.replicas(TOPIC, 0)
+
+    def leader_first(self) -> list[int]:
+        return sorted(self.replicas, key=lambda node: not self.replicas[node].is_leader)
+
+    async def move(self, *nodes: int) -> None:
+        """Reassign it, and wait until the first of these brokers knows that the move is over."""
+
+        def is_over() -> bool:
+            topic = self._cluster.brokers[nodes[0]].broker.metadata.image.topic(TOPIC)
+            if topic is None or topic.partitions[0].former:
+                return False
+            return tuple(each.node for each in topic.partitions[0].replicas) == nodes
+
+        await self.client.reassign(TOPIC, 0, list(nodes))
+        await _until(self._cluster, is_over, f"the move to {nodes}")
+
+    async def write(self) -> None:
+        batch = build_batch([Record(value=VALUE)], base_timestamp=self._cluster.reactor.wall_ms())
+        await self.client.produce(TOPIC, 0, bytes(batch))
+
+    async def check_record(self) -> None:
+        """The record that `write` has written must be served."""
+        try:
+            fetched = await self.client.fetch(TOPIC, 0, 0)
+        except ClientError as error:
+            raise Violation("unreadable-partition", f"{TOPIC}-0: {error}") from error
+        if VALUE not in fetched.records:
+            raise Violation("lost-write", f"broker {fetched.node} lacks the record of {TOPIC}-0")
+
+
+async def _until(
+    cluster: SimCluster, holds: Callable[[], object], what: str, look_us: int = LOOK_US
+) -> None:
+    give_up_us = cluster.reactor.now_us() + SETTLE_US
+    while not holds():
+        if cluster.reactor.now_us() > give_up_us:
+            raise Violation("unsettled", f"the script has waited in vain for {what}")
+        await cluster.sleep(look_us)
+
+
+async def brief_leader(context: SimulatedContext) -> None:
+    """Two replicas have a record, and restart. Their new leader dies as soon as the other hears of
+    it. Then the third, which lacks the record, asks for votes first."""
+    cluster, brokers = context.cluster, context.cluster.brokers
+    partition = await _Partition.on(cluster, 1, 2, 3)
+    *having, lacking = partition.leader_first()
+    brokers[lacking].kill()
+    await partition.write()
+    for node in having:
+        brokers[node].kill()
+        brokers[node].start()
+
+    def followed() -> list[int]:
+        known = {node: each.group_handle.node.leader for node, each in partition.replicas.items()}
+        return [leader.node for node, leader in known.items() if leader and leader.node != node]
+
+    await _until(cluster, followed, "an election", INSTANT_US)
+    brokers[followed()[0]].kill()
+    await context.pause(0.05)
+    brokers[lacking].start()
+    for _ in range(20):
+        await context.pause(0.01)
+        if not followed() and (process := brokers[lacking].process):
+            partition.replicas[lacking].group_handle.campaign(process.now_us())
+    await partition.check_record()
+    cluster.start()
+
+
+async def lone_voter(context: SimulatedContext) -> None:
+    """One of two voters loses the other, and gets a learner. It must acknowledge nothing."""
+    cluster = context.cluster
+    partition = await _Partition.on(cluster, 4, 5)
+    await partition.write()
+    leader, other = partition.leader_first()
+    cluster.cut_link(leader, other)
+    await partition.client.reassign(TOPIC, 0, [leader, other, 1])
+    partition.client.patience_us = US
+    with suppress(ClientError):
+        await partition.write()
+        raise Violation("unreplicated-write", f"voter {other} of two lacks an acknowledged record")
+    cluster.heal()
+    await settle(cluster, TOPIC, 1)
+
+
+async def empty_voter(context: SimulatedContext) -> None:
+    """Broker 4 misses a move and a record. It then only reaches broker 5, which it takes for a
+    voter, but whose replica was deleted and is new."""
+    cluster = context.cluster
+    partition = await _Partition.on(cluster, 1, 4, 5)
+    cluster.cut_off(4)
+    await partition.move(1)
+    await partition.write()
+    await _until(cluster, lambda: 5 not in partition.replicas, "the deletion of a replica")
+    await _until(cluster, lambda: not partition.replicas[4].is_leader, "a leader to step down")
+    cluster.brokers[1].kill()
+    await partition.client.reassign(TOPIC, 0, [1, 5])
+    await _until(cluster, lambda: 5 in partition.replicas, "a new replica")
+    cluster.world.network.mend(4, 5)
+    cluster.world.network.mend(5, 4)
+    for _ in range(50):
+        await context.pause(0.1)
+        if 4 in partition.replicas and partition.replicas[4].is_leader:
+            raise Violation("stale-leader", "broker 4 was elected without an acknowledged record")
+    cluster.heal()
+    cluster.start()
+    await partition.check_record()
+
+
+async def moved_back(context: SimulatedContext) -> None:
+    """The only replica leaves a broker and returns. After a crash, that broker reads again that the
+    replica has left."""
+    cluster, broker = context.cluster, context.cluster.brokers[1]
+    partition = await _Partition.on(cluster, 1)
+    await partition.move(2)
+    await settle(cluster, TOPIC, 1)
+    await broker.stop()
+    broker.start()
+    await partition.move(1)
+    await partition.write()
+    broker.kill()
+    broker.start()
+    await context.pause(2)
+    await partition.check_record()
+
+
+async def preferred_learner(context: SimulatedContext) -> None:
+    """The preferred replica has caught up, but gets no vote while its move waits for another."""
+    cluster = context.cluster
+    partition = await _Partition.on(cluster, 1)
+    await partition.write()
+    cluster.brokers[3].kill()
+    await partition.client.reassign(TOPIC, 0, [2, 3])
+    await context.pause(3)
+    cluster.start()
+    await settle(cluster, TOPIC, 1)
+
+
+async def rotten_leader(context: SimulatedContext) -> None:
+    """A record rots on its leader's disk. Another replica must serve it."""
+    cluster = context.cluster
+    partition = await _Partition.on(cluster, 1, 2, 3)
+    await partition.write()
+    await context.pause(1)
+    leader = partition.leader_first()[0]
+    disk = cluster.brokers[leader].disk
+    (name,) = (name for name in disk.listdir("partitions") if name.endswith(f"-{TOPIC}-0"))
+    disk.flip_bit(f"partitions/{name}/{0:020}.log", HEADER_BYTES + 10, 0)
+    cluster.damaged.add((leader, TOPIC, 0))
+    with suppress(ClientError):  # this read finds the damage
+        await partition.client.fetch(TOPIC, 0, 0)
+    await context.pause(1)
+    await partition.check_record()
+
+
+async def zombie_producer(context: SimulatedContext) -> None:
+    """A producer goes on after its successor has started. Only the successor may commit."""
+    cluster = context.cluster
+    partition = await _Partition.on(cluster, 1, 2, 3)
+    old, new = (cluster.transactional_producer(TOPIC, version=1) for _ in range(2))
+    await old.start()
+    await new.start()
+    with suppress(ClientError):
+        await _commit(cluster, old)
+        raise Violation("unfenced-producer", "a producer has committed after its successor's start")
+    await _commit(cluster, new)
+    await context.pause(2)
+    partition.client.read_committed = True
+    await partition.check_record()
+
+
+async def _commit(cluster: SimCluster, producer: TransactionalProducer) -> None:
+    batch = build_batch(
+        [Record(value=VALUE)],
+        base_timestamp=cluster.reactor.wall_ms(),
+        producer_id=producer.identity.producer_id,
+        producer_epoch=producer.identity.epoch,
+        base_sequence=0,
+        transactional=True,
+    )
+    await producer.add([(TOPIC, 0)])
+    await producer.produce(TOPIC, 0, bytes(batch))
+    await producer.end(commits=True)
+
+
+async def orphaned_upload(context: SimulatedContext) -> None:
+    """All brokers die between an upload and the entry that names it."""
+    cluster, objects = context.cluster, context.cluster.world.bucket.objects
+    before = set(objects)
+    await _until(
+        cluster, lambda: any(map(parse_key, objects.keys() - before)), "an upload", INSTANT_US
+    )
+    for broker in cluster.running():
+        broker.kill()
+    cluster.start()
