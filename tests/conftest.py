@@ -20,6 +20,7 @@ from tests import isolation  # It comes first, to see the imports of the others.
 # isort: split
 from cli.input.destination import has_profile
 from raftlog.boundary import watching
+from tests import own_process
 
 # Started in the background, or under nohup: processes that tests start would inherit what is
 # ignored, and go on when a test ends them.
@@ -55,6 +56,12 @@ def no_contained_exception() -> Iterator[None]:
         yield
     for place, error in contained:
         raise AssertionError(f"an exception was contained at {place!r}") from error
+
+
+@pytest.fixture(autouse=True, scope="module")
+def no_process_left() -> Iterator[None]:
+    yield
+    own_process.end()
 
 
 @pytest.hookimpl(wrapper=True)

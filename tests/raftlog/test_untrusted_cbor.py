@@ -11,6 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from raftlog.untrusted_cbor import InvalidCbor, decode_plain, decode_stored
+from tests.own_process import in_own_process
 
 leaves = (
     st.none()
@@ -89,6 +90,7 @@ def test_nesting_and_numbers_of_values_are_bounded() -> None:
 
 
 @pytest.mark.parametrize("head", [b"\x9b", b"\xbb", b"\x5b", b"\x7b"])
+@in_own_process
 def test_lengths_beyond_the_end_and_bombs_allocate_nothing(head: bytes) -> None:
     bomb = b"\x9a" + (500_000).to_bytes(4, "big") + b"\x80" * 500_000
     tracemalloc.start()

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import json
-import time
 
 import pytest
 
 from cli.debug_bundle import redaction
+from tests.growth import grows_linearly
 
 HIDDEN = redaction.HIDDEN
 
@@ -101,7 +101,8 @@ def test_a_log_keeps_its_lines_and_loses_its_secrets(line: str) -> None:
 
 
 def test_hiding_takes_time_in_proportion_to_a_log() -> None:
-    began = time.process_time()
-    redaction.log_text("password" * 26_000 + "a" * 200_000 + "://" + "b" * 20_000)
-    redaction.log_text("://" * 60_000)
-    assert time.process_time() - began < 2
+    def hide(size: int) -> None:
+        redaction.log_text("password" * size + "a" * 8 * size + "://" + "b" * size)
+        redaction.log_text("://" * 2 * size)
+
+    assert grows_linearly(hide, 26_000)

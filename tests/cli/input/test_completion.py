@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import re
 import socket
-import time
+from unittest.mock import Mock
 
 import pytest
 from click.shell_completion import BashComplete
 
 from cli.input import completion
+from cli.kafka import connecting
 from cli.main import COMMANDS, VARIABLE, cli
 from partitions.client import Client, Coordinator, TopicPartition, offsets, topics
 from tests.cli.conftest import Runner
@@ -42,6 +43,13 @@ def test_settings_are_those_of_their_owner() -> None:
     assert complete("config", "set", "--cluster", "node.i") == [], "it is in the broker's file only"
 
 
+@pytest.fixture
+def patient(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Completion gives up on a slow cluster by design. These tests are about one that answers."""
+    monkeypatch.setattr(completion, "PATIENCE_S", 60)
+
+
+@pytest.mark.usefixtures("patient")
 def test_topics_are_those_of_the_cluster(mock: MockCluster) -> None:
     for name in ("red-one", "red-two", "blue", "__own"):
         mock.create(name)
@@ -52,6 +60,7 @@ def test_topics_are_those_of_the_cluster(mock: MockCluster) -> None:
     assert complete("topic", "describe", *at, "__o") == ["__own"]
 
 
+@pytest.mark.usefixtures("patient")
 def test_ids_of_brokers_are_those_of_the_cluster(mock: MockCluster) -> None:
     at = ("-b", mock.bootstrap)
     assert complete("config", "list", *at, "--broker", "") == ["1", "2", "3"]
@@ -69,18 +78,19 @@ def test_groups_are_asked_of_every_broker(simulated) -> None:
 
 @pytest.mark.parametrize("listening", [False, True])
 def test_a_cluster_that_does_not_answer_completes_nothing_soon(
-    capfd: pytest.CaptureFixture[str], listening: bool
+    capfd: pytest.CaptureFixture[str], listening: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    ask = Mock(wraps=connecting.ask)
+    monkeypatch.setattr(connecting, "ask", ask)
     with socket.socket() as server:
         server.bind(("127.0.0.1", 0))
         if listening:
             server.listen()
-        began = time.monotonic()
         assert (
             complete("group", "describe", "-b", f"127.0.0.1:{server.getsockname()[1]}", "x") == []
         )
         assert complete("consume", "-b", f"127.0.0.1:{server.getsockname()[1]}", "x") == []
-        assert time.monotonic() - began < 10 * completion.PATIENCE_S
+        assert [call.args[2] for call in ask.call_args_list] == [completion.PATIENCE_S] * 2
     assert complete("consume", "-b", "nonsense.invalid", "x") == []
     assert capfd.readouterr().err == ""
 

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-import resource
+import tracemalloc
 
 import cbor2
 import pytest
@@ -18,6 +18,7 @@ from metadata.cluster.codec import (
 from metadata.cluster.errors import RecordError, UnknownRecord
 from tests.metadata.cluster.histories import History
 from tests.metadata.cluster.samples import registered, replica, uuid
+from tests.own_process import in_own_process
 
 SAMPLES: list[r.Record] = [
     r.ClusterCreated("c", 1),
@@ -159,14 +160,16 @@ def test_unknown_types_and_versions_are_named(data: bytes) -> None:
 
 @pytest.mark.parametrize("head", [b"\x9b", b"\x5b", b"\x7b", b"\xbb"])
 @pytest.mark.parametrize("length", [2**20, 2**36, 2**62])
+@in_own_process
 def test_a_huge_length_does_not_allocate(head: bytes, length: int) -> None:
     data = b"\x82\x01" + head + length.to_bytes(8, "big")
-    before = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
+    tracemalloc.start()
     for _ in range(20):
         with pytest.raises(RecordError):
             decode_entry(data)
-    grown_kib = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss - before
-    assert grown_kib < 8 * 1024
+    _, peak = tracemalloc.get_traced_memory()
+    tracemalloc.stop()
+    assert peak < 2**20
 
 
 def test_deep_nesting_is_refused_where_it_begins() -> None:

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 from metadata.store.errors import Compacted, FutureRevision
 from metadata.store.state.keyspace import Keyspace
 from metadata.store.state.rows import KEY, VALUE, VERSION
+from tests.own_process import in_own_process
 
 KEYS = [b"a", b"ab", b"b", b"c"]
 STEPS = st.lists(
@@ -121,6 +122,7 @@ def test_compaction_looks_once_at_each_key_however_often_it_changed() -> None:
     assert len(list(keys.captured())) == 25_002
 
 
+@in_own_process
 def test_the_garbage_collector_has_nothing_to_look_at() -> None:
     """Its passes stop everything, and take as long as there are references in what it knows."""
 

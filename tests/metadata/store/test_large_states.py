@@ -26,6 +26,7 @@ from metadata.store.state.rows import KEY, MODIFIED, VALUE, VERSION
 from metadata.store.state.transactions import read
 from raftlog.engine import snapshot_transfer, stepwise
 from tests.metadata.store.virtual import GROUP, VirtualStore
+from tests.own_process import in_own_process
 
 
 @pytest.fixture
@@ -100,6 +101,7 @@ def test_reads_are_those_of_a_copy_of_every_revision(seed: int) -> None:
 
 
 @pytest.mark.parametrize(("key_bytes", "leases"), [(8, 0), (900, 0), (900, 1), (8, 2_000)])
+@in_own_process
 def test_the_quota_counts_what_keys_cost(key_bytes: int, leases: int) -> None:
     """Also where one version of many is left of the history."""
     tracemalloc.start()

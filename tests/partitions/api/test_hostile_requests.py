@@ -13,6 +13,7 @@ from partitions import wire
 from partitions.api import APIS, Api
 from partitions.errors import ErrorCode
 from partitions.wire.schema import Field, Schema
+from tests.own_process import in_own_process
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeServices
 from tests.partitions.api.ordinary import broker, complete, error_codes, request
@@ -94,8 +95,11 @@ def test_lengths_that_lie(api: Api, version: int) -> None:
         assert allocated_bytes(lied(pieces, at, length.number_max)) < ALLOCATED_BYTES_MAX
 
 
+@in_own_process
 def allocated_bytes(frame: bytes) -> int:
-    """For a request that is refused."""
+    """For a request that is refused. The first one of its kind also builds the decoder."""
+    with pytest.raises(wire.MalformedFrame):
+        wire.decode_request(frame[4:])
     tracemalloc.start()
     with pytest.raises(wire.MalformedFrame):
         wire.decode_request(frame[4:])

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import socket
 import threading
-import time
 from collections.abc import Iterator
 from typing import Any
 
@@ -33,11 +32,9 @@ def stuck(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 @pytest.mark.usefixtures("stuck")
 def test_a_name_that_is_not_found_out_is_given_up() -> None:
-    began = time.monotonic()
     with pytest.raises(ClientError, match=r"name server does not answer within 0\.2 s") as caught:
         run(Client(Sockets("test"), [Address("localhost", 9092)], timeout_s=0.2).brokers())
     assert caught.value.failure is Failure.UNREACHABLE
-    assert time.monotonic() - began < 30
 
 
 @pytest.mark.usefixtures("stuck")

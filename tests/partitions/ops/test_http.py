@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import time
-
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
@@ -20,6 +18,7 @@ from partitions.ops.http import (
     parse,
     response_head,
 )
+from tests.growth import grows_linearly
 
 GET = b"GET /metrics HTTP/1.1\r\nHost: a\r\n"
 
@@ -91,11 +90,10 @@ def test_what_cannot_end_within_the_bounds_is_refused_before_it_does() -> None:
 
 @pytest.mark.parametrize("filling", [b" ", b"\t", b": ", b"a", b"\x80"])
 def test_a_hostile_header_costs_linear_time(filling: bytes) -> None:
-    head = GET + b"X: " + filling * (7000 // len(filling)) + b"\x00\r\n\r\n"
-    began = time.process_time()
-    for _ in range(20):
-        assert refused(head) == 400
-    assert time.process_time() - began < 2  # quadratic time takes seconds, cubic time hours
+    def refuse(size: int) -> None:
+        assert refused(GET + b"X: " + filling * (size // len(filling)) + b"\x00\r\n\r\n") == 400
+
+    assert grows_linearly(refuse, 7000)
 
 
 @given(st.binary(max_size=300))

@@ -27,6 +27,7 @@ from partitions.records import (
     validate_batch,
 )
 from partitions.records.record import read_varint, write_varint
+from tests.own_process import in_own_process
 
 CODECS = [Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD]
 LIMIT = 1 << 20
@@ -137,6 +138,7 @@ def test_the_limit_is_exact(codec: Codec) -> None:
 
 
 @pytest.mark.parametrize("codec", CODECS)
+@in_own_process
 def test_bombs_stay_within_the_limit(codec: Codec) -> None:
     bomb = bytes(compress(codec, bytes(50_000_000)))
     tracemalloc.start()

@@ -14,6 +14,7 @@ from partitions.wire import ApiKey, MalformedFrame, UnsupportedApi, generate
 from partitions.wire.encoding import compile_encoder
 from partitions.wire.schema import Schema, load_schema
 from partitions.wire.varints import read_uvarint, skip_tags, write_uvarint
+from tests.own_process import in_own_process
 from tests.partitions.wire import oracle
 from tests.partitions.wire.bodies import classes_of
 
@@ -41,6 +42,7 @@ def test_a_count_is_refused_before_its_elements_are_made() -> None:
         wire.decode_request(frame)
 
 
+@in_own_process
 def test_memory_is_in_proportion_to_the_frame() -> None:
     """The densest Metadata request: topics of two bytes each."""
     count = bytearray()

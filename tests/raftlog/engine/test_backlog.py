@@ -6,6 +6,7 @@ import gc
 
 from raftlog.disk.segment_log import TAIL_BYTES
 from raftlog.types import Entry, EntryKind
+from tests.own_process import in_own_process
 from tests.raftlog.engine.rig import TIMING, Rig
 
 ENTRY_BYTES = 64 * 1024
@@ -19,6 +20,7 @@ def held_bytes() -> int:
     return sum(len(each.payload) for each in gc.get_objects() if type(each) is Entry)
 
 
+@in_own_process
 def test_a_leader_holds_no_backlog_for_a_follower_that_is_away() -> None:
     rig = Rig(1)
     leader = rig.wait_leader()

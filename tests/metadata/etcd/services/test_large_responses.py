@@ -19,6 +19,7 @@ from metadata.store.state.keyspace import Keyspace
 from metadata.store.state.transactions import perform
 from tests.metadata.etcd.services.client import EtcdClient
 from tests.metadata.store.virtual import VirtualStore
+from tests.own_process import in_own_process
 
 ALL: dict[str, Any] = {"key": b"k", "range_end": b"l"}
 
@@ -57,6 +58,7 @@ def test_both_encodings_have_the_content_of_the_whole_message(size: int) -> None
     assert json.loads(b"".join(write_pieces(large))) == json.loads(write(whole))
 
 
+@in_own_process
 def test_readers_that_wait_have_no_copy_and_get_the_keys_as_they_were() -> None:
     client = filled(20, 200_000)
     tracemalloc.start()
