@@ -31,6 +31,8 @@ class Expects:
     """Each of these must take writes, also after the last heal."""
     keys_of: Callable[[str, Any], Iterable[Hashable]] | None = None
     """The keys that a write changes, given its name and value."""
+    has_parts: bool = False
+    """Every operation is a transaction, whatever its name is."""
 
     def __post_init__(self) -> None:
         for name in ("writes", "reads", "conditional", "setup"):
@@ -41,7 +43,7 @@ class Expects:
 
     def names(self, f: str, value: Any) -> list[str]:
         """The name of an operation, or those of the parts of a transaction."""
-        if f != "txn" or f in self.writes or f in self.reads:
+        if not self.has_parts and (f != "txn" or f in self.writes or f in self.reads):
             return [f]
         try:
             return [str(part[0]) for part in value]

@@ -5,7 +5,6 @@ from __future__ import annotations
 from contextlib import closing
 from typing import Any, Final
 
-from jepsen.checkers.answers import GARBLED
 from jepsen.checkers.deliveries import REPLACED
 from jepsen.clients.client import Failed, Unknown, number_in
 from jepsen.clients.members import Group
@@ -37,6 +36,10 @@ REFUSALS: Final = frozenset(
     ]
 )
 """Errors that reject acknowledgements. After any other error, they may be stored."""
+
+
+class PhantomRecords(AssertionError):
+    """A worker was given offsets that have no records."""
 
 
 class ShareClient:
@@ -176,6 +179,6 @@ class _Leader:
         if failures and not done:
             raise failures[0]
         if self._compacted and acquired > len(messages):
-            raise Unknown(f"{GARBLED}: {acquired} acquired offsets for {len(messages)} records")
+            raise PhantomRecords(f"{acquired} offsets were acquired for {len(messages)} records")
         found = [[m.record.offset, number_in(m.record.value), m.deliveries] for m in messages]
         return {**value, "refused": bool(refusals), "node": self._node, "records": found}

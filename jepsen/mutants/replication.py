@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
 from raftlog.core import following, reads, replication
 from raftlog.core.node import Node
-from raftlog.core.replica import Replica
 from raftlog.core.roles import Leader
 from raftlog.errors import WouldBlock
 from raftlog.messages import AppendReply, AppendRequest
@@ -68,15 +66,20 @@ def commit_old_terms_by_counting(patch: Patch) -> None:
 @mutant(fault=6)
 def cut_to_commit_for_a_new_leader(patch: Patch) -> None:
     """Truncation to the local high watermark (what Kafka did before KIP-101)."""
-    right = Replica.become_follower
+    right = following.on_append
 
-    def become(self: Any, event: Any, term: int, leader: Any) -> None:
-        right(self, event, term, leader)
-        if leader is not None and self.installing is None and self.log.commit < self.log.last_index:
-            with suppress(WouldBlock):  # a cold file is left as it is
-                self.truncate(self.log.commit + 1)
+    def on_append(replica: Any, state: Any, sender: Any, request: AppendRequest) -> None:
+        log = replica.log
+        if not state.matched and replica.installing is None and log.commit < log.last_index:
+            try:
+                replica.truncate(log.commit + 1)
+            except WouldBlock as error:
+                state.paused_append = request
+                replica.pause(state, error)
+                return
+        right(replica, state, sender, request)
 
-    patch.setattr(Replica, "become_follower", become)
+    patch.setattr(following, "on_append", on_append)
 
 
 @mutant(fault=7)

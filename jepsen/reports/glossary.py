@@ -111,6 +111,7 @@ MEANINGS: Final = {
     "AssertionError": "an invariant of Raft was violated",
     "CorruptLog": "a broker rejected its own log",
     "PeerFault": "a broker rejected the message of another one",
+    "PhantomRecords": "a worker was given offsets that have no records",
     "Refused": "a batch was refused without a reason",
     "Violation": "an invariant of the simulation does not hold",
     "WatermarkWentBack": "a client received a lower high watermark than before",

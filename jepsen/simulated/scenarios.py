@@ -119,10 +119,9 @@ SCRIPTED: Final = {
     "rotten-leader": _SCRIPTED._replace(script=scripts.rotten_leader),
     "lone-voter": _SCRIPTED._replace(script=scripts.lone_voter, brokers=5),
     "empty-voter": _SCRIPTED._replace(script=scripts.empty_voter, brokers=5),
+    "no-room": _SCRIPTED._replace(script=scripts.no_room),
     "moved-back": _SCRIPTED._replace(script=scripts.moved_back),
-    "preferred-learner": _SCRIPTED._replace(
-        script=scripts.preferred_learner, settings={"leader.imbalance.check.interval.seconds": "1"}
-    ),
+    "preferred-learner": _SCRIPTED._replace(script=scripts.preferred_learner),
     "zombie-producer": _SCRIPTED._replace(script=scripts.zombie_producer),
     "orphaned-upload": Scenario(
         _turns(["bucket:slow"], (0.2, 0.2)), script=scripts.orphaned_upload, calm_s=2

@@ -46,7 +46,13 @@ class _Partition:
 
     @property
     def replicas(self) -> dict[int, PartitionReplica]:
-        return self._cluster.replicas(TOPIC, 0)
+        """By node, also on a restarted broker whose image lacks the topic yet."""
+        return {
+            broker.node: replica
+            for broker in self._cluster.running()
+            for replica in broker.broker.manager.replicas.values()
+            if replica.topic == TOPIC
+        }
 
     def leader_first(self) -> list[int]:
         return sorted(self.replicas, key=lambda node: not self.replicas[node].is_leader)
@@ -62,6 +68,18 @@ class _Partition:
 
         await self.client.reassign(TOPIC, 0, list(nodes))
         await _until(self._cluster, is_over, f"the move to {nodes}")
+
+    async def add_learner(self, *nodes: int) -> None:
+        """Begin a move, and return in the moment in which the leader adds a learner."""
+
+        def is_added() -> bool:
+            return any(
+                each.group_handle.node.configuration.learners for each in self.replicas.values()
+            )
+
+        await self.write()
+        self._cluster.spawn(self._cluster.client().reassign(TOPIC, 0, list(nodes)))
+        await _until(self._cluster, is_added, "a learner", INSTANT_US)
 
     async def write(self) -> None:
         batch = build_batch([Record(value=VALUE)], base_timestamp=self._cluster.reactor.wall_ms())
@@ -116,13 +134,12 @@ async def brief_leader(context: SimulatedContext) -> None:
 
 
 async def lone_voter(context: SimulatedContext) -> None:
-    """One of two voters loses the other, and gets a learner. It must acknowledge nothing."""
+    """One of two voters loses the other, but reaches a learner. It must acknowledge nothing."""
     cluster = context.cluster
     partition = await _Partition.on(cluster, 4, 5)
-    await partition.write()
-    leader, other = partition.leader_first()
+    await partition.add_learner(4, 5, 1)
+    leader, other = (node for node in partition.leader_first() if node > 3)
     cluster.cut_link(leader, other)
-    await partition.client.reassign(TOPIC, 0, [leader, other, 1])
     partition.client.patience_us = US
     with suppress(ClientError):
         await partition.write()
@@ -173,14 +190,13 @@ async def moved_back(context: SimulatedContext) -> None:
 
 
 async def preferred_learner(context: SimulatedContext) -> None:
-    """The preferred replica has caught up, but gets no vote while its move waits for another."""
+    """The check for preferred leaders runs at each moment of a move to a preferred replica."""
     cluster = context.cluster
     partition = await _Partition.on(cluster, 1)
-    await partition.write()
-    cluster.brokers[3].kill()
-    await partition.client.reassign(TOPIC, 0, [2, 3])
-    await context.pause(3)
-    cluster.start()
+    await partition.add_learner(2, 1)
+    for _ in range(200):
+        cluster.brokers[1].broker.manager.preferred.check()
+        await context.pause(0.001)
     await settle(cluster, TOPIC, 1)
 
 
@@ -199,6 +215,18 @@ async def rotten_leader(context: SimulatedContext) -> None:
         await partition.client.fetch(TOPIC, 0, 0)
     await context.pause(1)
     await partition.check_record()
+
+
+async def no_room(context: SimulatedContext) -> None:
+    """A disk is full from one moment to the next, while its broker gets a new replica."""
+    cluster, disk = context.cluster, context.cluster.brokers[3].disk
+    await cluster.all_alive()
+    disk.capacity_bytes = disk.root.used_bytes()
+    await cluster.client().create_topic(TOPIC, 1, 3)
+    await context.pause(2)
+    disk.capacity_bytes = None
+    cluster.start()
+    await settle(cluster, TOPIC, 1)
 
 
 async def zombie_producer(context: SimulatedContext) -> None:
@@ -232,12 +260,18 @@ async def _commit(cluster: SimCluster, producer: TransactionalProducer) -> None:
 
 
 async def orphaned_upload(context: SimulatedContext) -> None:
-    """All brokers die between an upload and the entry that names it."""
+    """All brokers die between an upload and the entry that names it, three times."""
     cluster, objects = context.cluster, context.cluster.world.bucket.objects
-    before = set(objects)
-    await _until(
-        cluster, lambda: any(map(parse_key, objects.keys() - before)), "an upload", INSTANT_US
-    )
-    for broker in cluster.running():
-        broker.kill()
-    cluster.start()
+    known: set[str] = set()
+    for _ in range(3):
+        known.update(objects)
+        await _until(
+            cluster,
+            lambda: any(map(parse_key, objects.keys() - known)),
+            "an upload",
+            10 * INSTANT_US,
+        )
+        for broker in cluster.running():
+            broker.kill()
+        cluster.start()
+        await context.pause(1)

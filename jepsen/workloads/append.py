@@ -23,7 +23,7 @@ class Append(KeyTransactions):
     reads_last: ClassVar[bool] = True
     write = "append"
     writes = APPENDS
-    expects = Expects(writes=["append"], reads=["r"], keys_of=keys_of_parts)
+    expects = Expects(writes=["append"], reads=["r"], keys_of=keys_of_parts, has_parts=True)
 
     def judge(self, history: Iterable[Op]) -> Verdict:
         return list_append.judge(history, model=self.consistency_model)

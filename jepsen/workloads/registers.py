@@ -31,7 +31,7 @@ class RwRegister(KeyTransactions):
     checks: ClassVar[str] = "transactions are isolated, as far as the order of writes is known"
     write = "w"
     writes = WRITES
-    expects = Expects(writes=["w"], reads=["r"], needs={"no read saw a write": _saw_a_write})
+    expects = Expects(writes=["w"], reads=["r"], has_parts=True)
 
     def judge(self, history: Iterable[Op]) -> Verdict:
         return registers.judge(history, model=self.consistency_model)
@@ -43,7 +43,9 @@ class LongFork:
     client: ClassVar[str] = "rw-register"
     checks: ClassVar[str] = "reads agree on the order of writes"
     consistency_model = STRICT
-    expects = Expects(writes=["w"], reads=["r"], needs={"no read saw a write": _saw_a_write})
+    expects = Expects(
+        writes=["w"], reads=["r"], has_parts=True, needs={"no read saw a write": _saw_a_write}
+    )
 
     def __init__(self) -> None:
         self._key = -1

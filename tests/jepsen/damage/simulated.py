@@ -28,18 +28,18 @@ SCENARIOS = {
 
 
 @cache
-def history_of(workload: str) -> list[Op]:
+def history_of(workload: str, seed: int = SEED) -> list[Op]:
     """As it is read from a file."""
     if workload in SCENARIOS:
-        history = run_seed(workload, SCENARIOS[workload], SEED).history
+        history = run_seed(workload, SCENARIOS[workload], seed).history
     elif workload == "schemas":
         with quiet_logs():
-            history = registry_runs.history_of(SEED)
+            history = registry_runs.history_of(seed)
     elif workload == "total-queue":
-        ops = Loop(WORKLOADS[workload](), sound(workload)).run(Random(SEED))
+        ops = Loop(WORKLOADS[workload](), sound(workload)).run(Random(seed))
         history = [Op(INFO, NEMESIS, RUN), *ops, Op(INFO, NEMESIS, RUN, "done", ops[-1].time)]
     else:
-        history = store_runs.history_of(workload, SEED)
+        history = store_runs.history_of(workload, seed)
     history = [Op(*each) for each in json.loads(json.dumps(history))]
     assert runs.judge(history, workload).valid
     return history

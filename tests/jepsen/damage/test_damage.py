@@ -87,7 +87,11 @@ def test_nothing_is_valid_without_a_write_or_without_a_read(workload: str, outco
 
 
 def test_no_record_of_a_transaction_that_is_unknown_but_committed_may_be_missing() -> None:
-    history, tried = history_of("txn"), 0
+    assert any(_lose_each_doubtful_record(history_of("txn", seed)) for seed in range(1, 31))
+
+
+def _lose_each_doubtful_record(history: list[Op]) -> int:
+    tried = 0
     read = {(key, each[1]) for op in history for key, found in _polled(op) for each in found}
     for op in history:
         is_unknown = op.type == INFO and op.f == "txn"
@@ -99,7 +103,7 @@ def test_no_record_of_a_transaction_that_is_unknown_but_committed_may_be_missing
         for lost in sent if len(sent) > 1 and sent <= read else ():
             tried += 1
             assert not is_valid([_without(each, lost) for each in history], "txn")
-    assert tried
+    return tried
 
 
 def _polled(op: Op) -> list:

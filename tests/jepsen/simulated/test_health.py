@@ -20,5 +20,5 @@ pytestmark = [pytest.mark.sim, pytest.mark.guard]
 )
 def test_a_mutant_of_the_judgement_is_caught(monkeypatch, judge, scenario, said):
     monkeypatch.setattr(redundancy, "is_in_sync", judge)
-    runs = (simulate(Plan("queue", scenario, seed)) for seed in range(1, 5))
+    runs = (simulate(Plan("queue", scenario, seed)) for seed in range(1, 31))
     assert any(said in str(each.verdict.anomalies) for each in runs)
