@@ -40,7 +40,7 @@ class Awaited:
         expects, keys = self._expects, self._expects.written(*wanted)
         self.has_writes |= bool(keys)
         if op.type == OK:
-            self._needs = [holds for holds in self._needs if not holds(op)]
+            self._needs = [holds for holds in self._needs if not (holds(op) and is_healed)]
             if is_healed:
                 self._keys.difference_update(keys)
                 self._back.add(op.f)

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable, Iterator
 from typing import Final
 
+from jepsen.checkers.availability import SECOND, STUCK_S
 from jepsen.checkers.expectations import UNDECLARED, Expects
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import HEAL, INVOKE, NEMESIS, OK, RUN, Op
@@ -40,7 +41,10 @@ class Coverage:
         self._succeeded: set[str] = set()
         self._tried_keys: set[Hashable] = set()
         self._written_keys: set[Hashable] = set()
-        self._unmet = dict(expects.needs)
+        self._met: dict[str, int] = {}
+        """When each need was last met."""
+        self._written = 0
+        """The time of the last successful write."""
         self._is_ours = self._has_ended = False
         self._is_back = True
         """An operation has succeeded since the last fault."""
@@ -77,12 +81,14 @@ class Coverage:
         self._counts["writes"] += writes
         self._counts["reads"] += reads
         if writes:
+            self._written = op.time
             self._readers.clear()
             self._was_read = False
         elif reads and op.process in self._readers:
             self._was_read = True
-        if self._unmet:
-            self._unmet = {text: holds for text, holds in self._unmet.items() if not holds(op)}
+        for text, holds in self._expects.needs.items():
+            if holds(op):
+                self._met[text] = op.time
 
     def _note(self, op: Op) -> None:
         if op.f == RUN:
@@ -130,4 +136,9 @@ class Coverage:
         for key in expects.keys:
             if key in self._tried_keys and key not in self._written_keys:
                 yield f"key {key} took no write"
-        yield from self._unmet
+        healed = self.faults[-1].time if self.faults else 0
+        for text in expects.needs:
+            if text not in self._met:
+                yield text
+            elif self._written - max(healed, self._met[text]) >= STUCK_S * SECOND:
+                yield f"{text} in the last {STUCK_S} s, although there was no fault"

@@ -26,7 +26,8 @@ class Expects:
     setup: Collection[str] = ()
     """These show that the system takes writes, but give the checker nothing to check."""
     needs: Mapping[str, Callable[[Op], object]] = field(default_factory=dict)
-    """Each test must hold for some successful operation. Otherwise the verdict says its text."""
+    """Each test must hold for some successful operation, also after the last heal. Otherwise the
+    verdict says its text."""
     keys: Collection[Hashable] = ()
     """Each of these must take writes, also after the last heal."""
     keys_of: Callable[[str, Any], Iterable[Hashable]] | None = None

@@ -132,7 +132,7 @@ MEANINGS: Final = {
     "stale-leader": "a replica was elected although it lacks a committed record",
     "unfenced-producer": "a producer committed after another had taken its transactional id",
     "unreadable-partition": "no broker served a record, although intact replicas should have it",
-    "unreplicated-write": "a write was acknowledged that no majority of the voters has",
+    "unreplicated-write": "an entry was committed that no majority of the voters has",
     "stranded-store": "the store did not follow the voters of the metadata quorum",
     "unreadable-replica": "a replica returned nothing below its high watermark",
     "unsettled": "replication or a move did not finish after the last fault",

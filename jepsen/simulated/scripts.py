@@ -17,7 +17,6 @@ from partitions.replicas.replica import PartitionReplica
 from partitions.storage.remote.segments import parse_key
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import SETTLE_US, Violation, settle
-from partitions.testing.network import US
 from partitions.testing.transactions import TransactionalProducer
 
 TOPIC: Final = "scripted"
@@ -134,16 +133,16 @@ async def brief_leader(context: SimulatedContext) -> None:
 
 
 async def lone_voter(context: SimulatedContext) -> None:
-    """One of two voters loses the other, but reaches a learner. It must acknowledge nothing."""
+    """One of two voters loses the other, but reaches a learner. It must commit nothing."""
     cluster = context.cluster
     partition = await _Partition.on(cluster, 4, 5)
     await partition.add_learner(4, 5, 1)
     leader, other = (node for node in partition.leader_first() if node > 3)
     cluster.cut_link(leader, other)
-    partition.client.patience_us = US
-    with suppress(ClientError):
-        await partition.write()
-        raise Violation("unreplicated-write", f"voter {other} of two lacks an acknowledged record")
+    node = partition.replicas[leader].group_handle.node
+    await context.pause(1)
+    if node.commit > partition.replicas[other].log.last().index:
+        raise Violation("unreplicated-write", f"voter {other} of two lacks a committed entry")
     cluster.heal()
     await settle(cluster, TOPIC, 1)
 

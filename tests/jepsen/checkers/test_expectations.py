@@ -134,3 +134,10 @@ def test_some_fault_must_have_shown_an_effect(effects, valid):
     verdict = Verdict(True, {}, {"effects": [{"had_effect": each} for each in effects]})
     runs._doubt_faults(verdict, ["kill"])
     assert verdict.valid is valid
+
+
+@pytest.mark.parametrize(("last", "valid"), [("list 1", True), ("list 0", None)])
+def test_a_need_must_be_met_again_after_the_heal(last, valid):
+    workload = own(Expects(writes=["order"], needs={"nothing was listed": lambda op: op.value}))
+    parts = call(1, "ok", "list 1"), KILL, HEAL, call(39, "ok", last), call(40, "ok", "order")
+    assert judged(workload, *parts).valid is valid

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import signal
 import sys
+import threading
 from collections.abc import Iterator
 from threading import Event, Semaphore
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -14,6 +16,7 @@ import trio
 from jepsen import workers
 from jepsen.checkers.expectations import UNDECLARED
 from jepsen.clients.client import Client, Failed, Unknown
+from jepsen.faults.evidence import UNCHECKED
 from jepsen.faults.network import Flapping
 from jepsen.faults.schedule import FaultSet
 from jepsen.histories.operation import FAIL, INFO, INVOKE, NEMESIS, OK, Op, calls
@@ -301,3 +304,34 @@ async def test_faults_go_on_while_they_last(monkeypatch: pytest.MonkeyPatch) -> 
         nursery.start_soon(Run(plan, system, Register(), lambda _: None).run)
         await links.again.wait()
         nursery.cancel_scope.cancel()
+
+
+@pytest.mark.parametrize(
+    ("f", "outcome", "took_s", "effect"),
+    [
+        ("write", "ok", 0, None),
+        ("cas", "fail", 0, None),
+        ("write", "fail", 0, True),
+        ("write", "ok", 1, True),
+        ("write", None, 1, True),
+    ],
+)
+def test_clients_show_an_effect_that_the_system_does_not_tell(f, outcome, took_s, effect) -> None:
+    made = runner.Run(runner.Plan([], 1, 1), MemorySystem(), WORKLOADS["register"](), [].append)
+    made.now_ns = lambda: 1
+    made.record("invoke", 0, (f, [0, 1]))
+    made.now_ns = lambda: 1 + took_s * 10**9
+    if outcome:
+        made.record(outcome, 0, (f, [0, 1]))
+    made.saw("command", [1], 0, UNCHECKED)
+    assert made.effects[0]["had_effect"] is effect
+
+
+async def test_a_close_that_hangs_is_named(monkeypatch, caplog) -> None:
+    released = threading.Event()
+    client = runner._InThreads(lambda: SimpleNamespace(invoke=max, close=released.wait), {})
+    await client.invoke("a", "b")
+    monkeypatch.setattr(runner, "INVOKED_S", 0.01)
+    await client.close()
+    released.set()
+    assert "close() did not return" in caplog.text
