@@ -9,7 +9,7 @@ an old pytest, so this uses no stash and no new-style hook wrappers.
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Generator, Iterator
 from contextlib import ExitStack, suppress
 from importlib import import_module
 from pathlib import Path
@@ -46,6 +46,13 @@ OTHER_SIZE = (
 )
 ARGUMENTS = {"bad_day": ("brokers",), "nemesis": ("seed", "faults", "brokers")}
 BROKERS = 3
+_configs: list[pytest.Config] = []
+"""The runs of pytest in this process, the innermost one last."""
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    _configs.append(config)
+    config.add_cleanup(lambda: _configs.remove(config))
 
 
 def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginManager) -> None:
@@ -68,38 +75,25 @@ def _testbroker() -> ModuleType:
 
 
 @pytest.fixture(scope="session")
-def kafka_broker(
-    request: pytest.FixtureRequest, _bad_days: Callable[[int], Kafka]
-) -> Iterator[Kafka]:
+def kafka_broker() -> Iterator[Kafka]:
     """A Kafka broker for the whole session, which keeps its topics; `kafka_broker.bootstrap` is its
     address. If a test that is marked for faults uses it, it is the cluster that they hit."""
-    if size := _faults(request).shared_size:
-        yield _bad_days(size)
+    if _configs and (faults := _faults(_configs[-1])).shared_size:
+        yield faults.cluster(faults.shared_size)
         return
     with _testbroker().kafka_broker() as broker:
         yield broker
 
 
-@pytest.fixture(scope="session")
-def _bad_days() -> Iterator[Callable[[int], Kafka]]:
-    """A function that returns a cluster of this many brokers, started at first use."""
-    from functools import cache
-
-    with ExitStack() as stack:
-        yield cache(lambda brokers: stack.enter_context(_testbroker().bad_day(brokers)))
-
-
 @pytest.fixture
-def _kafka_faults(
-    request: pytest.FixtureRequest, _bad_days: Callable[[int], Kafka]
-) -> Iterator[Kafka]:
+def _kafka_faults(request: pytest.FixtureRequest) -> Iterator[Kafka]:
     """The brokers of a marked test."""
-    faults = _faults(request)
+    faults = _faults(request.config)
     try:
         size = faults.size_for(request.node)
     except ValueError as error:
         raise pytest.fail.Exception(str(error), pytrace=False) from None
-    brokers = _bad_days(size)
+    brokers = faults.cluster(size)
     brokers.begin_test()
     faults.brokers[request.node] = brokers
     yield brokers
@@ -117,13 +111,13 @@ def kafka(request: pytest.FixtureRequest) -> Iterator[Kafka]:
     before = broker.topics()
     with broker.own_schema_registry():
         yield broker
-    if is_marked or _faults(request).shared_size:
+    if is_marked or _faults(request.config).shared_size:
         broker.heal()
     broker.delete_topics(broker.topics() - before)
 
 
-def _faults(request: pytest.FixtureRequest) -> Faults:
-    faults: Any = request.config.pluginmanager.get_plugin(Faults.NAME)
+def _faults(config: pytest.Config) -> Faults:
+    faults: Any = config.pluginmanager.get_plugin(Faults.NAME)
     return faults or Faults()
 
 
@@ -162,6 +156,18 @@ class Faults:
         """The number of brokers of `kafka_broker`, if marked tests use it."""
         self.brokers: dict[pytest.Item, Kafka] = {}
         self._seeds: dict[pytest.Item, int] = {}
+        self._clusters: dict[int, Kafka] = {}
+        self._running = ExitStack()
+
+    def cluster(self, size: int) -> Kafka:
+        """The cluster of this many brokers, which is started at its first use."""
+        if size not in self._clusters:
+            self._clusters[size] = self._running.enter_context(_testbroker().bad_day(size))
+        return self._clusters[size]
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_sessionfinish(self) -> None:
+        self._running.close()
 
     def pytest_configure(self, config: pytest.Config) -> None:
         for marker in MARKERS:
@@ -177,7 +183,7 @@ class Faults:
             with suppress(ValueError, KeyError):  # a wrong mark fails its own test
                 sizes.append(_arguments(item)["brokers"])
         if sharing:
-            self.shared_size = sizes[0] if sizes else BROKERS
+            self.shared_size = max(sizes, default=BROKERS)
 
     def size_for(self, item: pytest.Item) -> int:
         """The number of brokers that a marked test gets. Raises ValueError."""

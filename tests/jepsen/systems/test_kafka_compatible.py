@@ -109,7 +109,8 @@ def test_a_running_cluster_is_left_as_it_was_found(kafka, tmp_path, workload) ->
     plan = Plan(faults, 1, seed=1, clients=2, each_s=0.5, pace=4)
     options = runs.RunOptions(NAME, workload, plan, nodes=1, system_options=given)
     verdict = runs.make(options, runs.new_directory(tmp_path, options), lambda progress: None)
-    assert (verdict.valid, verdict.figures.get("left behind")) == (True, None), verdict
+    assert (verdict.anomalies, verdict.figures.get("left behind")) == ({}, None), verdict
+    assert set(verdict.doubts()) <= {runs.NO_EFFECT_SEEN}, "the commands only write to a file"
     assert verdict.figures["not injectable"].keys() == {"partition", "kill"}
     assert (tmp_path / "done").read_text().split("\n") == [
         "fault 1",
