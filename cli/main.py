@@ -46,6 +46,7 @@ COMMANDS = {
     "topic": Entry(
         "cli.commands.topic.main", "topic", "Create, list, describe, change and delete topics."
     ),
+    "apply": Entry("cli.commands.apply", "apply", "Create topics, queues and schemas from a file."),
     "produce": Entry("cli.commands.produce", "produce", "Send lines to a topic."),
     "consume": Entry("cli.commands.consume", "consume", "Print a topic's records."),
     "schema": Entry("cli.commands.schema", "schema", "List, register and check schemas."),
@@ -96,7 +97,7 @@ TASKS = {
     "Try it": ("dev", "console"),
     "Topics and records": (
         *("topic", "produce", "consume", "group"),
-        *("queue", "delay", "txn", "schema"),
+        *("queue", "delay", "txn", "schema", "apply"),
     ),
     "Operate a cluster": ("cluster", "broker", "config", "quota", "log", "monitoring", "debug"),
     "Copy and protect data": ("backup", "mirror"),

@@ -9,13 +9,14 @@ from pathlib import Path
 
 import click
 
+from cli import parent_exit
 from cli.commands.broker import log_format_option
-from cli.errors import Failed, PreconditionFailed
+from cli.errors import Failed, Invalid, PreconditionFailed
 from cli.input.paths import InputFile, UserPath
 from cli.logs import configure
-from cli.shared_options import output_option, wait_option
+from cli.shared_options import Target, output_option, registry_option, target_options, wait_option
 from cli.terminal.output import echo, emit_json, emit_record, note
-from cli.variables import CONFIG
+from cli.variables import APPLY, CONFIG
 
 config_option = click.option(
     "--config",
@@ -53,6 +54,10 @@ def start(config: Path | None, log_format: str) -> None:
     here = read_container(config, os.environ)
     for warning in here.warnings:
         get_logger().warning(warning)
+    if here.declarations:
+        from cli.container import applying
+
+        applying.check(here, here.declarations)
     with _preconditions():
         properties = volume.formatted(here)
         if properties is None:
@@ -68,6 +73,8 @@ def start(config: Path | None, log_format: str) -> None:
         volume.format_workers(here, properties)
     file = () if here.config is None else ("--config", str(here.config))
     command = launcher.quorate("broker", "start", *file, "--log-format", log_format)
+    if here.declarations:
+        applying.start_beside(here)
     log_writer.flush()
     os.execve(command[0], command, here.environment)
 
@@ -106,13 +113,44 @@ def ready(config: Path | None, output: str) -> None:
     from cli.container.settings import read_container
     from cli.container.survey import Survey
 
+    here = read_container(config, os.environ)
     with _preconditions():
-        body = trio.run(Survey(read_container(config, os.environ)).own, "/readyz")
+        body = trio.run(Survey(here).own, "/readyz")
     is_json = body.startswith(b"{")
     reasons = json.loads(body)["reasons"] if is_json else ["the admin port does not respond"]
+    if here.declarations:
+        from cli.container.applying import unapplied
+
+        reasons += unapplied(here)
     emit_record(output, {"ready": not reasons, "reasons": reasons})
     if reasons:
         raise Failed("the broker is not ready")
+
+
+@container.command(epilog="Example: docker compose exec broker quorate container apply --wait 0")
+@config_option
+@wait_option("How long to keep trying.", 3600.0)
+@click.option("--stop-with-stdin", is_flag=True, hidden=True)
+@output_option
+@registry_option
+@target_options
+def apply(
+    config: Path | None, wait_s: float, stop_with_stdin: bool, output: str, target: Target
+) -> None:
+    """Apply the file that QUORATE_APPLY names, as each start of the container does.
+
+    `quorate container ready` fails until that has succeeded. `quorate apply` describes the file.
+    """
+    from cli.commands.apply import show_changes
+    from cli.container.applying import apply_file
+    from cli.container.settings import read_container
+
+    if stop_with_stdin:
+        parent_exit.stop_with_stdin()
+    here = read_container(config, os.environ)
+    if here.declarations is None:
+        raise Invalid(f"{APPLY} names no file")
+    show_changes(output, apply_file(here, here.declarations, target, wait_s))
 
 
 @container.command("can-stop", epilog="Example: quorate container can-stop --wait 5m")

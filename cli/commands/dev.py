@@ -9,6 +9,7 @@ import socket
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -18,14 +19,16 @@ from cli import parent_exit
 from cli.errors import Failed, Invalid, PreconditionFailed
 from cli.input import destination
 from cli.input.former_spellings import also_spelled
-from cli.input.paths import UserPath
+from cli.input.paths import InputFile, UserPath
 from cli.input.values import Seconds
 from cli.servers.web import extras
-from cli.shared_options import DEFAULT_BOOTSTRAP, Address, output_option
+from cli.shared_options import DEFAULT_BOOTSTRAP, Address, Target, output_option
 from cli.terminal.output import echo, emit_json, note
+from cli.words import counted
 from metadata.input.text import is_utf8, shell_word
 
 if TYPE_CHECKING:
+    from cli.apply.declarations import Declarations, Difference
     from cli.dev.options import Options
     from cli.dev.plan import BrokerPlan, Plan
     from cli.dev.services import Service
@@ -97,6 +100,13 @@ PORT = click.IntRange(0, 65535)
     "directory.",
 )
 @click.option(
+    "--apply",
+    "apply_file",
+    type=InputFile(),
+    help="A file of `quorate apply`. The cluster is ready once it has its topics, with at most as "
+    "many replicas as there are brokers. Schemas imply --registry.",
+)
+@click.option(
     "--ready-file",
     type=UserPath(dir_okay=False),
     help="A JSON file that is written (atomically) once the cluster is ready and whenever a pid "
@@ -138,6 +148,7 @@ def dev(
     store: bool,
     store_port: int | None,
     tiered: bool,
+    apply_file: Path | None,
     ready_file: Path | None,
     restart: bool,
     ready_timeout_s: float,
@@ -156,7 +167,12 @@ def dev(
     from cli.dev.directories import about_lost, prepare
     from cli.dev.options import Options
 
-    registry = registry or registry_port is not None
+    declared = None
+    if apply_file is not None:
+        from cli.apply.file import read_declarations
+
+        declared = read_declarations(apply_file)
+    registry = registry or registry_port is not None or bool(declared and declared.schemas)
     if registry:
         extras.require("The schema registry", "registry", extras.REGISTRY)
     if console_port is not None:
@@ -182,7 +198,7 @@ def dev(
         note(f"starting {count_of(started, len(plan.brokers))} in {root}")
         for line in about_lost(plan, refused):
             note(line)
-        run(plan, options, output, refused)
+        run(plan, options, output, refused, declared)
 
 
 def _check_ports(plan: Plan, options: Options) -> None:
@@ -237,7 +253,13 @@ def data_directory(data: Path | None) -> Iterator[Path]:
         shutil.rmtree(directory, ignore_errors=True)
 
 
-def run(plan: Plan, options: Options, output: str, refused: Mapping[int, str]) -> None:
+def run(
+    plan: Plan,
+    options: Options,
+    output: str,
+    refused: Mapping[int, str],
+    declared: Declarations | None = None,
+) -> None:
     """Supervise the brokers until a signal arrives or none is left.
 
     `refused`: brokers that must not be started, and why.
@@ -263,8 +285,27 @@ def run(plan: Plan, options: Options, output: str, refused: Mapping[int, str]) -
 
     with _services(plan, options) as (services, commands):
         supervisor = Supervisor(plan, options, _tell, None, refused, started, services, commands)
-        trio.run(_until_signal, supervisor, announce, options.stop_with_stdin)
+        prepare = None if declared is None else partial(_apply, declared, plan, options, supervisor)
+        trio.run(_until_signal, supervisor, announce, options.stop_with_stdin, prepare)
     note("stopped")
+
+
+def _apply(declared: Declarations, plan: Plan, options: Options, supervisor: Supervisor) -> None:
+    from cli.apply.applying import apply_declarations
+    from cli.client_settings.registries import RegistrySettings
+    from cli.dev.security import ADMIN, client_settings
+
+    url = supervisor.document()["schema_registry"]
+    target = Target(
+        tuple(each.kafka for each in plan.brokers if each.id not in supervisor.down),
+        options.ready_timeout_s,
+        tuple(client_settings(plan, ADMIN).items()) if plan.secure else (),
+        RegistrySettings((("", url),) if url else ()),
+    )
+    changes: list[Difference] = []
+    declared = declared.with_at_most(len(plan.brokers))
+    apply_declarations(target, declared, changes.append, wait_s=options.ready_timeout_s)
+    note(f"the file is applied, with {counted(len(changes), 'change')}")
 
 
 @contextmanager
@@ -357,7 +398,10 @@ def _store_options(plan: Plan) -> str:
 
 
 async def _until_signal(
-    supervisor: Supervisor, announce: Callable[[], None], stop_with_stdin: bool
+    supervisor: Supervisor,
+    announce: Callable[[], None],
+    stop_with_stdin: bool,
+    prepare: Callable[[], None] | None = None,
 ) -> None:
     import trio
 
@@ -378,7 +422,7 @@ async def _until_signal(
         if stop_with_stdin:
             parent_exit.stop_with_stdin()
         try:
-            await supervisor.run(announce)
+            await supervisor.run(announce, prepare)
         except Failed as error:
             failure = error
         nursery.cancel_scope.cancel()

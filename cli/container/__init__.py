@@ -4,7 +4,7 @@
 formatted volume starts at once. One with an empty volume waits (`waiting`), and asks the others'
 admin ports which cluster they belong to (`survey`). `decisions` has the rules: an empty volume
 joins a cluster that has a controller, and only `quorate container found` makes a new one. `volume`
-writes the result.
+writes the result. `applying` creates the topics of a file.
 """
 
 from __future__ import annotations

@@ -12,7 +12,14 @@ from typing import Final, NamedTuple
 
 from cli.broker_settings import load
 from cli.errors import Invalid
-from cli.variables import COMMAND_LINE_VARIABLES, FIRST_PASSWORD, FIRST_USER, FOUND_IF_EMPTY, HOSTS
+from cli.variables import (
+    APPLY,
+    COMMAND_LINE_VARIABLES,
+    FIRST_PASSWORD,
+    FIRST_USER,
+    FOUND_IF_EMPTY,
+    HOSTS,
+)
 from metadata.input.files import SETTINGS, read_text
 from metadata.input.settings_files import as_text, parse_settings, read_settings
 from metadata.settings.addresses import parse_voters
@@ -64,6 +71,8 @@ class Container(NamedTuple):
     hosts: tuple[str, ...]
     """Names with the addresses of further brokers."""
     founds_if_empty: bool
+    declarations: Path | None = None
+    """The file to apply at each start."""
 
     @property
     def data(self) -> Path:
@@ -123,6 +132,7 @@ def read_container(config: Path | None, environment: Mapping[str, str]) -> Conta
         {**kafkas.users, **_first_user(environment)},
         tuple(environment.get(HOSTS, "").replace(",", " ").split()),
         _switch(environment, FOUND_IF_EMPTY),
+        Path(environment[APPLY]) if environment.get(APPLY) else None,
     )
 
 

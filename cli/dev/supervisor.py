@@ -18,7 +18,7 @@ from cli.dev import controls, ready, security
 from cli.dev.options import Options, broker_command
 from cli.dev.plan import BrokerPlan, Plan
 from cli.dev.services import Service
-from cli.errors import Failed, PreconditionFailed, TimedOut
+from cli.errors import Failed, PreconditionFailed, TimedOut, common_type
 from cli.exits import ExitCode
 from cli.kafka import connecting
 from cli.supervision import processes
@@ -101,8 +101,11 @@ class Supervisor:
             self._hurry.set()
         self._scope.cancel()
 
-    async def run(self, on_ready: Callable[[], None]) -> None:
-        """Run until `stop`. `on_ready` is called once the cluster is ready.
+    async def run(
+        self, on_ready: Callable[[], None], prepare: Callable[[], None] | None = None
+    ) -> None:
+        """Run until `stop`. `on_ready` is called once the cluster is ready. Before that, `prepare`
+        runs in a thread, as a client of the brokers and the services.
 
         Brokers that do not start are left out while the others are a majority of the voters. Raises
         Fails when the cluster does not become ready, or when no broker is left.
@@ -117,10 +120,12 @@ class Supervisor:
                         if broker.id not in self._down:
                             nursery.start_soon(self._keep, broker)
                     await self._wait_ready()
-                    self._serving = True
-                    self._publish()
                     for service in self.services:
                         nursery.start_soon(self._offer, service)
+                    if prepare is not None:
+                        await self._prepare(prepare)
+                    self._serving = True
+                    self._publish()
                     if self._commands is not None:
                         nursery.start_soon(self._obey, self._commands)
                     on_ready()
@@ -129,6 +134,13 @@ class Supervisor:
                 ready.remove(self._options.ready_file)
         if self._failure is not None:
             raise self._failure
+
+    async def _prepare(self, prepare: Callable[[], None]) -> None:
+        try:
+            await trio.to_thread.run_sync(prepare, abandon_on_cancel=True)
+        except Failed as error:
+            self._fail(error.message, common_type([error]))
+            await trio.lowlevel.checkpoint()
 
     async def _wait_ready(self) -> None:
         login = security.client_settings(self._plan, security.ADMIN) if self._plan.secure else {}

@@ -66,8 +66,8 @@ def frame_of(data: bytes, header: bytes | None = None) -> Frame | None:
     return Frame(schema, start[size:] + data if header else data[size:])
 
 
-def parsed(client: RegistryClient, entry: Entry) -> Schema:
-    """With all that it refers to. Raises InvalidSchema and Failed."""
+def referenced_texts(client: RegistryClient, entry: Entry) -> dict[str, str]:
+    """All that a schema refers to, each after its own references."""
     texts: dict[str, str] = {}
     seen: set[str] = set()
 
@@ -83,6 +83,12 @@ def parsed(client: RegistryClient, entry: Entry) -> Schema:
                 texts[reference.name] = inner.schema
 
     add(entry)
+    return texts
+
+
+def parsed(client: RegistryClient, entry: Entry) -> Schema:
+    """With all that it refers to. Raises InvalidSchema and Failed."""
+    texts = referenced_texts(client, entry)
     try:
         return formats.parse(entry.type, entry.schema, texts, stored=True)
     except MissingLibrary as error:

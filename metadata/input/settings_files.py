@@ -43,7 +43,7 @@ def parse_settings(text: str, name: str) -> SettingsFile:
             hint = hint or _HINT_PROPERTIES
         raise InvalidFile(name, error.cause + hint, error.line) from None
     values: dict[str, Any] = {}
-    for key, value in _flat(table):
+    for key, value in flattened(table):
         if key in values:
             raise InvalidFile(name, f"{key} is already given")
         values[key] = value
@@ -81,9 +81,10 @@ def _plain(text: str, name: str) -> dict[str, str]:
     return {}
 
 
-def _flat(table: Mapping[str, Any], above: str = "") -> Iterator[tuple[str, Any]]:
+def flattened(table: Mapping[str, Any], above: str = "") -> Iterator[tuple[str, Any]]:
+    """The values of nested tables, with dotted names."""
     for key, value in table.items():
         if isinstance(value, dict):
-            yield from _flat(value, f"{above}{key}.")
+            yield from flattened(value, f"{above}{key}.")
         else:
             yield above + key, value

@@ -173,13 +173,13 @@ async def trim(
     return await client.per_leader(offsets, ask)
 
 
-async def grow(client: Client, name: str, count: int) -> None:
+async def grow(client: Client, name: str, count: int, *, validate_only: bool = False) -> None:
     """Add partitions, so that the topic has `count`."""
     topic = wire.create_partitions.CreatePartitionsTopic(name=name, count=count, assignments=None)
     request = wire.create_partitions.CreatePartitionsRequest(
-        topics=[topic], timeout=client.broker_timeout_ms
+        topics=[topic], timeout=client.broker_timeout_ms, validate_only=validate_only
     )
-    await client.request(CONTROLLER, request)
+    await client.request(CONTROLLER, request, idempotent=validate_only)
 
 
 async def reassign(

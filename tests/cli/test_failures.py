@@ -91,6 +91,7 @@ ELSEWHERE = {
     ),
     "a missing right is a part of the result": ("cluster health", "cluster status", "debug bundle"),
     "it has no --output, and fails as `queue send`": ("queue work",),
+    "it needs a file; see test_apply.py": ("apply", "container apply"),
     "it serves others, with their rights": ("console", "registry serve"),
 }
 

@@ -38,3 +38,8 @@ def test_schemas(site):
     machine = site.machine(DESK)
     with reading("use/schemas.md", machine) as page:
         page.start("quorate dev --registry")
+
+
+def test_apply(site):
+    with reading("use/apply.md", site.machine(DESK)) as page:
+        page.start("quorate dev --registry")

@@ -13,7 +13,7 @@ from cli.commands.delaying import Delay, delay_options, room_for, warn_of_idle_h
 from cli.commands.produce import Tally, reader, send_all
 from cli.commands.queue.dead_letters import dead_letters
 from cli.commands.queue.queues import SENT_S, sender
-from cli.commands.queue.settings import DEFAULTS, settings_options
+from cli.commands.queue.settings import settings_options
 from cli.commands.queue.work import require_settings, work
 from cli.errors import AlreadyExists, Invalid
 from cli.input.completion import complete_topics
@@ -23,6 +23,7 @@ from cli.input.values import Separator
 from cli.kafka import configs, delays
 from cli.kafka.connecting import doing, run
 from cli.kafka.groups import COORDINATOR
+from cli.kafka.queues.settings import OF_DEAD_LETTERS, of_workers
 from cli.kafka.queues.stats import PREFIX, among, require_queue
 from cli.kafka.queues.stats import stats as stats_of
 from cli.records.parsing import Headers, Outgoing, Text
@@ -71,13 +72,7 @@ def create(
 ) -> None:
     """Create a queue: a topic, a topic for its dead letters, and the settings of its workers."""
     letters = PREFIX + name
-    settings = {
-        "errors.deadletterqueue.copy.record.enable": "true",
-        "errors.deadletterqueue.topic.name": letters,
-        "share.auto.offset.reset": "earliest",
-        **DEFAULTS,
-        **settings,
-    }
+    settings = of_workers(name) | settings
     created = run(target, _create, name, partitions, settings, if_not_exists)
     about = {"queue": name, "outcome": "created" if created else "settings changed"}
     emit_record(output, about | {"dead_letters": letters})
@@ -99,14 +94,8 @@ async def _create(
         )
     # Before the topic: workers must not begin with the default settings.
     await _set(client, configs.Owner(configs.GROUP, name), settings)
-    # Dead letters stay until they are sent again or trimmed.
-    accepts = {
-        "errors.deadletterqueue.group.enable": "true",
-        "retention.ms": "-1",
-        "retention.bytes": "-1",
-    }
-    if not await _create_topic(client, letters, 1, accepts):
-        await _set(client, configs.Owner(configs.TOPIC, letters), accepts)
+    if not await _create_topic(client, letters, 1, OF_DEAD_LETTERS):
+        await _set(client, configs.Owner(configs.TOPIC, letters), OF_DEAD_LETTERS)
     return await _create_topic(client, name, partitions, {})
 
 

@@ -1,0 +1,8 @@
+"""`quorate apply`: makes a cluster have what a file declares, and deletes nothing.
+
+`file` reads and checks the file, without a cluster. A queue becomes two topics and a group's
+settings there. `topics` and `schemas` compare these `declarations` with a cluster, and return the
+`Step`s that are missing. `applying` takes the steps, and compares again until none is left.
+"""
+
+from __future__ import annotations

@@ -1,0 +1,116 @@
+"""Applies the file of QUORATE_APPLY at each start of a container, in a process beside the broker.
+
+The health check learns the outcome from a temporary file. It does not compare the cluster with the
+file itself, or an operator's later change would make the container unhealthy.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import tempfile
+import time
+import zlib
+from collections.abc import Iterator
+from contextlib import contextmanager, nullcontext
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+from cli import variables
+from cli.apply.applying import apply_declarations
+from cli.apply.declarations import Difference
+from cli.apply.file import read_declarations
+from cli.container.settings import INTERNAL_FACTORS, Container
+from cli.errors import Failed, PreconditionFailed
+from cli.target import Target
+from cli.terminal.output import note
+from raftlog import launcher
+from raftlog.addresses import join
+
+APPLIED: Final = "applied"
+RETRY_S: Final = 2.0
+
+
+def _outcome(here: Container) -> Path:
+    return Path(tempfile.gettempdir(), f"quorate-apply-{zlib.crc32(bytes(here.data)):08x}")
+
+
+def _record(here: Container, text: str) -> None:
+    try:
+        _outcome(here).write_text(text, "utf-8", "replace")
+    except OSError as error:
+        cause = f"{variables.APPLY} needs a temporary folder that it can write to: {error}"
+        raise PreconditionFailed(cause) from error
+
+
+def unapplied(here: Container) -> list[str]:
+    """The reason why the container is not ready yet, if there is one."""
+    try:
+        text = _outcome(here).read_text("utf-8")
+    except OSError as error:
+        text = str(error)
+    return [] if text == APPLIED else [f"{variables.APPLY}: {text}"]
+
+
+def check(here: Container, file: Path) -> None:
+    """Refuse a file with a mistake, and forget the outcome of the last start."""
+    _record(here, f"{file} is not applied yet")
+    read_declarations(file)
+
+
+def start_beside(here: Container) -> None:
+    """Start `quorate container apply`. It ends with this process, which becomes the broker."""
+    own = here.settings.listeners[0]
+    host = "localhost" if own.host in ("", "0.0.0.0", "::") else own.host
+    environment = {variables.BOOTSTRAP_VARIABLE: join(host, own.port)} | here.environment
+    file = () if here.config is None else ("--config", str(here.config))
+    command = launcher.quorate("container", "apply", *file, "--stop-with-stdin")
+    theirs, ours = os.pipe()
+    # The shell leaves the process to init, since a broker does not collect unknown children.
+    detached = ["/bin/sh", "-c", 'exec 3<&0; "$@" <&3 >&2 &', "sh", *command]
+    subprocess.run(detached, stdin=theirs, env=environment, check=True)
+    os.close(theirs)
+    os.set_inheritable(ours, True)
+
+
+def apply_file(here: Container, file: Path, target: Target, wait_s: float) -> list[Difference]:
+    """Every failure is retried, since other brokers and the registry may still be starting."""
+    declared, deadline, told = read_declarations(file), time.monotonic() + wait_s, ""
+    if (replicas := here.settings.integer(INTERNAL_FACTORS[0])) < 3:
+        declared = declared.with_at_most(replicas)
+    lacks_registry = declared.schemas and not target.registry.named
+    changes: list[Difference] = []
+    while True:
+        try:
+            with _own_registry(here, target) if lacks_registry else nullcontext(target) as whole:
+                apply_declarations(whole, declared, changes.append)
+        except Failed as error:
+            _record(here, error.message)
+            if time.monotonic() >= deadline:
+                raise
+            if error.message != told:
+                told = error.message
+                note(f"quorate: {file} is not applied yet: {told}")
+            time.sleep(RETRY_S)
+        else:
+            _record(here, APPLIED)
+            return changes
+
+
+@contextmanager
+def _own_registry(here: Container, target: Target) -> Iterator[Target]:
+    """Schemas are in a topic, where the registries that start later find them."""
+    command = launcher.quorate(
+        *("registry", "serve", "--listen=127.0.0.1:0", "--stop-with-stdin", "--output=json"),
+        f"--bootstrap={target.servers}",
+        f"--topic={here.settings.text('schema.registry.topic')}",
+        f"--replication-factor={here.settings.integer(INTERNAL_FACTORS[0])}",
+    )
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        assert process.stdout is not None
+        if not (line := process.stdout.readline()):
+            raise Failed("the registry for its schemas has not started: the log says why")
+        named = (("", json.loads(line)["url"]),)
+        yield replace(target, registry=target.registry._replace(named=named))

@@ -1,0 +1,93 @@
+"""`quorate dev` and a container's entry point take the file of `quorate apply`."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+from contextlib import contextmanager
+
+import pytest
+
+from raftlog import free_ports, launcher
+from tests.cli.schemas.kit import ORDER, PLACE
+from tests.live.conftest import command
+from tests.live.waiting import wait_for
+
+pytestmark = [pytest.mark.live, pytest.mark.guard]
+
+FILE = """
+[topics.orders]
+partitions = 3
+replication_factor = 3
+[queues.mails]
+[schemas.orders-value]
+file = "order.avsc"
+references.Place = "place"
+[schemas.place]
+file = "place.avsc"
+"""
+
+
+@pytest.fixture
+def file(tmp_path):
+    (tmp_path / "order.avsc").write_text(json.dumps(ORDER))
+    (tmp_path / "place.avsc").write_text(json.dumps(PLACE))
+    (tmp_path / "topics.toml").write_text(FILE)
+    return tmp_path / "topics.toml"
+
+
+@contextmanager
+def started(*words, **options):
+    with subprocess.Popen(launcher.quorate(*words), **options) as process:
+        try:
+            yield process
+        finally:
+            process.terminate()
+
+
+def test_dev_is_ready_with_the_file_and_schemas_are_checked_before_any_change(file):
+    words = ("dev", "-n1", "-p0", "--unsafe-no-fsync", "-ojson", f"--apply={file}")
+    with started(*words, stdout=subprocess.PIPE) as dev:
+        ready = json.loads(dev.stdout.readline())
+
+        def apply():
+            options = ("-ojson", "--timeout=60", f"--registry={ready['schema_registry']}")
+            return command(ready["bootstrap"], "apply", str(file), *options)
+
+        assert json.loads(apply().out) == []
+        file.with_name("place.avsc").write_text(json.dumps(PLACE).replace('"int"', '"string"'))
+        file.write_text(FILE + 'compatibility = "none"')
+        refused = apply()
+        assert refused.code == 1 and "schemas.orders-value: it is not compatible" in refused.err
+        file.write_text(FILE.replace("file =", 'compatibility = "none"\nfile ='))
+        assert [(row["name"], row["change"]) for row in json.loads(apply().out)] == [
+            *(("place", "set"), ("place", "register")),
+            *(("orders-value", "set"), ("orders-value", "register")),
+        ]
+
+
+def test_a_container_is_ready_only_when_the_file_is_applied(file, tmp_path):
+    kafka, peer, admin = (f"127.0.0.1:{port}" for port in free_ports.pick(3))
+    file.write_text(FILE + '[rooms.later]\ntarget = "lacking"')
+    variables = {
+        "TMPDIR": str(tmp_path),
+        "QUORATE_APPLY": str(file),
+        "QUORATE_FOUND_IF_EMPTY": "true",
+        "QUORATE_LOG_DIRS": str(tmp_path / "data"),
+        "QUORATE_LISTENERS": f"PLAINTEXT://{kafka}",
+        "QUORATE_PEER_LISTENER": peer,
+        "QUORATE_ADMIN_LISTENER": admin,
+    }
+
+    def reasons():
+        return json.loads(command(kafka, "container", "ready", "-ojson", **variables).out)[
+            "reasons"
+        ]
+
+    with started("container", "start", env=os.environ | variables):
+        wait_for(lambda: "rooms.later: no such topic" in str(reasons()), 120, "the reason")
+        assert command(kafka, "topic", "create", "lacking").code == 0
+        wait_for(lambda: not reasons(), 120, "readiness")
+        assert command(kafka, "topic", "describe", "orders", "mails", "later").code == 0
+        assert json.loads(command(kafka, "schema", "check-topic", "-ojson").out)["subjects"] == 2
