@@ -33,6 +33,7 @@ PYTEST = [sys.executable, "-m", "pytest", "-q", "--durations=5"]
 FIXED = [*PYTEST, "--randomly-seed=1"]
 """Always the same order within a module, so that a failure can be repeated. `make soak` draws."""
 BUILD = [sys.executable, "packaging/compiler/build.py"]
+ENVIRONMENTS = [sys.executable, "-m", "tests.installation.environments"]
 TOTALS = re.compile(r"\d+ (passed|failed|skipped|errors?)\b.* in [\d.]+s")
 """pytest's last line. Clients that tests have left may still log after it."""
 
@@ -64,10 +65,12 @@ LEVELS: dict[str, Steps] = {
             *(*FIXED, "-p", "tests.installation.compiled_first"),
             "tests/partitions/sim/test_garbage.py",
         ],
+        "lowest": [*ENVIRONMENTS, "lowest"],
         **sharing("sim", 2, [*FIXED, "-m", "guard and not live"]),
         **sharing("live", 4, [*FIXED, "-m", "live and guard"]),
     },
     "soak": {
+        "beside": [*ENVIRONMENTS, "quixstreams", "faststream"],
         **sharing("sim", 3, [*PYTEST, "-m", "soak and not guard and not live"]),
         **sharing("live", 4, [*PYTEST, "-m", "live and soak and not guard"]),
     },

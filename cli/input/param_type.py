@@ -9,7 +9,7 @@ import click
 __all__ = ["ParamType"]
 
 if TYPE_CHECKING:
-    from click import ParamType  # noqa: TID251
+    ParamType = click.ParamType  # noqa: TID251
 else:
 
     class ParamType(click.ParamType):  # noqa: TID251

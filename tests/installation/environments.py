@@ -1,0 +1,135 @@
+"""Installs quorate into new environments outside of the checkout, and uses it there.
+
+    python -m tests.installation.environments lowest quixstreams faststream
+
+`lowest` has every library at its lower bound. The others have the newest release of a framework
+for Kafka, and get quorate from a wheel and from a git URL. All of them need pip's index.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import subprocess
+import sys
+import tarfile
+import tempfile
+import tomllib
+import urllib.request
+import venv
+from pathlib import Path
+
+from hatchling.builders.sdist import SdistBuilder
+
+from tests.archives import extract
+from tests.installation.test_wheel import PATIENCE_S, build, run
+from tests.live.cluster import ROOT
+
+EXTRAS = ("console", "etcd", "registry")
+FRAMEWORKS = {"quixstreams": "quixstreams", "faststream": "faststream[cli,confluent,kafka]"}
+PROJECT = {
+    "pytest.ini": "[pytest]\nkafka_apply = topics.toml\n",
+    "order.proto": 'syntax = "proto3"; message Order { string item = 1; }',
+    "order.json": '{"item": "tea"}\n',
+    "topics.toml": """
+[topics.orders]
+replication_factor = 3
+[queues.jobs]
+[schemas.orders-value]
+file = "order.proto"
+""",
+    "test_orders.py": """
+import pytest
+from confluent_kafka import Producer
+
+def test_order(kafka):
+    assert {"orders", "jobs"} <= kafka.topics()
+    producer, errors = Producer({"bootstrap.servers": kafka.bootstrap}), []
+    producer.produce("orders", "tea", on_delivery=lambda error, _: errors.append(error))
+    assert (producer.flush(60), errors) == (0, [None])
+
+@pytest.mark.bad_day(brokers=1)
+def test_order_on_a_bad_day(kafka):
+    kafka.fail_next("Produce", "NOT_ENOUGH_REPLICAS")
+    test_order(kafka)
+""",
+}
+
+
+def lowest_versions():
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    lists = [project["dependencies"], *(project["optional-dependencies"][x] for x in EXTRAS)]
+    return sorted({re.sub(",.*", "", each).replace(">=", "==") for some in lists for each in some})
+
+
+def git_url(folder):
+    (sdist,) = SdistBuilder(str(ROOT)).build(directory=str(folder))
+    with tarfile.open(sdist) as archive:
+        extract(archive, folder)
+    repository = Path(sdist.removesuffix(".tar.gz"))
+    (repository / "PKG-INFO").unlink()
+    for words in (["init"], ["add", "."], ["commit", "-m", "test"]):
+        run("git", "-c", "user.name=t", "-c", "user.email=t@t", *words, cwd=repository)
+    return f"git+file://{repository}"
+
+
+def use(programs, project):
+    """Every command loads, three brokers serve clients and the console, and the fixture works."""
+    run(programs / "python", "-m", "cli.reference")
+    dev = [programs / "quorate", "dev", "-p0", "--apply=topics.toml", "--stop-with-stdin", "-ojson"]
+    with subprocess.Popen(dev, cwd=project, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as nodes:
+        ready = json.loads(nodes.stdout.readline())
+        variables = {
+            "QUORATE_BOOTSTRAP": ready["bootstrap"],
+            "QUORATE_SCHEMA_REGISTRY": ready["schema_registry"],
+            "QUORATE_PROFILE": "none",
+        }
+
+        def quorate(line):
+            return run(programs / "quorate", *line.split(), cwd=project, **variables)
+
+        quorate("produce orders -f order.json --value-schema latest --timeout 60")
+        read = quorate("consume orders --group billing --count 1 --decode --timeout 60")
+        assert json.loads(read) == {"item": "tea"}
+        quorate("queue send jobs hello --timeout 60")
+        assert "hello" in quorate("queue work jobs -e --timeout 60 -- cat")
+        with urllib.request.urlopen(f"{ready['console']}/topics", timeout=PATIENCE_S) as page:
+            assert b"orders" in page.read()
+    assert nodes.returncode == 0
+    assert "2 passed" in run(programs / "python", "-m", "pytest", cwd=project)
+
+
+def check(name, folder, sources):
+    programs, project = folder / "environment/bin", folder / "project"
+    venv.create(programs.parent, symlinks=True)
+    project.mkdir()
+    for file, text in PROJECT.items():
+        (project / file).write_text(text)
+
+    def pip(*words):
+        command = [sys.executable, "-m", "pip", "--python", programs / "python", *words]
+        return run(*command, QUORATE_COMPILED="0").splitlines()
+
+    present = lowest_versions() if name == "lowest" else [FRAMEWORKS[name]]
+    pip("install", "--no-compile", "pytest", *present)
+    before = set(pip("freeze"))
+    for source in sources:
+        pip("install", "--no-compile", f"quorate[{','.join(EXTRAS)}] @ {source}")
+        replaced = before - set(pip("freeze"))
+        assert not replaced, f"the installation has replaced {replaced}"
+        use(programs, project)
+        pip("uninstall", "--yes", "quorate")
+        shown = sorted(x for x in before if x.startswith((name, "confluent-kafka", "click")))
+        print(f"ok: {name} ({', '.join(shown)}), from {source}")
+
+
+def main(names):
+    for name in names:
+        with tempfile.TemporaryDirectory() as scratch:
+            folder = Path(scratch)
+            wheel = Path(build(folder, "standard")).as_uri()
+            check(name, folder, [wheel] if name == "lowest" else [wheel, git_url(folder)])
+
+
+if __name__ == "__main__":
+    main(sys.argv[1:] or ["lowest", *FRAMEWORKS])
