@@ -110,8 +110,9 @@ def test_broken_references_are_found(tmp_path):
     ]
 
 
-def test_the_readme_links_to_every_page():
-    linked = {file for _, file, _ in links(ROOT / "README.md")}
+def test_the_index_links_to_every_page():
+    index = ROOT / "docs/README.md"
+    linked = {index, *(file for _, file, _ in links(index))}
     assert sorted(set((ROOT / "docs").rglob("*.md")) - linked) == []
 
 

@@ -32,9 +32,7 @@ def test_install(tmp_path):
         machine.run("~/store-env/bin/python -c 'import metadata.blocking'")
 
 
-@pytest.mark.guard
-@pytest.mark.skipif(shutil.which("kcat") is None, reason="kcat is not installed")
-def test_getting_started(site):
+def in_checkout(site):
     machine, source = site.machine(DESK), checkout(site.directory / "checkout")
     (source / ".venv").mkdir()
     (source / ".venv/bin").symlink_to(Path(sys.executable).parent)
@@ -42,6 +40,23 @@ def test_getting_started(site):
     (source / ".venv/lib").symlink_to(Path(sys.prefix) / "lib")
     (source / ".venv/.installed").touch()
     machine.run(f"cd {source}")
+    return machine
+
+
+def test_readme(site):
+    machine = in_checkout(site)
+    with reading("../README.md", machine) as page:
+        page.take("make quorum")
+        cluster = machine.start("make quorum")
+        wait_for(lambda: "Bootstrap address" in cluster.output, SOON_S, "the brokers")
+        assert "1000" in page.follow("quorate consume").split()
+        cluster.interrupt()
+
+
+@pytest.mark.guard
+@pytest.mark.skipif(shutil.which("kcat") is None, reason="kcat is not installed")
+def test_getting_started(site):
+    machine = in_checkout(site)
     with reading("start/getting-started.md", machine) as page:
         page.own = {"/tmp/quorate-dev-6m1k0gxt": "[...]", "23419": "[...]"}
         (cluster,) = page.start("make quorum")
