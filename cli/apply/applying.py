@@ -10,7 +10,7 @@ from cli.apply.schemas import SchemaComparison
 from cli.apply.topics import TopicComparison
 from cli.errors import Failed, TimedOut
 from cli.kafka.cluster_description import metadata
-from cli.kafka.connecting import complete, connected
+from cli.kafka.connecting import complete, connected, greet
 from cli.schemas.client import RegistryClient
 from cli.schemas.connecting import registry_of
 from cli.target import Target
@@ -34,6 +34,7 @@ def apply_declarations(
     and the new partitions have leaders. Raises Failed; a repetition takes the remaining steps."""
     registry = RegistryClient(registry_of(target)) if declared.schemas else None
     with connected(target) as client:
+        complete(greet(client))
 
         def compare() -> list[Step]:
             found = list(TopicComparison(client, declared).steps())

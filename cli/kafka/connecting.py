@@ -69,7 +69,7 @@ def run(
 ) -> T:
     """The result of an operation with a new client. Raises Failed."""
     with connected(target) as client:
-        complete(_greet(client))
+        complete(greet(client))
         return complete(operation(client, *args, **kwargs))
 
 
@@ -110,7 +110,7 @@ def security(target: Target) -> Security:
     return parse(dict(target.client_settings), target.timeout_s)
 
 
-async def _greet(client: Client) -> None:
+async def greet(client: Client) -> None:
     """Find a broker that serves, so that a wrong address or login is told before anything is
     changed. One that hangs, or whose machine is off, must not take the whole time limit."""
     addresses = client.routes.in_turn()

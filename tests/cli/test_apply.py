@@ -33,7 +33,7 @@ def broker(quiet, monkeypatch):
 
 
 @pytest.fixture
-def apply(broker, quorate, tmp_path):
+def apply(quorate, broker, tmp_path):
     def run(text, *options):
         (tmp_path / "topics.toml").write_text(text)
         return quorate("apply", str(tmp_path / "topics.toml"), "-o", "json", *options)

@@ -81,9 +81,9 @@ def test_a_container_is_ready_only_when_the_file_is_applied(file, tmp_path):
     }
 
     def reasons():
-        return json.loads(command(kafka, "container", "ready", "-ojson", **variables).out)[
-            "reasons"
-        ]
+        options = {"env": os.environ | variables, "stdout": subprocess.PIPE}
+        with started("container", "ready", "-ojson", **options) as check:
+            return json.load(check.stdout)["reasons"]
 
     with started("container", "start", env=os.environ | variables):
         wait_for(lambda: "rooms.later: no such topic" in str(reasons()), 120, "the reason")
