@@ -34,9 +34,10 @@ ONE_BROKER = (
     "--stop-with-stdin",
     "--output=json",
 )
+OF_CLIENTS = ("--timeout=60", "--profile=none", f"--client-config={os.devnull}")
 REGISTRY = (
     *("registry", "serve", "--listen=127.0.0.1:0", "--stop-with-stdin", "--output=json"),
-    *("--timeout=60", "--profile=none", f"--client-config={os.devnull}"),
+    *OF_CLIENTS,
 )
 
 
@@ -81,6 +82,20 @@ class Kafka:
             yield
         finally:
             self._registries.pop().stop()
+
+    def apply(self, file: str | os.PathLike[str]) -> None:
+        """Create what a file of `quorate apply` declares, with at most as many replicas as there
+        are brokers. Raises RuntimeError, which names the mistakes."""
+        options = [
+            f"--bootstrap={self.bootstrap}",
+            f"--max-replicas={self.bootstrap.count(',') + 1}",
+        ]
+        if _has_schemas(Path(file)):
+            options.append(f"--schema-registry={self.schema_registry}")
+        command = _command("apply", os.path.abspath(file), *options, *OF_CLIENTS)
+        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)
+        if done.returncode:
+            raise RuntimeError(done.stderr.decode(errors="replace").strip())
 
     def topics(self) -> set[str]:
         """The names of all topics except internal ones."""
@@ -277,14 +292,29 @@ class Process:
         return result
 
 
+def _has_schemas(file: Path) -> bool:
+    """The command reports a file that cannot be read."""
+    import tomllib
+
+    with suppress(OSError, ValueError, RecursionError):
+        data = file.read_bytes()
+        text = data.decode(json.detect_encoding(data)).replace("\r", "\n")
+        return bool(tomllib.loads(text).get("schemas"))
+    return False
+
+
+def _command(*arguments: str) -> list[str]:
+    launcher = run_path(str(Path(__file__).parent.parent / "raftlog/launcher/run.py"))
+    return list(launcher["quorate"](*arguments))
+
+
 @contextmanager
 def _quorate(*command: str) -> Iterator[Process]:
     """Start a subprocess, which ends with the block or with this process."""
-    launcher = run_path(str(Path(__file__).parent.parent / "raftlog/launcher/run.py"))
     with (
         tempfile.TemporaryFile() as complaints,
         subprocess.Popen(
-            launcher["command"]("cli.main", *command),
+            _command(*command),
             stdin=subprocess.PIPE,  # the process stops when this is closed
             stdout=subprocess.PIPE,
             stderr=complaints,
