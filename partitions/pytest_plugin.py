@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Generator, Iterator
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, nullcontext, suppress
 from importlib import import_module
 from pathlib import Path
 from types import ModuleType
@@ -59,6 +59,7 @@ def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginMa
     if pluginmanager.has_plugin(Faults.NAME):
         return
     pluginmanager.register(Faults(), Faults.NAME)
+    parser.addini("kafka_apply", "A file of `quorate apply` for the Kafka brokers, below rootdir.")
     parser.getgroup("kafka").addoption(
         "--nemesis-seed",
         type=int,
@@ -78,11 +79,20 @@ def _testbroker() -> ModuleType:
 def kafka_broker() -> Iterator[Kafka]:
     """A Kafka broker for the whole session, which keeps its topics; `kafka_broker.bootstrap` is its
     address. If a test that is marked for faults uses it, it is the cluster that they hit."""
-    if _configs and (faults := _faults(_configs[-1])).shared_size:
-        yield faults.cluster(faults.shared_size)
-        return
-    with _testbroker().kafka_broker() as broker:
+    faults = _faults(_configs[-1]) if _configs else Faults()
+    size = faults.shared_size
+    with nullcontext(faults.cluster(size)) if size else _testbroker().kafka_broker() as broker:
+        if faults.is_shared:  # Otherwise `kafka` makes the topics anew for each test.
+            _apply(_configs[-1], broker)
         yield broker
+
+
+def _apply(config: pytest.Config, broker: Kafka) -> None:
+    if file := config.getini("kafka_apply"):
+        try:
+            broker.apply(config.rootpath / file)
+        except RuntimeError as error:
+            raise pytest.fail.Exception(str(error), pytrace=False) from None
 
 
 @pytest.fixture
@@ -110,6 +120,7 @@ def kafka(request: pytest.FixtureRequest) -> Iterator[Kafka]:
     broker: Kafka = request.getfixturevalue("_kafka_faults" if is_marked else "kafka_broker")
     before = broker.topics()
     with broker.own_schema_registry():
+        _apply(request.config, broker)
         yield broker
     if is_marked or _faults(request.config).shared_size:
         broker.heal()
@@ -152,6 +163,8 @@ class Faults:
     NAME = "quorate-faults"
 
     def __init__(self) -> None:
+        self.is_shared = False
+        """A test uses `kafka_broker` itself."""
         self.shared_size = 0
         """The number of brokers of `kafka_broker`, if marked tests use it."""
         self.brokers: dict[pytest.Item, Kafka] = {}
@@ -175,6 +188,7 @@ class Faults:
 
     def pytest_collection_finish(self, session: pytest.Session) -> None:
         """Decide what `kafka_broker` is, before the first test can start it."""
+        self.is_shared = any(map(_shares, session.items))
         sharing: list[Any] = [item for item in session.items if _shares(item) and _is_marked(item)]
         sizes = []
         for item in sharing:

@@ -12,7 +12,7 @@ import os
 import subprocess
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import cached_property, partial
 from pathlib import Path
 from runpy import run_path
@@ -92,7 +92,9 @@ class Kafka:
         ]
         if _has_schemas(Path(file)):
             options.append(f"--schema-registry={self.schema_registry}")
-        command = _command("apply", os.path.abspath(file), *options, *OF_CLIENTS)
+        command = _command(
+            "apply", os.path.abspath(file), *options, *OF_CLIENTS, f"-Xclient.id={OWN_CLIENT}"
+        )
         done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)
         if done.returncode:
             raise RuntimeError(done.stderr.decode(errors="replace").strip())
@@ -212,7 +214,7 @@ class Kafka:
         consumer.subscribe(topics, on_assign=lambda _, partitions: joined.append(partitions))
         deadline = monotonic() + ADMIN_S
         is_done = False
-        with consumer:
+        with closing(consumer):
             while not is_done and monotonic() < deadline:
                 consumer.poll(0.1)
                 # With KIP-848, `on_assign` is not called for a member that gets no partition.
