@@ -125,19 +125,22 @@ class DiskGuard:
         """Account for a leader's append or chunk; False if it must be dropped. `is_new`: it is for
         a replica that is being copied to this broker."""
         half = self._free_bytes_min // 2
-        if not (self.low or is_new) and self._allows(size, half):
+        if not (self.low or is_new) and self._allows(size, half + size):
             return True
         is_whole = type(message) is SnapshotChunk and message.done and not message.cursor
         if not has_data(message):
             return size <= _TRIM_BYTES_MAX or self._allows(size, half // 2)
         if is_new:
             # The last one passes the minimum, so that the broker reports why the copy stands.
-            return not self.low and self._allows(size, max(half, self._free_bytes_min - size))
+            return not self.low and self._allows(
+                size, max(half + size, self._free_bytes_min - size)
+            )
         return self._allows(size, half // 2) if is_whole else self.takes_replicated(size)
 
     def takes_replicated(self, size: int) -> bool:
-        """Account for a follower's entries, or the files of a replica; False if they must wait."""
-        if not self.full and self._allows(size, self._free_bytes_min // 2):
+        """Account for a follower's entries, or the files of a replica; False if they must wait.
+        There has to be room for the copy in the write-ahead log too."""
+        if not self.full and self._allows(size, self._free_bytes_min // 2 + size):
             return True
         if self.low and not self._pending_bytes:
             self._set_full(True)

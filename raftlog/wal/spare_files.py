@@ -143,6 +143,9 @@ class Spares:
         file.sync()
 
     def _fill(self, file: File, start: int) -> None:
+        """A spare leaves room for one part: a start needs that for its copy of the last one."""
+        if start < self._part_bytes and self._fs.free_bytes() < 2 * self._part_bytes - start:
+            raise OSError(errno.ENOSPC, "the rest of the disk is needed for a start")
         for at in range(start, self._part_bytes, len(ZEROS)):
             file.pwrite([memoryview(ZEROS)[: self._part_bytes - at]], at)
 

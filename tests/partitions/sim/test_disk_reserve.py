@@ -57,6 +57,25 @@ def test_a_follower_stops_in_time_and_deleted_records_get_it_out(references):
     assert cluster.replicas(TOPIC, 0)[small.node].log.end == 61
 
 
+@pytest.mark.parametrize("references", ["0", "1"])
+@pytest.mark.parametrize("free", [5_350_000, 6_050_000])
+def test_the_least_reserve_suffices_for_a_start_although_the_log_has_grown(free, references):
+    settings = {"log.dirs.free.bytes.min": "0", "wal.reference.min.bytes": references}
+    cluster, client = with_partition(3, [1, 2, 3], settings)
+    write(cluster, client, 1)
+    small = next(each for each in cluster.running() if each is not cluster.leader(TOPIC, 0))
+    wait(cluster, 1)
+    small.slow(lambda random, background: 30_000 if background else 300)
+    leave(small, free)
+    wait(cluster, 1)
+    write(cluster, client, 28)
+    for _ in range(2):
+        wait(cluster, 3)
+        small.kill()
+        small.start()
+    assert within(cluster, 5, lambda: small.running and small.broker.registered)
+
+
 def test_new_replicas_wait_at_half_of_the_minimum_also_after_a_start():
     cluster, client = with_partition(1, [1], SETTINGS)
     broker = cluster.brokers[1]
