@@ -17,6 +17,7 @@ from partitions.storage.syncing import PinnedSegment
 from raftlog.engine.callbacks import GuardedReactor
 from raftlog.engine.network.frames import has_data
 from raftlog.engine.offline import OfflineGroups
+from raftlog.engine.pacing.wal_room import WalRoom
 from raftlog.wal import scan
 from raftlog.wal.wal import Wal
 
@@ -79,6 +80,18 @@ def let_engines_stand(patch: Patch) -> None:
     patch.setattr(GuardedReactor, "guard", swallow)
     patch.setattr(manager, "lacks_room", lambda error: False)
     patch.setattr(Watchdog, "start", lambda self: None)
+
+
+@mutant()
+def let_the_wal_grow(patch: Patch) -> None:
+    """The write-ahead log holds nobody back, and releases its files only when no part waits."""
+    prepare = Wal.prepare_spare_job
+
+    def when_idle(self: Wal, **options: Any) -> Callable[[], None] | None:
+        return None if self.surplus_parts() else prepare(self, **options)
+
+    patch.setattr(Wal, "prepare_spare_job", when_idle)
+    patch.setattr(WalRoom, "update", lambda self, *amounts: None)
 
 
 @mutant()

@@ -84,6 +84,16 @@ CONSENSUS: tuple[ConfigDef, ...] = (
         kafka=False,
     ),
     ConfigDef(
+        "wal.max.bytes",
+        ConfigType.LONG,
+        str(1024 * _MIB),
+        Scope.BROKER,
+        Whole(0, INT64),
+        "Bound of the write-ahead log's files, never less than four times `wal.part.bytes`. "
+        "Producers and other leaders are slowed before it.",
+        kafka=False,
+    ),
+    ConfigDef(
         "wal.reference.min.bytes",
         ConfigType.LONG,
         str(128 * 1024),

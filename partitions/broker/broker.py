@@ -120,6 +120,8 @@ class Host:
     """The most memory for unsent responses, and as much again for waiting Fetches."""
     run_syncs: RunAll = in_order
     """Syncs the write-ahead log and the segments that it refers to, in parallel if it can."""
+    run_checkpoints: RunAll = in_order
+    """The same for the logs that get a checkpoint, with other threads."""
 
 
 class Broker:
@@ -149,6 +151,7 @@ class Broker:
             self._engine_failed,
             inline_sync_below_us=INLINE_BELOW_US,
         )
+        engine.checkpoints.run_all = host.run_checkpoints
         protect_state(engine.boundary)
         self.identities = host.transport.identities
         self.identities.attach(engine, fs, cure=OLD_COPY_CURE.format(node=me.node), end=fail)
@@ -378,7 +381,9 @@ class Broker:
         node, now_s = self.me.node, self.engine.reactor.wall_ms() / 1000
         return [
             *of_refusals(self.identities.refusals()),
-            *of_disk(node, hangs=self.slow_disk.hangs),
+            *of_disk(
+                node, hangs=self.slow_disk.hangs, is_behind=self.engine.write_back.is_held_back
+            ),
             *of_certificates(node, self.certificates(), now_s),
             *of_addresses(node, self.peers.outdated()),
             *of_rooms(self.rooms.problems()),

@@ -130,6 +130,7 @@ def open_wal(
     wal, recovered = Wal.open(
         fs, WAL_DIRECTORY, part_bytes=part_bytes, random=random, run_all=run_syncs, check=check
     )
+    wal.max_bytes = settings.integer("wal.max.bytes")
     allocate = wal.prepare_spare_job()
     if allocate is not None:
         allocate()

@@ -24,7 +24,7 @@ _BEHIND = Metric(
     "quorate_disk_behind_seconds_total",
     Kind.COUNTER,
     (),
-    "Time in which Produce requests were not read, because the disk was behind.",
+    "Time in which producers or other leaders were held back, by that limit or by `wal.max.bytes`.",
 )
 DISK_WRITES = Section("Writes to the disk", (_UNSYNCED, _LIMIT, _BEHIND))
 

@@ -564,10 +564,9 @@ CONSENSUS = Section(
             "Bytes of batches that were written only to their segments.",
         ),
         Metric("quorate_wal_unsynced_bytes", _G, (), "Bytes written that are not durable yet."),
-        Metric(
-            "quorate_wal_parts", _G, (), "Files of the write-ahead log that may still be needed."
-        ),
-        Metric("quorate_wal_parts_bytes", _G, (), "Bytes used in these files."),
+        Metric("quorate_wal_parts", _G, (), "Files of the write-ahead log, without spares."),
+        Metric("quorate_wal_parts_bytes", _G, (), "Size of these files and the spares."),
+        Metric("quorate_wal_limit_bytes", _G, (), "The bound of that size: see `wal.max.bytes`."),
         Metric("quorate_wal_spares", _G, (), "Preallocated spare files."),
         Metric("quorate_wal_rolls_total", _C, (), "Files started."),
         Metric(
@@ -609,7 +608,8 @@ CLUSTER = Section(
             _G,
             ("cause",),
             "The warnings of `quorate cluster status` that this broker finds: certificate_expires, "
-            "former_address, old_copy, duplicate_node_id, disk_hangs and waiting_room_stuck. "
+            "former_address, old_copy, duplicate_node_id, disk_hangs, disk_behind and "
+            "waiting_room_stuck. "
             "majority_in_one_rack counts partitions and the metadata quorum, on the controller.",
         ),
         Metric("quorate_ready", _G, (), "1 while /readyz returns 200."),

@@ -24,6 +24,7 @@ class Cause(Enum):
     OLD_COPY = "old_copy"
     TWIN = "duplicate_node_id"
     DISK = "disk_hangs"
+    DISK_BEHIND = "disk_behind"
     ROOM = "waiting_room_stuck"
 
 
@@ -60,11 +61,17 @@ def of_addresses(node: int, former: Mapping[int, str]) -> Iterator[HealthWarning
         )
 
 
-def of_disk(node: int, *, hangs: bool) -> Iterator[HealthWarning]:
-    """For a disk whose syncs do not return."""
+def of_disk(node: int, *, hangs: bool, is_behind: bool) -> Iterator[HealthWarning]:
+    """For a disk whose syncs do not return, or do not keep up."""
     if hangs:
         text = f"broker {node}: its disk hangs, so it stores nothing; check the volume of log.dirs"
         yield HealthWarning(Cause.DISK, text)
+    elif is_behind:
+        yield HealthWarning(
+            Cause.DISK_BEHIND,
+            f"broker {node}: its disk does not keep up, so writers are held back; move partitions "
+            "away, or use a faster volume",
+        )
 
 
 def of_rooms(problems: Iterable[tuple[str, str]]) -> Iterator[HealthWarning]:

@@ -114,6 +114,9 @@ class DiskGuard:
         refused."""
         if self._backlog.is_stuck and self._backlog.is_behind:
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, f"the disk of {self._directory} hangs")
+        if self._backlog.is_full:
+            text = f"the write-ahead log in {self._directory} has reached wal.max.bytes"
+            raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, text)
         if self.low or not self._allows(size, self._free_bytes_min):
             raise KafkaError(
                 ErrorCode.KAFKA_STORAGE_ERROR,

@@ -169,6 +169,7 @@ class SlowDisk:
     def _waiting_us(self, now_us: int) -> int:
         """The segments may be on another disk than the write-ahead log."""
         write_back = self._engine.write_back
-        if not write_back.backlog.is_behind or write_back.synced_bytes != self._synced_bytes:
+        is_behind = write_back.backlog.is_behind or write_back.refuses
+        if not is_behind or write_back.synced_bytes != self._synced_bytes:
             self._synced_bytes, self._progress_us = write_back.synced_bytes, now_us
         return max(self._engine.sync_waiting_us, now_us - self._progress_us - SEGMENTS_GRACE_US)

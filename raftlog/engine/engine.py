@@ -9,6 +9,7 @@ from typing import ClassVar
 from raftlog.codec import decode
 from raftlog.core import Node, Timing
 from raftlog.engine.callbacks import GuardedReactor
+from raftlog.engine.checkpoints import Checkpoints
 from raftlog.engine.group import Application, Group, Outcome
 from raftlog.engine.network import frames
 from raftlog.engine.network.links import Links
@@ -98,17 +99,23 @@ class Engine:
             failed=self._broken,
             inline_below_us=inline_sync_below_us,
         )
-        self.write_back = WriteBack(
-            reactor=reactor, after_durable=self.after_durable, checkpoint=self._checkpoint
-        )
         self._recycler = WalRecycler(
             wal=wal,
             reactor=reactor,
             groups=self.groups,
             after_durable=self.after_durable,
-            failed=self._broken,
-            take_offline=self.take_offline,
-            counted=self.write_back.counted,
+            checkpoint=self._checkpoint,
+            node=me.node,
+        )
+        self.write_back = WriteBack(
+            reactor=reactor,
+            after_durable=self.after_durable,
+            checkpoint=self._checkpoint,
+            wal=wal,
+            horizon_us=self._recycler.horizon_us,
+        )
+        self.checkpoints = Checkpoints(
+            wal=wal, reactor=reactor, runs=self.runs, counted=self.write_back.counted
         )
         self._reads = LogReads(reactor=reactor, retry_us=timing.heartbeat_us)
         self._late = LateCuts(reads=self._reads, write=self._write_log, stored=self._stored)
@@ -215,10 +222,10 @@ class Engine:
 
     def checkpoint(self, group: Group) -> None:
         """Sync a group's own files soon, without waiting for the WAL to recycle a part."""
-        self.after_durable(lambda: self._checkpoint(group))
+        self.after_durable(partial(self.checkpoints.request, group))
 
-    def _checkpoint(self, group: Group) -> None:
-        self._recycler.checkpoint(group)
+    def _checkpoint(self, groups: list[Group], done: Callable[[], None]) -> None:
+        self.checkpoints.step(groups, done)
 
     # --- events
 
@@ -546,6 +553,7 @@ class Engine:
     def stop(self) -> None:
         """Stop deciding and sending. Promises already made stay valid, because they are durable."""
         self._failed = True
+        self._recycler.stop()
         self.links.stop()
 
     def close(self, *, clean: bool = True) -> None:
@@ -553,7 +561,7 @@ class Engine:
         everything durable and mark the log as cleanly shut down."""
         self.stop()
         if clean and self._failure is None:
-            self._recycler.cover_references()
+            self.checkpoints.cover_references(self.groups.values())
         self.wal.close(clean=clean)
         for group in self.groups.values():
             group.log.close()

@@ -3,7 +3,7 @@
 Two things replace entries in a group's files, and both wait for the disk: a truncation that the
 write-ahead log must have first (`pacing.late_cuts`), and a leader's snapshot (`snapshot_transfer`).
 In every state but RUNNING, the commit index may not refer to the files. So nothing is applied or
-trimmed, the files get no checkpoint, and the write-ahead log gets no reference to them.
+trimmed, and the write-ahead log gets no reference to them. Only READING allows a checkpoint.
 
 TRANSITIONS has all changes of the state, and `diagram` draws the picture in
 docs/internals/storage.md from it. Every other pair of state and event is in IMPOSSIBLE, with the

@@ -1,42 +1,62 @@
-"""Recycles parts of the write-ahead log: sync the logs, carry records forward, reuse the file.
+"""Recycles parts of the write-ahead log: sync the logs, carry records forward, reuse the files.
 
-One part at a time, the oldest first, on the background lane, so that the segments' syncs never
-delay the WAL's.
+A sweep does that for all parts that are complete when it begins, with one checkpoint for each log.
+So the further the disk is behind, the more a sync frees.
 
-After a start, the part of the last process has entries of nearly every group. Thousands of syncs
-would compete with the elections for the disk and the interpreter, so they wait for a while.
+While the log is short, a sweep is put off: a little, so that the replicas of a group do not sync at
+the same moment, and longer if it has many logs. After a start, their syncs would also compete with
+the elections for the disk and the interpreter.
 """
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable
+from dataclasses import dataclass
 from functools import partial
-from typing import NamedTuple
 
 from raftlog.disk.access import NO_ROOM
+from raftlog.engine import checkpoints
 from raftlog.engine.group import Group
-from raftlog.errors import CorruptLog, DiskFailed
-from raftlog.seams import Reactor
-from raftlog.storage import Checkpoint
-from raftlog.wal.wal import RetirablePart, Wal
+from raftlog.seams import Reactor, Timer
+from raftlog.thresholds import threshold
+from raftlog.wal.wal import Wal
 
-START_LOGS_MIN = 256
-"""A start does not put off the syncs of fewer logs."""
-START_US_EACH = 3_000
-"""It puts them off by this time for each, or until the write-ahead log moves to another part."""
+MANY_LOGS = threshold(256, tiny=(2,))
+WAIT_US_EACH = 3_000
+"""A sweep of many logs is put off by this time for each."""
 START_PARTS_MAX = 2
-"""Nor does it wait with more old parts: a process that always ends early would pile them up."""
-GROUPS_PER_STEP = 256
-"""The groups of a part are synced and carried forward so many at a time. Tens of thousands at once
-would block the event loop for longer than an election time-out."""
+"""A start does not wait with more old parts: a process that always ends early would pile them
+up."""
+TURNS = 5
+TURN_US = 100_000
+"""Nodes take turns by their ids. All turns end within a quarter of the time that a part lasts."""
+GROUPS_PER_STEP = threshold(256, tiny=(1, 3))
+"""Groups are carried forward so many at a time. Tens of thousands at once would block the event
+loop for longer than an election time-out."""
+STEPS_AHEAD = 2
+"""The disk works on one step while a busy event loop learns that the other has ended."""
+PARTS_PER_STEP = threshold(4, tiny=(1,))
+SPARES_MAX = 8
+SPARES_US = 10_000_000
+"""The files of a sweep stay as spares, until the log has had nothing to recycle for this time."""
+PAUSED_US = 10_000
+NO_ROOM_US = 1_000_000
+"""The times after which a sweep is repeated that a paused group, or a full disk, has stopped."""
 
 
-class _Capture(NamedTuple):
-    """The end of a log at the time when its sync job was made."""
+@dataclass(slots=True)
+class _Sweep:
+    """What remains to do for some parts."""
 
-    group: Group
-    checkpoint: Checkpoint
-    truncations: int
+    parts: deque[int]
+    dirty: list[tuple[int, int]]
+    """Groups, each with the index that its checkpoint has to reach."""
+    held: list[int]
+    began_us: int
+    steps: int
+    begun: int = 0
+    ended: int = 0
 
 
 class WalRecycler:
@@ -48,161 +68,162 @@ class WalRecycler:
         reactor: Reactor,
         groups: dict[int, Group],
         after_durable: Callable[[Callable[[], None]], None],
-        failed: Callable[[BaseException], None],
-        take_offline: Callable[[Group, str], None],
-        counted: Callable[[Group, Callable[[], None]], Callable[[], None]] = lambda _, job: job,
+        checkpoint: Callable[[list[Group], Callable[[], None]], None],
+        node: int,
     ) -> None:
-        """`counted` is `WriteBack.counted`."""
-        self._counted = counted
+        """`checkpoint` is `Checkpoints.step`. The reactor's failed callbacks end the engine."""
         self._wal = wal
         self._reactor = reactor
         self._groups = groups
         self._after_durable = after_durable
-        self._failed = failed
-        self._take_offline = take_offline
-        self._busy = False
-        self._used = 1 << 62
+        self._checkpoint = checkpoint
+        self._turn = node % TURNS
+        self._busy = self._is_stopped = False
         self._is_starting = True
+        self._active = -1
+        self._rolled_us = reactor.now_us()
+        self._part_us = self._sweep_us = 0
+        """How long the last part, and the last sweep, have lasted."""
+        self._due_us: int | None = None
+        self._timer: Timer | None = None
+        self._sweep: _Sweep | None = None
+        self._spares = 0
 
     def check(self) -> None:
         """Called in every pass: start work if the WAL was just opened or moved to another part."""
-        used = self._wal.part_used_bytes
-        if used < self._used:
+        active = self._wal.active_sequence
+        if active != self._active:
+            now_us = self._reactor.now_us()
+            self._active, self._part_us, self._rolled_us = active, now_us - self._rolled_us, now_us
             self._after_durable(self._work)
-        self._used = used
+
+    def stop(self) -> None:
+        """Begin nothing more."""
+        self._is_stopped = True
+
+    def horizon_us(self) -> int:
+        """The time for which the log's room has to last: the rest of this sweep at its speed so
+        far, and a margin that grows with its age."""
+        sweep = self._sweep
+        if sweep is None:
+            return self._sweep_us
+        age_us = self._reactor.now_us() - sweep.began_us
+        whole_us = age_us * (sweep.steps + 1) // max(1, sweep.ended)
+        return max(whole_us, 0 if sweep.ended else self._sweep_us) - age_us // 2
+
+    def _later(self, delay_us: int, then: Callable[[], None]) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        due_us = self._reactor.now_us() + delay_us
+        self._timer = self._reactor.call_at(due_us, partial(self._after_durable, then))
 
     def _work(self, *, allocate: bool = True) -> None:
-        """Retire the oldest part that is complete; if there is none, allocate missing spares."""
-        if self._busy:
+        """Sweep the parts that are complete; if there are none, allocate missing spares."""
+        if self._busy or self._is_stopped:
             return
-        stay = self._wal.parts_for_groups
-        parts = self._wal.retirable()
-        part = None if stay and self._wal.statistics().parts <= 1 + stay else next(parts, None)
+        wal, now_us = self._wal, self._reactor.now_us()
+        parts = wal.surplus_parts()
         is_starting, self._is_starting = self._is_starting, False
-        if part is not None:
-            logs = len(part.dirty)
-            may_wait = is_starting and logs >= START_LOGS_MIN
-            if may_wait and 1 + len(list(parts)) <= START_PARTS_MAX + stay:
-                due_us = self._reactor.now_us() + START_US_EACH * logs
-                self._reactor.call_at(due_us, partial(self._after_durable, self._work))
-            else:
-                self._retire(part)
+        if not parts:
+            if wal.spares > 1 and self._spares:
+                self._later(SPARES_US, self._drop_spares)
+            if allocate:
+                self._tend_files(partial(self._work, allocate=False), allocate=True)
             return
-        job = self._wal.prepare_spare_job() if allocate else None
-        if job is not None:
-            self._busy = True
-            self._reactor.offload(job, self._prepared, background=True)
-
-    def _prepared(self, error: BaseException | None) -> None:
-        self._busy = False
-        if error is not None:
-            self._failed(error)
-        else:  # after a failed allocation, try again when the log moves to another part
-            self._work(allocate=not self._wal.statistics().spare_failed)
-
-    def checkpoint(self, group: Group) -> None:
-        """Sync one group's own files and record it, so that its WAL entries are not needed."""
-        if self._groups.get(group.id) is not group:
-            return  # removed in the meantime
-        captured = self._capture(group)
-        if captured is None:
-            return
-        capture, job = captured
-
-        def synced(error: BaseException | None) -> None:
-            if isinstance(error, CorruptLog):
-                self._take_offline(group, str(error))
-            elif error is not None:
-                self._failed(error)
-            else:
-                self._stage(capture)
-
-        self._reactor.offload(job, synced, background=True)
-
-    def _capture(self, group: Group) -> tuple[_Capture, Callable[[], None]] | None:
-        if not group.pause.is_running:
-            return None  # its files are not what the write-ahead log says
-        try:
-            checkpoint, job = group.log.checkpoint(), group.log.sync_job()
-        except CorruptLog as error:
-            self._take_offline(group, str(error))
-            return None
-        group.syncs_running += 1
-        return _Capture(group, checkpoint, group.truncations), self._counted(group, job)
-
-    def _retire(self, part: RetirablePart, start: int = 0) -> None:
-        """Sync and carry forward the part's groups from `start` on, and then recycle it."""
-        self._busy = True
-        end = start + GROUPS_PER_STEP
-        found = [self._capture(self._groups[g]) for g in part.dirty[start:end] if g in self._groups]
-        pairs = [pair for pair in found if pair is not None]
-
-        damaged: list[tuple[Group, CorruptLog]] = []
-
-        def sync_all() -> None:
-            for capture, job in pairs:
-                try:
-                    job()
-                except CorruptLog as error:  # takes this group offline; the others are still synced
-                    damaged.append((capture.group, error))
-
-        def synced(error: BaseException | None) -> None:
-            if error is not None:
-                self._failed(error)
-                return
-            for group, corrupt in damaged:
-                self._take_offline(group, str(corrupt))
-            for capture, _ in pairs:
-                self._stage(capture)
-            if end < max(len(part.dirty), len(part.held)):
-                self._wal.carry_forward(part.sequence, part.held[start:end])
-                self._after_durable(partial(self._retire, part, end))
-                return
-            self._wal.carry_forward(part.sequence)
-            self._after_durable(lambda: self._recycle(part))
-
-        self._reactor.offload(sync_all, synced, background=True)
-
-    def _stage(self, capture: _Capture) -> None:
-        """Record a checkpoint unless its log was cut, or the group removed, in the meantime."""
-        group, checkpoint, truncations = capture
-        group.syncs_running -= 1
-        if group.truncations == truncations and self._groups.get(group.id) is group:
-            self._wal.stage_checkpoint(group.id, checkpoint)
-
-    def _recycle(self, part: RetirablePart) -> None:
-        """Recycle the part. If it is needed again because a log was cut, start over."""
-        keep = self._wal.keep_job(part.sequence)
-        if keep is not None:
-            self._reactor.offload(keep, lambda error: self._kept(part, error), background=True)
-            return
-        self._busy = False
-        self._wal.recycle(part.sequence)
-        self._after_durable(self._work)
-
-    def _kept(self, part: RetirablePart, error: BaseException | None) -> None:
-        """Without room for the entries of offline groups, the part stays until the log has moved
-        to another one."""
-        if error is None:
-            self._after_durable(lambda: self._recycle(part))
-        elif isinstance(error, OSError) and error.errno in NO_ROOM:
-            self._busy = False
+        if self._due_us is None:
+            is_piled_up = is_starting and len(parts) > START_PARTS_MAX
+            self._due_us = now_us + (0 if is_piled_up else self._delay_us(parts[-1]))
+        if now_us < self._due_us and not wal.is_long:
+            self._later(self._due_us - now_us, self._work)
         else:
-            self._failed(error)
+            self._begin(parts)
 
-    def cover_references(self) -> None:
-        """Before a clean shutdown: checkpoint the logs with references, so that the next start need
-        not copy their payload. Blocks. A log whose earlier sync is not known to have succeeded is
-        left out, because its next job would not repeat that."""
-        for group in self._groups.values():
-            is_settled = group.pause.is_running and not group.syncs_running
-            if not is_settled or not self._wal.has_references(group.id):
-                continue
-            try:
-                checkpoint = group.log.checkpoint()
-                group.log.sync_job()()
-            except CorruptLog:
-                continue  # the next start finds it
-            except OSError as error:
-                raise DiskFailed(f"group {group.id}: {error}") from error
-            self._wal.stage_checkpoint(group.id, checkpoint)
+    def _delay_us(self, last: int) -> int:
+        logs = len(self._wal.dirty_through(last))
+        turn_us = self._turn * min(TURN_US, self._part_us // (4 * TURNS))
+        return turn_us + (WAIT_US_EACH * logs if logs >= MANY_LOGS else 0)
+
+    def _drop_spares(self) -> None:
+        if not self._busy:
+            self._spares = 0
+            self._work()
+
+    def _tend_files(self, then: Callable[[], None], *, allocate: bool) -> None:
+        """After a failed allocation, the next is tried when the log moves to another part."""
+        job = self._wal.prepare_spare_job(keep=self._spares, allocate=allocate)
+        was_busy, self._busy = self._busy, True
+
+        def done(error: BaseException | None) -> None:
+            if error is not None:
+                raise error
+            self._busy = was_busy
+            if not self._is_stopped:
+                then()
+
+        if job is None:
+            done(None)
+        else:
+            self._reactor.offload(job, done, background=True)
+
+    def _begin(self, parts: list[int]) -> None:
+        dirty, held = self._wal.dirty_through(parts[-1]), self._wal.held_through(parts[-1])
+        syncing = -(-len(dirty) // checkpoints.LOGS_PER_STEP)
+        steps = max(1, syncing, -(-len(held) // GROUPS_PER_STEP))
+        sweep = self._sweep = _Sweep(deque(parts), dirty, held, self._reactor.now_us(), steps)
+        self._busy = True
+        self._spares = min(SPARES_MAX, max(len(parts), self._spares - 1))
+        for _ in range(min(STEPS_AHEAD, steps)):
+            self._step(sweep)
+
+    def _step(self, sweep: _Sweep) -> None:
+        groups = [
+            self._groups[group]
+            for group, index in sweep.dirty[sweep.begun :: sweep.steps]
+            if group in self._groups and not self._wal.has_checkpoint_at(group, index)
+        ]
+        sweep.begun += 1
+        self._checkpoint(groups, partial(self._stepped, sweep))
+
+    def _stepped(self, sweep: _Sweep) -> None:
+        if self._is_stopped:
+            return
+        self._wal.carry_forward(sweep.parts[-1], sweep.held[sweep.ended :: sweep.steps])
+        sweep.ended += 1
+        is_last = sweep.ended == sweep.steps
+        self._after_durable(partial(self._recycle, sweep) if is_last else lambda: None)
+        if sweep.begun < sweep.steps:
+            self._step(sweep)
+
+    def _recycle(self, sweep: _Sweep) -> None:
+        """Recycle some parts, and release their files before anything else is begun."""
+        count = 0
+        while sweep.parts and count < PARTS_PER_STEP:
+            keep = self._wal.keep_job(sweep.parts[0])
+            if keep is not None and not count:
+                self._reactor.offload(keep, partial(self._kept, sweep), background=True)
+                return
+            if keep is not None or not self._wal.recycle(sweep.parts[0]):
+                break
+            sweep.parts.popleft()
+            count += 1
+        if count:
+            then = partial(self._recycle, sweep)
+            self._after_durable(partial(self._tend_files, then, allocate=False))
+        elif sweep.parts:  # a log was cut, or its group is paused
+            self._later(PAUSED_US, partial(self._end, sweep))
+        else:
+            self._due_us = None
+            self._end(sweep)
+
+    def _kept(self, sweep: _Sweep, error: BaseException | None) -> None:
+        if error is None:
+            self._after_durable(partial(self._recycle, sweep))
+        elif isinstance(error, OSError) and error.errno in NO_ROOM:
+            self._later(NO_ROOM_US, partial(self._end, sweep))
+        else:
+            raise error
+
+    def _end(self, sweep: _Sweep) -> None:
+        self._sweep_us = self._reactor.now_us() - sweep.began_us
+        self._busy, self._sweep = False, None
+        self._work()

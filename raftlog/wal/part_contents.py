@@ -48,14 +48,25 @@ class PartContents:
 
         A group that is durably offline is left out, because `Wal.keep_job` saves its entries.
         """
+        return tuple([group for group, _ in self._uncovered(part.entries)])
+
+    def dirty_through(self, sequence: int) -> list[tuple[int, int]]:
+        """The same for a part and all older ones, with each group's last index in them."""
+        entries: dict[int, int] = {}
+        for part in self.parts:
+            if part.sequence <= sequence:
+                entries.update(part.entries)
+        return self._uncovered(entries)
+
+    def _uncovered(self, entries: dict[int, int]) -> list[tuple[int, int]]:
         groups = self.groups
-        return tuple(
-            group
-            for group, index in sorted(part.entries.items())
+        return [
+            (group, index)
+            for group, index in sorted(entries.items())
             if group in groups
             and index > groups[group].safe_trusted
             and groups[group].held[Fact.OFFLINE] == NOT_RECORDED
-        )
+        ]
 
     def held(self, part: Part, among: Sequence[int] | None = None) -> list[GroupState]:
         """Groups for which `part`, or an older one, holds the only durable record of a fact."""

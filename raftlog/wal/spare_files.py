@@ -48,6 +48,11 @@ class Spares:
         """Number of retired parts that `job` has not processed yet."""
         return len(self._retired)
 
+    @property
+    def retired_bytes(self) -> int:
+        """The size of their files."""
+        return sum(part.capacity for _, part in self._retired.copy())
+
     def adopt(self, name: str, size: int) -> None:
         """Reuse a spare of an earlier process if `size`, from its header, is the size of a part."""
         file = self._fs.open(f"{self._directory}/{name}")
@@ -73,25 +78,31 @@ class Spares:
         close_part(self._fs, self._directory, part)
         self._retired.append((release_round, part))
 
-    def job(self, durable: int) -> Callable[[], None] | None:
+    def job(
+        self, durable: int, keep: int = 0, *, allocate: bool = True
+    ) -> Callable[[], None] | None:
         """The background job that is due now, or None. Run one job at a time."""
         if self._busy:
             return None
-        released = []
-        while self._retired and self._retired[0][0] <= durable:
-            released.append(self._retired.popleft()[1])
-        lacking = self._wanted - len(self._ready)
+        keep = max(keep, self._wanted)
+        released = [part for number, part in self._retired if number <= durable]
+        surplus = [self._ready.pop() for _ in range(len(self._ready) - keep)]
+        lacking = self._wanted - len(self._ready) if allocate else 0
         if self.failed and self._fs.free_bytes() < 2 * self._part_bytes:
             lacking = 0
-        if not released and lacking <= 0:
+        if not released and not surplus and lacking <= 0:
             return None
         names = [self.new_name() for _ in range(lacking)]
         self._busy = True
 
         def work() -> None:
             try:
+                for name, file in surplus:
+                    file.close()
+                    self._fs.unlink(f"{self._directory}/{name}")
                 for part in released:
-                    self._release(part)
+                    self._release(part, keep)
+                    self._retired.popleft()
                 for name in names[: max(0, self._wanted - len(self._ready))]:
                     self._allocate(name)
             finally:
@@ -99,8 +110,8 @@ class Spares:
 
         return work
 
-    def _release(self, part: Part) -> None:
-        if len(self._ready) < self._wanted and part.capacity <= self._part_bytes:
+    def _release(self, part: Part, keep: int) -> None:
+        if len(self._ready) < keep and part.capacity <= self._part_bytes:
             part.file = self._fs.open(f"{self._directory}/{part.name}")
             try:
                 self._fill(part.file, part.file.size())

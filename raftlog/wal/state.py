@@ -71,6 +71,11 @@ class Part:
         self.kept: set[int] = set()
         """Offline groups whose entries of this part are in `kept_entries`; added to by threads."""
 
+    @property
+    def weight(self) -> int:
+        """What a complete part counts towards the log's bound."""
+        return max(self.capacity, self.end + self.referenced_bytes)
+
     def padding(self, start: int, end: int) -> list[memoryview]:
         """Zeros up to the end of the page, if a write reaches one that the file has and no round is
         in. Given only a part of it, the kernel would first read the rest from the disk."""
@@ -193,3 +198,7 @@ class WalStatistics(NamedTuple):
     """Why the last spare could not be allocated (disk full), or ""."""
     referenced_bytes: int = 0
     """Payload that was written only to the groups' files."""
+    files: int = 0
+    """Parts, those that wait for their release, and spares."""
+    file_bytes: int = 0
+    """The size of these files."""

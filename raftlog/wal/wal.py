@@ -75,6 +75,9 @@ from raftlog.wal.state import (
 __all__ = ["PART_BYTES", "Recovered", "RecoveredGroup", "RetirablePart", "Wal", "WalStatistics"]
 
 PART_BYTES: Final = 64 * 1024 * 1024
+MAX_BYTES: Final = 1024 * 1024 * 1024
+PARTS_MIN: Final = 4
+"""The bound allows a part that is recycled, two that fill meanwhile, and the reserve."""
 OFFLINE_REASON_MAX: Final = 1000
 """Length limit, in characters, of the recorded reason for going offline."""
 _ENTRY: Final = int(RecordKind.ENTRY)
@@ -118,6 +121,8 @@ class Wal:
         self._spares = spares
         self._synced_rounds = opening.synced_rounds
         self._part_bytes = part_bytes
+        self.max_bytes = MAX_BYTES
+        """See `bound_bytes`."""
         self._random = random
         self._failed: Exception | None = None
         self._sealed = True
@@ -272,6 +277,22 @@ class Wal:
         self._stage_checkpoint(state)
         return True
 
+    def stage_uncut_checkpoint(
+        self, group: int, checkpoint: Checkpoint, first: int, entries: Sequence[Entry]
+    ) -> None:
+        """Like `stage_checkpoint`, for files that still lack a truncation at `first` and the
+        `entries` after it. These are staged again, so that no older part is needed for them.
+
+        Nothing is staged unless it fits into one round: a crash must not keep only the truncation.
+        """
+        if len(self._rows) + len(entries) + 2 > RECORDS_MAX:
+            return
+        state = self._open[group]
+        self.stage_truncate(group, first)
+        state.checkpoint, state.trusted = checkpoint, min(checkpoint.position.index, first - 1)
+        self._stage_checkpoint(state)
+        self.stage_entries(group, entries)
+
     def checkpoint_of(self, group: int) -> Checkpoint | None:
         """The newest checkpoint that was staged or recovered, durable or not."""
         former_names.warn("Wal.checkpoint_of", "RecoveredGroup.checkpoint and Wal.trusted_index")
@@ -374,6 +395,10 @@ class Wal:
         """Whether a recovery would open the group's files, instead of creating them."""
         state = self._open[group]
         return state.checkpoint is not None or state.trusted > 0
+
+    def has_checkpoint_at(self, group: int, index: int) -> bool:
+        """Whether a checkpoint that covers entry `index` is staged or durable."""
+        return self._open[group].trusted >= index
 
     def has_references(self, group: int) -> bool:
         """Whether the group has references that no checkpoint covers."""
@@ -655,12 +680,61 @@ class Wal:
         groups = len(self._open)
         return 0 if groups < FEW_GROUPS else groups * GROUP_BYTES // self._part_bytes
 
+    @property
+    def bound_bytes(self) -> int:
+        """The size that the log's files stay within, if writers heed `bytes_for_entries`. The log
+        itself refuses no record."""
+        return max(self.max_bytes, (self.parts_for_groups + PARTS_MIN) * self._part_bytes)
+
+    def _ceiling(self) -> int:
+        """The rest of the bound is the reserve: for votes, metadata, trims, checkpoints, and writes
+        that are under way."""
+        parts = self.bound_bytes // self._part_bytes
+        return (parts - max(1, (parts - self.parts_for_groups) // 8)) * self._part_bytes
+
+    @property
+    def bytes_for_entries(self) -> int:
+        """The room before the reserve; negative within it."""
+        used = self._spares.retired_bytes + min(self.part_used_bytes, self._part_bytes)
+        for part in self._complete_parts():
+            used += part.weight
+        return self._ceiling() - used - self._payload_bytes
+
+    @property
+    def is_long(self) -> bool:
+        """Is a third of the room used, apart from the parts that always stay?"""
+        room = self._ceiling() - self.parts_for_groups * self._part_bytes
+        return 3 * self.bytes_for_entries < 2 * room
+
+    @property
+    def is_full(self) -> bool:
+        """Is half of the reserve used?"""
+        return 2 * self.bytes_for_entries < self._ceiling() - self.bound_bytes
+
+    def _complete_parts(self) -> list[Part]:
+        return self._contents.parts[: None if self._sealed else -1]
+
+    def surplus_parts(self) -> list[int]:
+        """The sequences of the `retirable` parts, without the newest `parts_for_groups`."""
+        parts, stay = self._complete_parts(), self.parts_for_groups * self._part_bytes
+        while parts and (stay := stay - max(self._part_bytes, parts[-1].weight)) >= 0:
+            parts.pop()
+        return [part.sequence for part in parts if part.last_round <= self._durable]
+
+    def dirty_through(self, sequence: int) -> list[tuple[int, int]]:
+        """The `dirty` groups of a part and all older ones, each with its last index in them."""
+        return self._contents.dirty_through(sequence)
+
+    def held_through(self, sequence: int) -> list[int]:
+        """The groups that `carry_forward` would stage."""
+        return [state.group for state in self._contents.held(self._contents.part(sequence))]
+
     def retirable(self) -> Iterator[RetirablePart]:
         """Parts that are complete and durable, oldest first. Each costs time per group."""
         contents = self._contents
-        for part in list(contents.parts if self._sealed else contents.parts[:-1]):
+        for part in self._complete_parts():
             if part.last_round <= self._durable:
-                held = tuple([state.group for state in contents.held(part)])
+                held = tuple(self.held_through(part.sequence))
                 yield RetirablePart(part.sequence, part.end, contents.dirty(part), held)
 
     def keep_job(self, sequence: int) -> Callable[[], None] | None:
@@ -696,14 +770,19 @@ class Wal:
         self._owed = True
         return True
 
-    def prepare_spare_job(self) -> Callable[[], None] | None:
+    def prepare_spare_job(
+        self, *, keep: int = 0, allocate: bool = True
+    ) -> Callable[[], None] | None:
         """A blocking job for the background lane, or None if there is nothing to do.
 
         Releases recycled parts and allocates spares (zeros written and synced). A full disk
-        is not an error: see `statistics().spare_failed` and `room_bytes`.
+        is not an error: see `statistics().spare_failed` and `room_bytes`. Up to `keep` files stay
+        as spares although fewer are wanted.
         """
         self._check()
-        work = self._spares.job(self._durable)
+        live = sum([max(part.capacity, self._part_bytes) for part in self._contents.parts])
+        fitting = (self._ceiling() - live) // self._part_bytes
+        work = self._spares.job(self._durable, min(keep, fitting), allocate=allocate)
         if work is None:
             return None
 
@@ -760,6 +839,10 @@ class Wal:
             room_bytes=self.room_bytes(),
             spare_failed=self._spares.failed,
             referenced_bytes=self.references.written_bytes,
+            files=len(self._contents.parts) + self._spares.retired + len(self._spares),
+            file_bytes=sum([part.capacity for part in self._contents.parts])
+            + self._spares.retired_bytes
+            + len(self._spares) * self._part_bytes,
         )
 
     def close(self, *, clean: bool = True) -> None:

@@ -243,6 +243,7 @@ class _Process:
             capacity=Capacity(self._memory.replicas, self._memory.name),
             budget_bytes=self._memory.budget_bytes,
             run_syncs=ParallelJobs(PARALLEL_SYNCS, "storage-sync").run_all,
+            run_checkpoints=ParallelJobs(PARALLEL_SYNCS, "checkpoint").run_all,
         )
         gc.set_threshold(YOUNG_OBJECTS, 2**30)  # what survives one collection of a recovery stays
         broker = Broker(self._settings, self._properties, host)

@@ -16,6 +16,20 @@ from raftlog.engine.pacing.log_reads import LogReads, prepare_truncate
 from raftlog.engine.pauses import Event
 from raftlog.errors import CorruptLog, WouldBlock
 from raftlog.ready import Ready
+from raftlog.types import Entry
+
+
+def queued_tail(group: Group) -> tuple[int, list[Entry]]:
+    """For a group whose queue begins with a truncation: the first index at which its files differ
+    from its log, and the log's entries from there on."""
+    first = group.pause.queue[0][0].truncate_from
+    entries: list[Entry] = []
+    for ready, _ in group.pause.queue:
+        if ready.truncate_from:
+            first = min(first, ready.truncate_from)
+            del entries[ready.truncate_from - first :]
+        entries += ready.entries
+    return first, entries
 
 
 class LateCuts:

@@ -4,11 +4,13 @@ A write only copies into the page cache, until too much of that is dirty: then t
 writer sleep, the loop too. So the engine stays below that point, in three steps:
 
 1. at half of the limit, the logs with the most unsynced bytes are synced, in the background;
-2. at the limit, the disk `is_behind`: the application stops taking writes of clients;
+2. at the limit, the disk `is_behind`: the application takes writes of clients only for a share of
+   what gets synced;
 3. at twice the limit, leaders' appends are dropped. They are sent again.
 
 Bytes count until their group's own files are synced. Those that are not even durable in the
-write-ahead log have a lower limit, because the core keeps them in memory.
+write-ahead log have a lower limit, because the core keeps them in memory. The bound of the
+write-ahead log holds writers back in the same two ways (`wal_room`).
 """
 
 from __future__ import annotations
@@ -16,10 +18,15 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 from heapq import nlargest
+from threading import Lock
 
+from raftlog.engine import checkpoints
 from raftlog.engine.group import Group
+from raftlog.engine.pacing.wal_room import CLIENTS_SHARE, WalRoom
 from raftlog.ready import Ready
 from raftlog.seams import Reactor
+from raftlog.types import Role
+from raftlog.wal.wal import Wal
 
 UNSYNCED_BYTES = 1024 * 1024 * 1024
 """The limit, unless the host sets one that suits its memory."""
@@ -28,9 +35,11 @@ STEP_BYTES = 1024 * 1024
 """The limits are checked after this many bytes..."""
 CHECK_US = 2_000
 """...and at this interval while the disk is behind."""
-CAUGHT_UP = 0.75
-"""Steps 2 and 3 end at this part of their limit."""
-SYNCS_PER_PASS = 64
+CAUGHT_UP = 0.95
+"""Step 3 ends at this part of its limit."""
+HELD_BACK_US = 5_000_000
+"""Writers count as held back when they have had to wait again and again for this time, and until
+none has for as long."""
 
 
 class Backlog:
@@ -40,6 +49,8 @@ class Backlog:
         self.is_behind = False
         self.is_stuck = False
         """The disk hangs. While it is also behind, writes are refused instead of waiting."""
+        self.is_full = False
+        """The write-ahead log is at its bound: writers that cannot wait are to be refused."""
         self._watchers: dict[object, Callable[[], None]] = {}
 
     def watch(self, callback: Callable[[], None]) -> Callable[[], object]:
@@ -72,9 +83,11 @@ class WriteBack:
         self,
         reactor: Reactor,
         after_durable: Callable[[Callable[[], None]], None],
-        checkpoint: Callable[[Group], None],
+        checkpoint: Callable[[list[Group], Callable[[], None]], None],
+        wal: Wal,
+        horizon_us: Callable[[], int],
     ) -> None:
-        """`checkpoint` starts a sync of a group's files, with a job that it has `counted`."""
+        """`checkpoint` is `Checkpoints.step`, and `horizon_us` is that of `WalRecycler`."""
         self.limit_bytes = UNSYNCED_BYTES
         self.backlog = Backlog()
         self.refuses = False
@@ -89,8 +102,24 @@ class WriteBack:
         self._written = self._durable = self._covered = self._forgotten = self._next_check = 0
         """Sums since the start."""
         self._synced = 0
-        """The part of `_covered` whose jobs have run. Only the background thread changes it."""
-        self._is_syncing = False
+        """The part of `_covered` whose jobs have run. Their threads change it."""
+        self._counting = Lock()
+        self._is_syncing = self._is_looking = self._is_far_behind = False
+        self._wal = wal
+        self._horizon_us = horizon_us
+        self._room = WalRoom()
+        self._checked_us = self._checked_written = self._checked_synced = 0
+        self._of_clients = 0
+        """Bytes since the last check in groups that this node leads."""
+        self._credit = 0
+        """Bytes that clients may write in step 2."""
+        self._first_held_us = self._last_held_us = reactor.now_us() - HELD_BACK_US
+
+    @property
+    def is_held_back(self) -> bool:
+        """Has the disk been too slow for the writers for some seconds?"""
+        since_us = self._reactor.now_us() - self._last_held_us
+        return since_us < HELD_BACK_US <= self._last_held_us - self._first_held_us
 
     @property
     def unsynced_bytes(self) -> int:
@@ -109,8 +138,11 @@ class WriteBack:
             size += len(entry.payload)
         self._dirty[group] = self._dirty.get(group, 0) + size
         self._written += size
+        if group.node.role is Role.LEADER:
+            self._of_clients += size
         if self._written >= self._next_check:
-            self._next_check = self._written + min(STEP_BYTES, self.limit_bytes // 8)
+            step = min(STEP_BYTES, self.limit_bytes // 8, self._wal.bound_bytes // 256)
+            self._next_check = self._written + step
             self._after_durable(partial(self._is_durable, self._written))
             self._check()
 
@@ -123,7 +155,8 @@ class WriteBack:
             try:
                 job()
             finally:
-                self._synced += size
+                with self._counting:
+                    self._synced += size
 
         return run
 
@@ -134,42 +167,72 @@ class WriteBack:
     def _is_durable(self, written: int) -> None:
         self._durable = written
 
-    def _load(self) -> float:
-        """1 at the limit."""
-        undurable = (self._written - self._durable) / min(UNDURABLE_BYTES, self.limit_bytes)
-        return max(undurable, self.unsynced_bytes / self.limit_bytes)
-
     def _check(self) -> None:
-        if not self._is_syncing and self._uncovered() >= self.limit_bytes // 2:
+        limit, backlog = self.limit_bytes, self.backlog
+        if not self._is_syncing and self._uncovered() >= limit // 2:
             self._is_syncing = True
             self._after_durable(self._sync)
-        load = self._load()
-        self.refuses = load >= (2 * CAUGHT_UP if self.refuses else 2)
-        if load >= 1 and not self.backlog.is_behind:
-            self.backlog.is_behind = True
+        self._account()
+        undurable = (self._written - self._durable) / min(UNDURABLE_BYTES, limit)
+        load = max(undurable, self.unsynced_bytes / limit)
+        self._is_far_behind = load >= (2 * CAUGHT_UP if self._is_far_behind else 2)
+        self.refuses = self._is_far_behind or self._room.holds_leaders
+        backlog.is_behind = backlog.is_behind or self._holds_clients()
+        if (backlog.is_behind or self.refuses) and not self._is_looking:
+            self._is_looking = True
             self._look_later()
+
+    def _account(self) -> None:
+        """Book what was written and synced since the last check."""
+        now_us, synced, wal = self._reactor.now_us(), self._synced, self._wal
+        earned = (synced - self._checked_synced) // CLIENTS_SHARE
+        credit = min(self._credit + earned - self._of_clients, self.limit_bytes // 16)
+        self._credit = credit if self.unsynced_bytes >= self.limit_bytes else 0
+        if wal.is_long:
+            elapsed = (now_us - self._checked_us) / max(1, self._horizon_us())
+            written = self._written - self._checked_written
+            self._room.update(written, self._of_clients, wal.bytes_for_entries, elapsed)
+        else:
+            self._room.relax()
+        self.backlog.is_full = self._room.holds_clients and wal.is_full
+        self._checked_us, self._checked_written = now_us, self._written
+        self._checked_synced, self._of_clients = synced, 0
+
+    def _holds_clients(self) -> bool:
+        return (
+            self._room.holds_clients
+            or self._written - self._durable >= min(UNDURABLE_BYTES, self.limit_bytes)
+            or (self.unsynced_bytes >= self.limit_bytes and self._credit <= 0)
+        )
 
     def _uncovered(self) -> int:
         return self._written - self._forgotten - self._covered
 
     def _sync(self) -> None:
-        for group in nlargest(SYNCS_PER_PASS, self._dirty, key=self._dirty.__getitem__):
-            if self._uncovered() <= self.limit_bytes // 4:
-                break
-            self._checkpoint(group)
+        groups, excess = [], self._uncovered() - self.limit_bytes // 4
+        for group in nlargest(checkpoints.LOGS_PER_STEP, self._dirty, key=self._dirty.__getitem__):
+            if excess > 0:
+                groups.append(group)
+                excess -= self._dirty[group]
+        self._is_syncing = bool(groups)
+        if groups:
+            self._checkpoint(groups, self._sync)
+        for group in groups:
             self.forget(group)  # if it is gone, or its log is being replaced
-        self._is_syncing = self._uncovered() > self.limit_bytes // 4
-        if self._is_syncing:
-            self._after_durable(self._sync)
 
     def _look_later(self) -> None:
         now_us = self._reactor.now_us()
+        if now_us - self._last_held_us >= HELD_BACK_US:
+            self._first_held_us = now_us
+        self._last_held_us = now_us
         self._reactor.call_at(now_us + CHECK_US, partial(self._look, now_us))
 
     def _look(self, since_us: int) -> None:
         self.behind_us += self._reactor.now_us() - since_us
         self._check()
-        if self._load() < CAUGHT_UP:
-            self.backlog.caught_up()
-        else:
+        holds_clients = self._holds_clients()
+        self._is_looking = holds_clients or self.refuses
+        if self._is_looking:
             self._look_later()
+        if not holds_clients:
+            self.backlog.caught_up()

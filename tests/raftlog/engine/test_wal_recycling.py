@@ -42,8 +42,8 @@ def test_a_spare_that_a_quota_forbids_is_tried_once_a_part(monkeypatch: pytest.M
 
 
 def restarted(monkeypatch: pytest.MonkeyPatch, logs_min: int):
-    monkeypatch.setattr(wal_recycling, "START_LOGS_MIN", logs_min)
-    monkeypatch.setattr(wal_recycling, "START_US_EACH", 1_000_000)
+    monkeypatch.setattr(wal_recycling, "MANY_LOGS", logs_min)
+    monkeypatch.setattr(wal_recycling, "WAIT_US_EACH", 1_000_000)
     rig = Rig(1, nodes=1, groups=4)
     rig.run(1.0)
     restart(rig)
@@ -72,9 +72,10 @@ def test_processes_that_end_while_they_wait_pile_up_no_parts(monkeypatch) -> Non
         assert node.engine.wal.statistics().parts <= wal_recycling.START_PARTS_MAX + 1
 
 
-def test_a_full_part_ends_the_wait(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_long_log_ends_the_wait(monkeypatch: pytest.MonkeyPatch) -> None:
     rig, node = restarted(monkeypatch, 4)
     began_us = rig.reactor.now_us()
+    node.engine.wal.max_bytes = 0
     while not node.engine.wal.statistics().rolls > 1:
         node.group(1).propose(EntryKind.DATA, 1, bytes(PART_BYTES // 4))
         rig.run(0.05)
@@ -109,7 +110,7 @@ def test_a_part_is_retired_a_few_groups_at_a_time(monkeypatch: pytest.MonkeyPatc
     count_by_round(monkeypatch, "_stage_creation", carried)
     restart(rig)
     assert rig.nodes[0].engine.wal.statistics().parts == 1
-    assert list(synced.values()) == list(carried.values()) == [3, 3, 3, 1]
+    assert list(synced.values()) == list(carried.values()) == [3, 3, 2, 2]
     restart(rig)
     assert [len(app.payloads) for app in rig.nodes[0].apps.values()] == [2] * 10
 

@@ -28,7 +28,7 @@ def recycles_parts_too_early(patch: MonkeyPatch) -> None:
         return part
 
     patch.setattr(PartContents, "retire", retire)
-    patch.setattr(WalRecycler, "_retire", lambda self, part: self._recycle(part))
+    patch.setattr(WalRecycler, "_step", lambda self, sweep: self._recycle(sweep))
 
 
 @mutant({"a healed cluster converges"}, circumstances=MANY_GROUPS)

@@ -1,0 +1,145 @@
+"""Writers that are faster than the checkpoints."""
+
+from __future__ import annotations
+
+import errno
+from itertools import cycle, pairwise
+
+import pytest
+
+from jepsen.mutants.disks import let_the_wal_grow
+from raftlog.engine import checkpoints
+from raftlog.types import EntryKind, Role
+from raftlog.wal.kept_entries import KeptEntries
+from tests.raftlog.engine.rig import Rig
+
+PART = 1 << 16
+JOB_US = 100_000
+
+
+class Load:
+    """A client on each node, which writes 2,000 bytes every 4 ms unless it has to wait. A sweep of
+    the first node takes more than a second."""
+
+    def __init__(self, parts=16, nodes=1):
+        rig = self.rig = Rig(1, nodes=nodes, groups=24, part_bytes=PART)
+        rig.run(2.0)
+        self.node = rig.nodes[0]
+        self.slow_down(parts)
+        self.sizes, self.written_us = [], []
+        self._groups = cycle(rig.group_ids)
+
+    def slow_down(self, parts):
+        self.engine = self.node.engine
+        self.engine.wal.max_bytes = parts * PART
+        self.node.process.latency = lambda random, background: JOB_US if background else 2000
+
+    def size(self):
+        disk, size = self.node.disk, 0
+        for name in set(disk.listdir("wal")) - {"witness", "offline"}:
+            file = disk.open(f"wal/{name}")
+            size += file.size()
+            file.close()
+        return size
+
+    def run(self, seconds):
+        for turn in range(seconds * 250):
+            number = next(self._groups)
+            leader = self.rig.leader(number)
+            if leader and not leader.engine.write_back.backlog.is_behind:
+                leader.group(number).propose(EntryKind.DATA, 1, bytes(2000))
+                if leader is self.node:
+                    self.written_us.append(self.rig.reactor.now_us())
+            self.rig.run(0.004)
+            if turn % 10 == 0:
+                self.sizes.append(self.size())
+                assert self.sizes[-1] == self.engine.wal.statistics().file_bytes
+        return self
+
+    def longest_gap_us(self):
+        return max(b - a for a, b in pairwise([*self.written_us, self.rig.reactor.now_us()]))
+
+
+@pytest.fixture(autouse=True)
+def small_steps(monkeypatch):
+    monkeypatch.setattr(checkpoints, "LOGS_PER_STEP", 2)
+
+
+@pytest.mark.parametrize(("parts", "gap_us"), [(0, 300_000), (16, 50_000)])
+def test_clients_are_slowed_evenly_within_the_bound(parts, gap_us):
+    load = Load(parts).run(10)
+    bound = max(parts, 4) * PART
+    assert bound // 2 < max(load.sizes) <= bound == load.engine.wal.bound_bytes
+    assert load.longest_gap_us() < gap_us
+    assert 2000 * len(load.written_us) > 1.5 * bound
+    assert load.engine.write_back.is_held_back
+    load.rig.run(15)
+    assert load.size() == 2 * PART
+    assert not load.engine.write_back.is_held_back
+
+
+def test_a_longer_log_opens_and_shrinks():
+    with pytest.MonkeyPatch.context() as patch:
+        let_the_wal_grow(patch)
+        load = Load().run(5)
+    assert load.size() > 32 * PART
+    committed = sum(len(app.payloads) for app in load.node.apps.values())
+    load.node.crash()
+    load.node.start()
+    load.slow_down(4)
+    assert load.run(6).size() <= 4 * PART
+    assert sum(len(app.payloads) for app in load.node.apps.values()) > committed
+
+
+def test_other_leaders_and_own_clients_share_the_room():
+    load = Load(nodes=3).run(2)
+    for _ in range(4):
+        before = {group: group.log.last() for group in load.engine.groups.values()}
+        load.run(2)
+        assert all(group.log.last() > last for group, last in before.items())
+    assert max(load.sizes) <= 16 * PART
+    assert load.longest_gap_us() < 300_000
+    load.rig.run(20)
+    for number, group in load.engine.groups.items():
+        assert group.log.last() == load.rig.leader(number).group(number).log.last()
+
+
+def test_a_full_log_has_room_for_elections_and_commands():
+    load = Load(4)
+    load.node.process.latency = lambda random, background: 10**9 if background else 2000
+    group = load.run(1).node.group(1)
+    group.propose(EntryKind.DATA, 1, bytes(load.engine.wal.bytes_for_entries + PART // 2 + 1))
+    load.run(1)
+    assert load.engine.write_back.backlog.is_behind
+    term = group.node.term
+    group.renew_term(load.rig.reactor.now_us())
+    load.run(1)
+    assert (group.node.role, group.node.term) == (Role.LEADER, term + 1)
+    assert load.engine.write_back.backlog.is_full
+    entry = group.propose(EntryKind.CONTROL, 0, b"trim")
+    load.run(1)
+    assert group.commit == entry.index
+
+
+def test_an_offline_group_pins_nothing_once_there_is_room_for_its_entries():
+    def full(*_):
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    load = Load().run(1)
+    load.node.group(1).take_offline("damaged")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(KeptEntries, "_copy", full)
+        load.run(8)
+    load.rig.run(20)
+    assert load.size() == 2 * PART
+    assert max(load.sizes) <= 16 * PART
+
+
+def test_a_sweep_and_a_flood_of_requests_leave_the_lane_to_other_work():
+    load, ended = Load().run(2), []
+    for group in [*load.engine.groups.values()] * 10:
+        load.engine.checkpoint(group)
+    load.rig.run(0.01)
+    load.engine.reactor.offload(lambda: None, ended.append, background=True)
+    load.rig.run(4 * JOB_US / 1e6)
+    assert ended
