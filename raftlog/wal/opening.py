@@ -72,6 +72,7 @@ def _repair(
     parts = result.parts
     payloads = Payloads(fs, result.scanned_groups, max(result.durable, synced_rounds.round))
     if not result.clean or any(map(payloads.needed_in, parts)):
+        spares.confirm(listing.spares)
         _make_room(fs, directory, listing, result)
         parts = _replace_tail(fs, directory, listing, result, payloads, random)
     _remove_dead(fs, directory, listing, {part.name for part in parts})

@@ -12,7 +12,8 @@ from __future__ import annotations
 
 import errno
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from contextlib import closing
 from typing import Final
 
 from raftlog.seams import File, FileSystem
@@ -35,6 +36,7 @@ class Spares:
         self._wanted = wanted
         self._ready: deque[tuple[str, File]] = deque()
         self._retired: deque[tuple[int, Part]] = deque()
+        self._surplus: list[tuple[str, File]] = []
         self._busy = False
         self.next_number = 1
         self.failed = ""
@@ -50,8 +52,18 @@ class Spares:
 
     @property
     def retired_bytes(self) -> int:
-        """The size of their files."""
-        return sum(part.capacity for _, part in self._retired.copy())
+        """The size of their files, and of the spares that are being removed."""
+        retired = sum(part.capacity for _, part in self._retired.copy())
+        return retired + len(self._surplus) * self._part_bytes
+
+    def confirm(self, spares: Iterable[tuple[str, int]]) -> None:
+        """Finish the release that a killed process was at. Otherwise a loss of power could bring
+        that part back after later ones are gone. The spares come with their sizes."""
+        for name, size in spares:
+            with closing(self._fs.open(f"{self._directory}/{name}")) as file:
+                file.pwrite([encode_part_header(SPARE._replace(size=size))], 0)
+                file.sync()
+        self._fs.sync_directory(self._directory)
 
     def adopt(self, name: str, size: int) -> None:
         """Reuse a spare of an earlier process if `size`, from its header, is the size of a part."""
@@ -86,7 +98,7 @@ class Spares:
             return None
         keep = max(keep, self._wanted)
         released = [part for number, part in self._retired if number <= durable]
-        surplus = [self._ready.pop() for _ in range(len(self._ready) - keep)]
+        surplus = self._surplus = [self._ready.pop() for _ in range(len(self._ready) - keep)]
         lacking = self._wanted - len(self._ready) if allocate else 0
         if self.failed and self._fs.free_bytes() < 2 * self._part_bytes:
             lacking = 0
@@ -97,7 +109,8 @@ class Spares:
 
         def work() -> None:
             try:
-                for name, file in surplus:
+                while surplus:
+                    name, file = surplus.pop()
                     file.close()
                     self._fs.unlink(f"{self._directory}/{name}")
                 for part in released:
@@ -162,7 +175,7 @@ class Spares:
 
     def close(self) -> None:
         """Close the files. The next start finds retired parts again."""
-        for _, file in self._ready:
+        for _, file in (*self._ready, *self._surplus):
             file.close()
         for _, part in self._retired:
             part.file.close()

@@ -37,10 +37,10 @@ def test_one_sync_of_each_written_log_frees_many_parts(monkeypatch):
         follower.run(1000)
     assert follower.wal.statistics().parts > 4
     follower.run(10**6)
-    assert (syncs, follower.wal.statistics().parts) == ([8], 1)
+    assert (sum(syncs), follower.wal.statistics().parts) == (8, 1)
 
 
-def crash_around_a_pause(patch, stride):
+def crash_around_a_pause(patch, stride, ways=WAYS):
     follower, moments, reads = Follower(part_bytes=4000).warm_up(), [], []
     paused, other = follower.partitions.values()
 
@@ -59,10 +59,10 @@ def crash_around_a_pause(patch, stride):
     paused.overwrite(1, SMALL, SMALL)
     follower.run(5000)
     paused.overwrite(1, SMALL, SMALL)
-    follower.disk.cut, follower.disk.cut_at_call = cut, follower.disk.calls + 1
-    for _ in range(10):
+    for _ in range(7):
         other.append(2 * LARGE)
         follower.run(3000)
+    follower.disk.cut, follower.disk.cut_at_call = cut, follower.disk.calls + 1
     follower.run(10**6)
     assert paused.group.pause.state is State.READING
     assert follower.wal.statistics().parts == 1, "the paused group pins a part"
@@ -71,7 +71,7 @@ def crash_around_a_pause(patch, stride):
     assert paused.promised == paused.last.index
     random = Random(1)
     for moment in [*moments, follower]:
-        for way in WAYS:
+        for way in ways:
             recover(moment, way, random)
 
 
@@ -91,3 +91,10 @@ def test_mutant_a_sweep_carries_nothing_forward(monkeypatch):
     monkeypatch.setattr("raftlog.wal.part_contents.PartContents.held", lambda *_: [])
     with pytest.raises(CorruptLog, match="not its creation"):
         crash_around_a_pause(monkeypatch, 7)
+
+
+@pytest.mark.guard
+def test_mutant_a_start_relies_on_the_release_of_a_killed_process(monkeypatch):
+    monkeypatch.setattr("raftlog.wal.spare_files.Spares.confirm", lambda *_: None)
+    with pytest.raises(CorruptLog, match="had been durable"):
+        crash_around_a_pause(monkeypatch, 1, ("kill",) * 2)
