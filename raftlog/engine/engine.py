@@ -75,6 +75,7 @@ class Engine:
         self.has_room: Callable[[Group, Message, int], bool] | None = None
         """Decides whether a leader's append or chunk of so many bytes may be written. If not, it
         is dropped, and sent again. It is not asked for the metadata group."""
+        self._transport = transport
         self._fail = fail
         self._failed = self._refusing = False
         self._failure: BaseException | None = None
@@ -113,6 +114,7 @@ class Engine:
             checkpoint=self._checkpoint,
             wal=wal,
             horizon_us=self._recycler.horizon_us,
+            deliver=self._deliver_held,
         )
         self.checkpoints = Checkpoints(
             wal=wal, reactor=reactor, runs=self.runs, counted=self.write_back.counted
@@ -236,6 +238,7 @@ class Engine:
 
     def peer_disconnected(self, replica: ReplicaId) -> None:
         """The connection to `replica` has ended."""
+        self.write_back.held.forget(replica)
         self.reactor.guard(self.links.disconnected, replica)
         self.reactor.guard(self.on_peer_lost, replica)
 
@@ -267,16 +270,28 @@ class Engine:
         if group is None:
             self._unknown += 1
             return
-        if (self._refusing or self.write_back.refuses) and self._drops(group_id, message):
+        back, size = self.write_back, len(frame)
+        if not (back.refuses and back.held.takes(group, replica, message, size, back.memory_bytes)):
+            self._deliver(group, replica, message, size)
+
+    def _deliver_held(self, group: Group, replica: ReplicaId, message: Message, size: int) -> None:
+        if self.runs(group):
+            try:
+                self._deliver(group, replica, message, size)
+            except PeerFault:
+                self._transport.disconnect(replica.node)
+
+    def _deliver(self, group: Group, replica: ReplicaId, message: Message, size: int) -> None:
+        if self._refusing and group.id != METADATA_GROUP and frames.has_data(message):
             return  # as if lost: the leader continues with the other followers, and resends
         if type(message) is SnapshotChunk and (
             group.pause.queues_writes or self._snapshot_transfer.must_wait(group, message)
         ):
             return
         has_room = self.has_room
-        if has_room is not None and group_id != METADATA_GROUP:
+        if has_room is not None and group.id != METADATA_GROUP:
             writes = type(message) is AppendRequest or type(message) is SnapshotChunk
-            if writes and not has_room(group, message, len(frame)):
+            if writes and not has_room(group, message, size):
                 return
         try:
             group.node.receive(self.reactor.now_us(), replica, message)
@@ -284,14 +299,6 @@ class Engine:
             self.take_offline(group, str(error))
         if not group.dirty:
             self._mark(group)
-
-    def _drops(self, group_id: int, message: Message) -> bool:
-        """While the disk is behind, also the empty appends that ask for lost ones: a rejection
-        would only bring the data again."""
-        is_question = type(message) is AppendRequest and not message.entries
-        return group_id != METADATA_GROUP and (
-            frames.has_data(message) or (is_question and self.write_back.refuses)
-        )
 
     def _resume(self, group: Group, follower: ReplicaId | None) -> None:
         if self.runs(group) and self._guard(group, group.node.resume, follower):

@@ -6,7 +6,7 @@ writer sleep, the loop too. So the engine stays below that point, in three steps
 1. at half of the limit, the logs with the most unsynced bytes are synced, in the background;
 2. at the limit, the disk `is_behind`: the application takes writes of clients only for a share of
    what gets synced;
-3. at twice the limit, leaders' appends are dropped. They are sent again.
+3. at twice the limit, leaders' appends wait too (`held_appends`).
 
 Bytes count until their group's own files are synced. Those that are not even durable in the
 write-ahead log have a lower limit, because the core keeps them in memory. The bound of the
@@ -22,6 +22,7 @@ from threading import Lock
 
 from raftlog.engine import checkpoints
 from raftlog.engine.group import Group
+from raftlog.engine.pacing.held_appends import Deliver, HeldAppends
 from raftlog.engine.pacing.wal_room import CLIENTS_SHARE, WalRoom
 from raftlog.ready import Ready
 from raftlog.seams import Reactor
@@ -86,12 +87,14 @@ class WriteBack:
         checkpoint: Callable[[list[Group], Callable[[], None]], None],
         wal: Wal,
         horizon_us: Callable[[], int],
+        deliver: Deliver,
     ) -> None:
         """`checkpoint` is `Checkpoints.step`, and `horizon_us` is that of `WalRecycler`."""
         self.limit_bytes = UNSYNCED_BYTES
         self.backlog = Backlog()
         self.refuses = False
-        """Are leaders' appends to be dropped?"""
+        """Do leaders' appends have to wait?"""
+        self.held = HeldAppends(deliver)
         self.behind_us = 0
         """How long the disk has been behind, in all."""
         self._reactor = reactor
@@ -114,6 +117,11 @@ class WriteBack:
         self._credit = 0
         """Bytes that clients may write in step 2."""
         self._first_held_us = self._last_held_us = reactor.now_us() - HELD_BACK_US
+
+    @property
+    def memory_bytes(self) -> int:
+        """The limit of the bytes that are not durable, and that of the appends that wait."""
+        return min(UNDURABLE_BYTES, self.limit_bytes)
 
     @property
     def is_held_back(self) -> bool:
@@ -173,10 +181,10 @@ class WriteBack:
             self._is_syncing = True
             self._after_durable(self._sync)
         self._account()
-        undurable = (self._written - self._durable) / min(UNDURABLE_BYTES, limit)
+        undurable = (self._written - self._durable) / self.memory_bytes
         load = max(undurable, self.unsynced_bytes / limit)
         self._is_far_behind = load >= (2 * CAUGHT_UP if self._is_far_behind else 2)
-        self.refuses = self._is_far_behind or self._room.holds_leaders
+        self.refuses = self._is_far_behind or self._room.for_leaders < 0 or self.held.size_bytes > 0
         backlog.is_behind = backlog.is_behind or self._holds_clients()
         if (backlog.is_behind or self.refuses) and not self._is_looking:
             self._is_looking = True
@@ -201,7 +209,7 @@ class WriteBack:
     def _holds_clients(self) -> bool:
         return (
             self._room.holds_clients
-            or self._written - self._durable >= min(UNDURABLE_BYTES, self.limit_bytes)
+            or self._written - self._durable >= self.memory_bytes
             or (self.unsynced_bytes >= self.limit_bytes and self._credit <= 0)
         )
 
@@ -230,6 +238,10 @@ class WriteBack:
     def _look(self, since_us: int) -> None:
         self.behind_us += self._reactor.now_us() - since_us
         self._check()
+        if not self._is_far_behind and self._room.for_leaders >= 0:
+            most = min(self.memory_bytes // 4, self._wal.bound_bytes // 16)
+            self.held.release(min(self._room.for_leaders, most))
+            self.refuses = self.held.size_bytes > 0
         holds_clients = self._holds_clients()
         self._is_looking = holds_clients or self.refuses
         if self._is_looking:

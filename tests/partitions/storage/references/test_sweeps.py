@@ -59,7 +59,7 @@ def crash_around_a_pause(patch, stride, ways=WAYS):
     paused.overwrite(1, SMALL, SMALL)
     follower.run(5000)
     paused.overwrite(1, SMALL, SMALL)
-    for _ in range(7):
+    for _ in range(10):
         other.append(2 * LARGE)
         follower.run(3000)
     follower.disk.cut, follower.disk.cut_at_call = cut, follower.disk.calls + 1
@@ -97,4 +97,4 @@ def test_mutant_a_sweep_carries_nothing_forward(monkeypatch):
 def test_mutant_a_start_relies_on_the_release_of_a_killed_process(monkeypatch):
     monkeypatch.setattr("raftlog.wal.spare_files.Spares.confirm", lambda *_: None)
     with pytest.raises(CorruptLog, match="had been durable"):
-        crash_around_a_pause(monkeypatch, 1, ("kill",) * 2)
+        crash_around_a_pause(monkeypatch, 1, ("kill",) * 4)

@@ -1,0 +1,82 @@
+"""Leaders' appends and chunks that wait for the disk. To Raft, this is a slow network.
+
+They go on in the order of their arrival, so all groups are slowed alike. Dropped ones would be sent
+again, and which of them get through then is a matter of luck.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, deque
+from collections.abc import Callable
+from typing import NamedTuple
+
+from raftlog.engine.group import Group
+from raftlog.engine.network.frames import has_data
+from raftlog.messages import AppendRequest, Message
+from raftlog.types import METADATA_GROUP, ReplicaId
+
+MESSAGE_BYTES = 512
+"""About the memory that a message takes besides its frame's bytes."""
+
+Deliver = Callable[[Group, ReplicaId, Message, int], None]
+
+
+class _Held(NamedTuple):
+    group: Group
+    sender: ReplicaId
+    message: Message
+    size: int
+
+
+class HeldAppends:
+    """The queue of one engine."""
+
+    def __init__(self, deliver: Deliver) -> None:
+        self.size_bytes = 0
+        self._deliver = deliver
+        self._queue: deque[_Held] = deque()
+        self._counts: Counter[tuple[Group, ReplicaId]] = Counter()
+
+    def takes(
+        self, group: Group, sender: ReplicaId, message: Message, size: int, limit_bytes: int
+    ) -> bool:
+        """Queue a message, or drop it above the limit. False if it need not wait."""
+        if group.id == METADATA_GROUP or not self._must_wait(group, sender, message):
+            return False
+        if self.size_bytes < limit_bytes:
+            self._queue.append(_Held(group, sender, message, size))
+            self._counts[group, sender] += 1
+            self.size_bytes += size + MESSAGE_BYTES
+        return True
+
+    def _must_wait(self, group: Group, sender: ReplicaId, message: Message) -> bool:
+        """An empty append asks for lost ones. Its rejection, like that of an append that overtakes
+        another, would only bring the data again."""
+        return has_data(message) or (
+            type(message) is AppendRequest
+            and (not message.entries or (group, sender) in self._counts)
+        )
+
+    def release(self, size: int) -> None:
+        """Deliver the oldest messages, until they exceed `size` bytes."""
+        while self._queue and size >= 0:
+            held = self._pop()
+            size -= held.size + MESSAGE_BYTES
+            self._deliver(*held)
+
+    def forget(self, sender: ReplicaId) -> None:
+        """No message outlives its connection."""
+        for _ in range(len(self._queue)):
+            if self._queue[0].sender == sender:
+                self._pop()
+            else:
+                self._queue.rotate(-1)
+
+    def _pop(self) -> _Held:
+        held = self._queue.popleft()
+        self.size_bytes -= held.size + MESSAGE_BYTES
+        key = held.group, held.sender
+        self._counts[key] -= 1
+        if not self._counts[key]:
+            del self._counts[key]
+        return held
