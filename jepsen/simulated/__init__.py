@@ -5,11 +5,11 @@
 Workloads, checkers and histories are those of live runs, and so are most faults. Everything that
 could differ between two runs depends on the seed, so runs are reproducible to the byte.
 
-Start reading at `runner`. `schedule` says when faults happen, `faults` has those that need a
+Start reading at `run`. `schedule` says when faults happen, `faults` has those that need a
 simulation, and `system` applies them to the brokers. `client` and `member` replace client
 libraries; the other clients are those of live runs, over `network`. `tiering` adds an object store.
 `operator` administers the cluster, and `mistakes` has what an operator can do wrong. `health`
-compares what leaders say about their replicas with the truth.
+compares what leaders say about their replicas with the truth. `swarm` mixes all of it.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import errno
+import os
 from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Any, Final, NamedTuple
@@ -11,7 +13,8 @@ from jepsen.histories.operation import HEAL, INFO, NEMESIS, RUN, Op
 from jepsen.simulated.system import SimSystem
 from jepsen.workers import RunContext
 from jepsen.workloads import share
-from jepsen.workloads.workload import Workload
+from jepsen.workloads.workload import Invocation, Workload
+from partitions.testing.copies import Violation
 from partitions.testing.network import US
 
 
@@ -39,6 +42,8 @@ CLIENT_POOLS: Final = {
 }
 """By kind of client."""
 LOOK_S: Final = 0.05
+FATAL: Final = {"disk-error": errno.EIO, "disk-full": errno.ENOSPC, "file-modes": errno.EACCES}
+"""The faults that may end a broker, and the error that it then names."""
 
 
 class SimulatedContext(RunContext):
@@ -55,6 +60,12 @@ class SimulatedContext(RunContext):
         """The current faults by their number in the schedule."""
         self.planned: frozenset[str] = frozenset()
         """The faults of the whole schedule, with their variants."""
+        self.beside: list[SimulatedContext] = []
+        """The contexts of further workloads. Their histories get the same faults."""
+        self.replicas_min = 1
+        """The fewest replicas and voters: with three, any one directory may be lost."""
+        self.usable = list(self.cluster.brokers)
+        """The brokers that may be given something."""
         self.figures: dict[str, Any] = {}
         """What a background task adds to the verdict."""
         self.changed_us = 0
@@ -64,8 +75,15 @@ class SimulatedContext(RunContext):
 
     def begin(self) -> None:
         """Start the history."""
-        self._began_us = self.changed_us = self.now_us()
+        for each in (self, *self.beside):
+            each._began_us = each.changed_us = self.now_us()
         self.record(INFO, NEMESIS, (RUN, None))
+
+    def record(self, kind: str, process: int | str, wanted: Invocation, error: Any = None) -> None:
+        super().record(kind, process, wanted, error)
+        if process == NEMESIS:
+            for each in self.beside:
+                each.record(kind, process, wanted, error)
 
     def now_us(self) -> int:
         """Microseconds since the start of the simulation."""
@@ -86,6 +104,19 @@ class SimulatedContext(RunContext):
         return self._system.client(self.workload.client, number)
 
     # --- faults
+
+    def has_planned(self, *kinds: str) -> bool:
+        """Does the schedule have one of these faults, in any variant?"""
+        return any(name.partition(":")[0] in kinds for name in self.planned)
+
+    def check_processes(self) -> None:
+        """Raises Violation if a broker has ended itself, and no fault excuses that."""
+        excuses = [os.strerror(code) for kind, code in FATAL.items() if self.has_planned(kind)]
+        for address, reason in self.cluster.world.endings:
+            if not any(excuse in reason for excuse in excuses):
+                raise Violation(
+                    "ended", f"the broker at address {address} has ended itself: {reason}"
+                )
 
     def begin_fault(self, number: int, name: str, whom: Any) -> None:
         """Record the beginning of a fault."""

@@ -166,6 +166,23 @@ class DiskSlow(BrokerFault):
         broker.slow(steady_disk)
 
 
+class DiskHang(BrokerFault):
+    """No sync returns."""
+
+    met = "waited for a sync"
+
+    def has_met(self, broker: SimBroker) -> bool:
+        return broker.running and broker.broker.engine.sync_waiting_us > 0
+
+    def hit(self, system: Brokers, broker: SimBroker) -> None:
+        if broker.running:
+            broker.hang_disk()
+
+    def release(self, broker: SimBroker, starts: int) -> None:
+        if broker.process is not None:
+            broker.process.release_disk()
+
+
 class DiskCold(BrokerFault):
     """The partitions' files leave the page cache again and again. Their reads take up to 30 ms; a
     few hang for longer than the time-out, or fail for lack of memory or of a descriptor.
@@ -291,6 +308,7 @@ FAULTS: Final[dict[str, type[Fault]]] = {
     "disk-error": DiskError,
     "disk-full": DiskFull,
     "disk-slow": DiskSlow,
+    "disk-hang": DiskHang,
     "disk-cold": DiskCold,
     "rot": Rot,
     "bucket": BucketFault,

@@ -15,7 +15,7 @@ from typing import Any, ClassVar, Final
 
 from jepsen.faults.evidence import Evidence
 from jepsen.faults.schedule import Fault
-from jepsen.simulated.system import Brokers
+from jepsen.simulated.system import Brokers, try_start
 from metadata.cluster.decisions.balance import has_majority
 from partitions.client import ClientError
 from partitions.testing.broker import SimBroker
@@ -68,7 +68,7 @@ async def kept_down(cluster: SimCluster, broker: SimBroker) -> AsyncIterator[Non
 def _release(broker: SimBroker) -> None:
     broker.kept_down = False
     if not broker.running:
-        broker.start()
+        try_start(broker)
 
 
 def _kill(broker: SimBroker) -> None:

@@ -125,10 +125,10 @@ async def prepare(context: SimulatedContext) -> None:
         await configs.alter(cluster.client(), configs.ResourceType.BROKER, changes)
 
 
-async def administer(context: SimulatedContext, random: Random) -> None:
+async def administer(context: SimulatedContext, random: Random, count: int = OPERATORS) -> None:
     """A background task; see above."""
     operators = _Operators(context, random)
-    for task in [context.cluster.spawn(operators.work()) for _ in range(OPERATORS)]:
+    for task in [context.cluster.spawn(operators.work()) for _ in range(count)]:
         await task
     await operators.tidy()
     await operators.check()
@@ -153,12 +153,7 @@ class _Operators:
         self._context, self._cluster, self._random = context, context.cluster, random
         self._done = dict[str, int]()
         context.figures[ADMINISTRATION] = self._done
-        self._least = 1 if context.planned.isdisjoint(mistakes.LOSSES) else 3
-        """The fewest replicas and voters: with three, any one directory may be lost."""
-        self._usable = list(self._cluster.brokers)
-        """The brokers that may be given something."""
-        if mistakes.COPY in context.planned:
-            self._usable.remove(BROKERS)
+        self._least, self._usable = context.replicas_min, list(context.usable)
         self._is_taking_vote = False
         invalid, in_use = (ErrorCode.INVALID_REQUEST,), (ErrorCode.POLICY_VIOLATION,)
         self._operations: dict[str, tuple[int, Operation, Sequence[ErrorCode]]] = {
@@ -208,7 +203,7 @@ class _Operators:
                 has_acted = False
             if has_acted:
                 self._count(name)
-            self._check_processes()
+            self._context.check_processes()
             await self._context.pause(
                 self._random.uniform(0.01, PAUSE_S_MAX if has_acted else 0.05)
             )
@@ -514,19 +509,10 @@ class _Operators:
         return {*members.voters} == wanted and not members.outgoing
 
     async def _require(self, what: str, condition: Callable[[], bool]) -> None:
-        holds = await until(self._cluster, lambda: self._check_processes() or condition(), TIDY_US)
+        holds = await until(self._cluster, condition, TIDY_US)
+        self._context.check_processes()
         if not holds:
             raise Violation("unsettled", f"long after the last fault, it is not true that {what}")
-
-    def _check_processes(self) -> bool:
-        """Raises Violation if a broker has ended itself, unless `file-modes` may excuse it."""
-        for address, reason in self._cluster.world.endings:
-            broker = self._cluster.brokers.get(address)
-            if broker is None or not broker.disk.forbidden:
-                raise Violation(
-                    "ended", f"the broker at address {address} has ended itself: {reason}"
-                )
-        return False
 
     async def check(self) -> None:
         """Raises Violation if anything is stranded. The runner compares the replicas afterwards."""
@@ -535,6 +521,8 @@ class _Operators:
         await self._require("the store has the same voters", lambda: store.follows(cluster))
         for broker in cluster.brokers.values():
             for offline in broker.broker.manager.offline.values():
+                if (broker.node, offline.topic, offline.partition) in cluster.damaged:
+                    continue
                 raise Violation(
                     "offline-replica", f"broker {broker.node} has an offline replica: {offline}"
                 )
@@ -552,4 +540,4 @@ class _Operators:
                         "unsettled", f"{state.overdue} records stay overdue: {state.problem}"
                     )
                 await self._context.pause(0.2)
-        self._check_processes()
+        self._context.check_processes()

@@ -9,10 +9,13 @@ from typing import NamedTuple
 
 from jepsen.simulated.scenarios import SCENARIOS, Scenario
 from jepsen.simulated.schedule import Step, rotating
+from jepsen.simulated.swarm import draw as swarm
 
 
-def default_workloads(faults: str | tuple[str, ...]) -> Sequence[str]:
+def default_workloads(faults: str | tuple[str, ...], seed: int = 0) -> Sequence[str]:
     """The default workloads of a scenario, or of random faults."""
+    if faults == swarm.NAME:
+        return (swarm.draw(seed).workload,)
     return SCENARIOS[faults].workloads if isinstance(faults, str) else ("queue",)
 
 
@@ -27,10 +30,19 @@ class Plan(NamedTuple):
     """The numbers of the faults to inject; None: all."""
     mutants: tuple[str, ...] = ()
     """Names of deliberate bugs to add to the brokers: see `jepsen.mutants`."""
+    given: swarm.Draw | None = None
+    """A test may give the scenario `swarm` this, in place of what the seed draws."""
+
+    @property
+    def draw(self) -> swarm.Draw | None:
+        """Only the scenario `swarm` has one."""
+        return (self.given or swarm.draw(self.seed)) if self.faults == swarm.NAME else None
 
     @property
     def scenario(self) -> Scenario:
         """The schedule of the faults, and the background task."""
+        if (draw := self.draw) is not None:
+            return SCENARIOS[swarm.NAME]._replace(steps=lambda _: draw.steps, brokers=draw.brokers)
         if isinstance(self.faults, str):
             return SCENARIOS[self.faults]
         names = self.faults

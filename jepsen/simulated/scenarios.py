@@ -12,6 +12,7 @@ from jepsen.simulated import background_tasks, delays, mistakes, operator, rejoi
 from jepsen.simulated.background_tasks import BackgroundTask
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.schedule import CALM_S, Step, in_turn, overlapping
+from jepsen.simulated.swarm import draw
 
 NODES: Final = ("1", "2", "3")
 ENDS: Final = ("power:one", "kill:one")
@@ -240,6 +241,7 @@ SCENARIOS: Final[dict[str, Scenario]] = {
     ),
     **SCRIPTED,
     "tiered": Scenario(_tiered, workloads=["queue", "txn"]),
+    draw.NAME: Scenario(lambda _: (), calm_s=0.5, light=True),  # See `Plan.draw`.
     "storm": Scenario(
         lambda random: overlapping([_to_each(STORM, random)[0] for _ in range(8)], random)
     ),

@@ -99,6 +99,7 @@ class SimSystem:
         self.clocks = SimClocks(cluster)
         self.compacted = False
         """See `ShareClient`."""
+        self.share_places = PLACES
         self._padding_bytes_max = padding_bytes_max
         self._queues: dict[int, QueueClient] = {}
 
@@ -117,7 +118,8 @@ class SimSystem:
             return TableClient(network, brokers[0], len(nodes))
         if kind == "delay":
             return DelayClient(network, brokers, len(nodes), f"delay-{number}")
-        group = Group(f"jepsen-{kind}", network, brokers, PLACES)
+        places = self.share_places if kind == "share" else PLACES
+        group = Group(f"jepsen-{kind}", network, brokers, places)
         if kind == "share":
             return ShareClient(group, f"member-{network.address}", compacted=self.compacted)
         if kind == "group":
@@ -192,10 +194,10 @@ class Brokers:
             await work
         for broker in self._down:
             if not broker.running and not broker.kept_down:
-                _start(broker)
+                try_start(broker)
 
 
-def _start(broker: SimBroker) -> None:
+def try_start(broker: SimBroker) -> None:
     """Start a broker. If another fault prevents this, the end of that fault starts it."""
     try:
         broker.start()

@@ -195,9 +195,9 @@ class Tiers:
 
     async def _move(self) -> None:
         """A replica that comes back gets only the local part."""
-        client, nodes = self._cluster.client(), sorted(self._cluster.brokers)
+        client, nodes = self._cluster.client(), self._context.usable
         key = self._random.randrange(PARTITIONS)
-        for count in (self._random.randint(1, 2), 3):
+        for count in (max(self._random.randint(1, 2), self._context.replicas_min), 3):
             if await self._goes_on(1.2):
                 try:
                     await client.reassign(TOPIC, key, self._random.sample(nodes, count))
@@ -209,7 +209,9 @@ class Tiers:
         beyond a cut."""
         client, random = self._cluster.client(), self._random
         with suppress(ClientError):  # the proof of the store fails with the store
-            await client.create_topic(PASSING, 1, random.choice((1, 3)), CONFIGS)
+            await client.create_topic(
+                PASSING, 1, random.choice((self._context.replicas_min, 3)), CONFIGS
+            )
             for _ in range(random.randint(2, 4)):
                 await self._goes_on(0.4)
                 batch = build_batch([Record(value=bytes(1000))], base_timestamp=-1)

@@ -6,6 +6,7 @@ import re
 import traceback
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 from random import Random
 
@@ -129,6 +130,12 @@ class SimBroker:
         drawn = {"wal.reference.min.bytes": str(least)}
         self.settings = {**SETTINGS, **drawn, **(settings or {}), "node.id": str(node)}
         """Settings for the next start."""
+        self.unchecked_settings: dict[str, int] = {}
+        """These may be below the bounds that users have."""
+        self.unsynced_bytes = FileLimits().unsynced_bytes
+        self.on_start: Callable[[SimBroker], None] = lambda _: None
+        """Called when `broker` is a new one, before it applies any entry."""
+        self.peer_address = f"{host_of(node)}:{PEER_PORT}"
         self._connections = self._disks = self._formattings = 0
         self._traced_version = 0
 
@@ -177,6 +184,12 @@ class SimBroker:
         self.disk, self.is_copy = disk, is_copy
         self.replica = read_properties(disk).replica
 
+    def take_over(self, original: SimBroker, disk: VirtualDisk) -> None:
+        """Stand in for a broker of another simulation, on a snapshot of its volume."""
+        self.settings, self.unchecked_settings = original.settings, original.unchecked_settings
+        self.starts = original.starts + 1000
+        self.find_disk(disk)
+
     def clone(self, address: int) -> SimBroker:
         """Another machine with this broker's settings, also its advertised addresses, and an empty
         disk. It can dial the others, but they only reach the original."""
@@ -213,6 +226,7 @@ class SimBroker:
             self.address,
         )
         settings = load_settings(flags=self.settings)
+        settings = replace(settings, values={**settings.values, **self.unchecked_settings})
         self._room = RequestBudget(settings.integer("queued.max.request.bytes"))
         host = Host(
             fs=self.disk,
@@ -229,6 +243,7 @@ class SimBroker:
         )
         broker = self.broker = Broker(settings, properties, host)
         mesh.events = broker
+        self.on_start(self)
         broker.leader_notices.watch(self._leaders_changed)
         broker.metadata.watch_leadership(self._controller_changed)
         mesh.start()
@@ -282,7 +297,12 @@ class SimBroker:
         limit = divide(0, settings, peers, 1).needed + self.spare_descriptors
         budget = divide(limit, settings, peers, 1)
         self.disk.descriptors_max = STORAGE + budget.idle_files + budget.pinned_files
-        return FileLimits(budget.idle_files, budget.pinned_files, chunk_bytes=CHUNK_BYTES)
+        return FileLimits(
+            budget.idle_files,
+            budget.pinned_files,
+            chunk_bytes=CHUNK_BYTES,
+            unsynced_bytes=self.unsynced_bytes,
+        )
 
     # --- ends of a process
 

@@ -3,7 +3,9 @@ injection."""
 
 from __future__ import annotations
 
-from collections.abc import Coroutine
+from collections.abc import Coroutine, Iterable
+from copy import copy
+from itertools import count
 from random import Random
 from typing import Any, TypeVar
 
@@ -46,9 +48,19 @@ class SimCluster:
         self.bootstrap = [address_of(node) for node in self.brokers]
         self.damaged: set[tuple[int, str, int]] = set()
         """(node, topic, partition) of replicas with files changed by `damage`."""
-        self._clients = 0
+        self._addresses = count(CLIENT_ADDRESS_FIRST)
         for broker in self.brokers.values():
             broker.format([self.brokers[node] for node in voters or self.brokers])
+
+    def neighbour(self, nodes: Iterable[int], settings: dict[str, str]) -> SimCluster:
+        """Another cluster on the same clock and network, with other node ids."""
+        other = copy(self)
+        other.world = self.world.for_another_cluster()
+        other.brokers = {node: SimBroker(other.world, node, settings) for node in nodes}
+        other.bootstrap = [address_of(node) for node in other.brokers]
+        for broker in other.brokers.values():
+            broker.format(list(other.brokers.values()))
+        return other
 
     def start(self) -> None:
         """Start every broker that is not running, nor kept down."""
@@ -73,8 +85,7 @@ class SimCluster:
 
     def new_address(self) -> int:
         """A new network address for a client."""
-        self._clients += 1
-        return CLIENT_ADDRESS_FIRST - 1 + self._clients
+        return next(self._addresses)
 
     # --- running
 

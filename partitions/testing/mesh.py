@@ -111,6 +111,11 @@ class SimMesh:
                 for lane in LANES:
                     self._dial(_Dial(node, lane))
 
+    def meet(self, other: SimMesh) -> bool:
+        """Shake hands with a broker of another simulation. Returns whether either accepts it."""
+        mine, theirs = self._hello(0, other._me.replica), other._hello(0, self._me.replica)
+        return any([self._is_peer(mine, theirs, None), other._is_peer(theirs, mine, None)])
+
     def connected(self) -> list[int]:
         """Nodes with both lanes up."""
         return sorted(node for node, link in self._links.items() if link.up)

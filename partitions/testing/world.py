@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from copy import copy
 from random import Random
 
 from crc32c import crc32c
@@ -39,6 +40,12 @@ class World:
         self.endings: list[tuple[int, str]] = []
         """The address and the reason of each broker that has ended its own process."""
         self._leaders: dict[tuple[int, int], int] = {}
+
+    def for_another_cluster(self) -> World:
+        """The same world for groups with the same numbers, and other leaders."""
+        other = copy(self)
+        other._leaders = {}
+        return other
 
     def note(self, address: int, word: str, *details: object) -> None:
         """Add an event to the trace; `address` -1 is the simulation itself."""

@@ -24,7 +24,9 @@ from raftlog.engine.group import NEVER_US, Group
 from raftlog.thresholds import threshold
 from raftlog.types import METADATA_GROUP, Role
 
-ROOM_MIN, ROOM, ROOM_MAX = 16, 32, 512
+ROOM_MIN = threshold(16, tiny=(1,))
+ROOM = threshold(32, tiny=(2,))
+ROOM_MAX = 512
 """The limit's lowest, first and highest value."""
 HOPELESS_MAX = threshold(16, tiny=(1,))
 """Groups that campaign although no majority answers."""

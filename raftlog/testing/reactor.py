@@ -51,6 +51,11 @@ class VirtualReactor:
         """The wall clock of a process without clock skew."""
         return EPOCH_MS + self._now // 1000
 
+    @property
+    def scheduled(self) -> int:
+        """The number of callbacks that are still to run."""
+        return sum(not (isinstance(c, VirtualTimer) and c.cancelled) for _, _, c in self._heap)
+
     def post_at(self, when_us: int, callback: Callback) -> None:
         """Run `callback` at `when_us` (now, if that has passed); it cannot be cancelled."""
         if when_us < self._now:

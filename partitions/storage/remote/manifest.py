@@ -40,12 +40,13 @@ from partitions.storage.remote.segments import (
 )
 from raftlog.cbor_schema import BOOL, Bytes, Id, Int, Map, Table, Text
 from raftlog.tasks import Call, run
+from raftlog.thresholds import threshold
 from raftlog.untrusted_cbor import decode_stored
 
 MAGIC: Final = b"QTier\x00\x00\x01"
 HEADS: Final = "manifest-"
 """The beginning of the names of heads. In a listing they come after all other objects."""
-PAGE_SEGMENTS: Final = 256
+PAGE_SEGMENTS = threshold(256, tiny=(2, 5))
 OBJECT_BYTES_MAX: Final = 4 * 1024 * 1024
 ATTEMPTS_MAX: Final = 5
 """Of a reader, if the leader replaces the head between the listing and the read."""
@@ -131,7 +132,7 @@ class ManifestWriter:
     """Keeps the manifest for one term of a leader, one `write` at a time."""
 
     def __init__(
-        self, store: ObjectStore, prefix: str, term: int, page_segments: int = PAGE_SEGMENTS
+        self, store: ObjectStore, prefix: str, term: int, page_segments: int | None = None
     ) -> None:
         self.head = (term, 0)
         """The last one that is known to be stored, if `has_written`."""
@@ -141,7 +142,7 @@ class ManifestWriter:
         """The last one that may be stored."""
         self._store = store
         self._prefix = prefix
-        self._page_segments = page_segments
+        self._page_segments = page_segments or PAGE_SEGMENTS
         self._paged: RemoteSegment | None = None
         """The last segment that is in a page."""
         self._has_looked = False

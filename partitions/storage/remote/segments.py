@@ -18,9 +18,8 @@ from typing import NamedTuple
 from crc32c import crc32c
 
 from partitions.object_stores.seam import is_key
-from raftlog.thresholds import threshold
 
-PAGE_ROWS = threshold(512, tiny=(2,))
+PAGE_ROWS = 512
 PAGE_BYTES_MAX = 32 * 1024
 _MAGIC = b"QRems\x00\x00\x01"
 _FRAME = Struct("<8sI")

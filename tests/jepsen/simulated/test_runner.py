@@ -11,7 +11,7 @@ import pytest
 
 from jepsen.histories.operation import INVOKE, Op
 from jepsen.simulated import run_seed
-from jepsen.simulated.runner import Run
+from jepsen.simulated.run import Run
 from tests.jepsen.reports.links import assert_linked
 from tests.soak import first
 

@@ -26,17 +26,8 @@ from partitions.registry.state import State
 from partitions.testing import Promise
 from partitions.testing.logs import quiet_logs
 from partitions.testing.object_store import Fate
-from tests.partitions.copy.kit import (
-    COMPACTED,
-    SCHEMAS,
-    SECOND_US,
-    Site,
-    bounds,
-    committed,
-    framed,
-    latest,
-    visible,
-)
+from partitions.testing.reading import bounds, latest, visible
+from tests.partitions.copy.kit import COMPACTED, SCHEMAS, SECOND_US, Site, committed, framed
 
 PARTITIONS = {"plain": 2, "txn": 1, "table": 1}
 FAULTS_US = 8 * SECOND_US

@@ -29,17 +29,15 @@ from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.model import Damaged, Exists, Kind, Missing, Refused
 from partitions.records import Codec, Record
 from partitions.registry.records import Reference
+from partitions.testing.reading import bounds, latest, visible
 from tests.partitions.copy.kit import (
     COMPACTED,
     SCHEMAS,
     SECOND_US,
-    bounds,
     committed,
     framed,
-    latest,
     secret,
     values,
-    visible,
 )
 
 T0 = TopicPartition("t", 0)

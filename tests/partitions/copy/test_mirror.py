@@ -12,7 +12,8 @@ from partitions.copy.mirror.promotion import Promotion
 from partitions.copy.mirror.status import status
 from partitions.copy.model import Missing, Refused
 from partitions.records import Record, build_batch
-from tests.partitions.copy.kit import SECOND_US, Site, committed, values, visible
+from partitions.testing.reading import visible
+from tests.partitions.copy.kit import SECOND_US, Site, committed, values
 
 PLACE = TopicPartition("t", 0)
 

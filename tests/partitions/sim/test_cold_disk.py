@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 
 from jepsen.simulated.plan import Plan
-from jepsen.simulated.runner import Run
+from jepsen.simulated.run import Run
 from partitions.api.data.list_offsets import MAX_TIMESTAMP
 from partitions.client import records
 from partitions.records import split_batches

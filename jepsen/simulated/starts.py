@@ -1,0 +1,104 @@
+"""Starts that go wrong: they are interrupted, miss a disk, or have to bring back replicas.
+
+None of these may cost a record or a replica.
+"""
+
+from __future__ import annotations
+
+from random import Random
+from typing import Final
+
+from jepsen.faults.evidence import Evidence
+from jepsen.faults.schedule import Fault
+from jepsen.simulated.mistakes import Mistake, kept_down
+from raftlog.errors import CorruptLog, DiskFailed
+from raftlog.testing.disk import PowerCut
+from raftlog.testing.disk_nodes import Directory
+
+CALLS_MAX: Final = 300
+"""A start seldom makes more calls that change the disk."""
+STARTS_MAX: Final = 5
+
+
+def any_call(random: Random, most: int) -> int:
+    """The number of a call, for work of unknown length: each order of magnitude is as likely."""
+    return round(float(most ** random.random()))
+
+
+class StartCrash(Mistake):
+    """A broker is killed, or loses power, in the middle of several starts in a row."""
+
+    async def run(self) -> None:
+        async with kept_down(self._cluster, self._broker):
+            self._end()
+            await self._cluster.sleep(self._lasts_us)
+            count = self._interrupt_starts()
+            self._evidence = Evidence(count > 0, f"starts that were interrupted: {count}")
+
+    def _end(self) -> None:
+        if self._broker.running:
+            self.random.choice((self._broker.kill, self._broker.crash))()
+
+    def _interrupt_starts(self) -> int:
+        broker, count = self._broker, 0
+        for _ in range(self.random.randint(1, STARTS_MAX)):
+            broker.disk.cut_at_call = broker.disk.calls + any_call(self.random, CALLS_MAX)
+            try:
+                broker.start()
+            except PowerCut:
+                count += 1
+            except (DiskFailed, OSError):
+                pass  # Another fault has the disk. The last start of the run has to succeed.
+            self._end()
+        return count
+
+
+class LateMount(StartCrash):
+    """A broker is started before the disk of its partitions, or of its log, is mounted."""
+
+    async def run(self) -> None:
+        cluster, broker = self._cluster, self._broker
+        async with kept_down(cluster, broker):
+            self._end()
+            root, name = broker.disk.root, self.random.choice(("partitions", "partitions", "wal"))
+            if name not in root.durable:
+                return
+            mounted = root.entries[name]
+            root.entries[name] = root.durable[name] = Directory()
+            try:
+                broker.start()
+            except (CorruptLog, DiskFailed, OSError) as error:
+                cluster.world.note(broker.node, "refused", str(error))
+                broker.kill()
+            seen = "ran" if broker.running else "refused to start"
+            self._evidence = Evidence(True, f"it {seen} without {name}/")
+            await cluster.sleep(self._lasts_us)
+            self._end()
+            root.entries[name] = root.durable[name] = mounted
+
+
+class FolderModes(StartCrash):
+    """Folders of partitions get a wrong owner while the broker runs. It must go on without those
+    replicas. They return at a later start, which is interrupted."""
+
+    async def run(self) -> None:
+        cluster, broker, random = self._cluster, self._broker, self.random
+        async with kept_down(cluster, broker):
+            if not broker.running:
+                return
+            manager = broker.broker.manager
+            paths = [each.log.path for each in manager.replicas.values() if random.random() < 0.6]
+            broker.disk.forbidden.update(paths)
+            await cluster.sleep(self._lasts_us)
+            count = len(manager.offline)
+            self._evidence = Evidence(count > 0, f"replicas that went offline: {count}")
+            self._end()
+            broker.disk.forbidden.clear()
+            self._interrupt_starts()
+
+
+FAULTS: Final[dict[str, type[Fault]]] = {
+    "start-crash": StartCrash,
+    "late-mount": LateMount,
+    "folder-modes": FolderModes,
+}

@@ -1,0 +1,105 @@
+"""The operations behind `quorate cluster status` and the commands that move replicas.
+
+They are under test here, so this module alone imports from `cli`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from random import Random
+from typing import Final, TypeVar
+
+from cli import errors
+from cli.kafka import health, survey
+from cli.kafka.reassignments import moving
+from jepsen.simulated.context import SimulatedContext
+from jepsen.simulated.mistakes import until
+from jepsen.simulated.swarm.findings import Findings
+from metadata.cluster.image import MetadataImage
+from partitions.client import ClientError
+from partitions.copy.model import CopyError
+from partitions.testing.cluster import SimCluster
+from partitions.testing.command import Killed, SimCommand
+from partitions.testing.copies import SETTLE_US, Violation, settle
+from partitions.testing.network import US
+
+T = TypeVar("T")
+_FAILURES: Final = (ClientError, CopyError, errors.Failed, errors.TimedOut, errors.Unavailable)
+
+
+async def attempt(
+    command: SimCommand, work: Callable[[SimCommand], Awaitable[T]], killed_at: int | None = None
+) -> T | None:
+    """Run a command, and kill it at this call. Returns None unless it succeeds."""
+    command.killed_at_call = killed_at
+    try:
+        return await work(command)
+    except (Killed, *_FAILURES) as error:
+        command.world.note(command.address, "command", repr(error))
+        return None
+    finally:
+        await command.kill()
+
+
+async def complaints(cluster: SimCluster) -> list[str]:
+    """Why the cluster's health is not `ok`."""
+    command = SimCommand(cluster)
+    found = await survey.survey(command.client(cluster))
+    await command.kill()
+    if not any(isinstance(view, survey.View) for view in found.values()):
+        return ["no broker responds"]
+    summary = health.summarize(found)
+    verdict = health.verdict(summary)
+    return [] if verdict == health.OK else [verdict, *summary["reasons"]]
+
+
+def newest_image(cluster: SimCluster) -> MetadataImage:
+    """The latest metadata that any broker has had."""
+    images = [broker.broker.metadata.image for broker in cluster.brokers.values()]
+    return max(images, key=lambda image: image.position.index)
+
+
+async def move(context: SimulatedContext, random: Random) -> None:
+    """Move any partitions until the heal, and keep the number of their replicas."""
+    cluster = context.cluster
+
+    async def work(command: SimCommand) -> None:
+        topic = random.choice(list(newest_image(cluster).topics.values()))
+        number = random.randrange(len(topic.partitions))
+        count = min(len(topic.partitions[number].replicas), len(context.usable))
+        nodes = random.sample(context.usable, count)
+        await moving.reassign(command.client(cluster), {(topic.name, number): nodes})
+
+    while not context.healed:
+        await attempt(SimCommand(cluster), work)
+        await context.pause(random.uniform(0, 0.3))
+
+
+async def refill(cluster: SimCluster, topic: str, random: Random, findings: Findings) -> None:
+    """A replica of a healthy partition goes offline. `refill` is killed at later and later points,
+    and repeated until it succeeds. Then the partition must be as it was."""
+    before = cluster.replicas(topic, 0)
+    if len(before) < 3:
+        return
+    node = random.choice(sorted(before))
+    before[node].group_handle.take_offline("a simulated read has failed")
+    await until(cluster, lambda: cluster.leader(topic, 0), SETTLE_US)
+    await cluster.sleep(US // 2)
+
+    async def work(command: SimCommand) -> bool:
+        client = command.client(cluster)
+        there = (await moving.layout_with(client, node)).replicas
+        await moving.remove_offline(client, node, {(topic, 0): there[topic, 0]}, 10)
+        return not await moving.wait(client, {(topic, 0)}, 10)
+
+    killed_at = 1
+    while not await attempt(SimCommand(cluster), work, killed_at):
+        killed_at += random.randint(1, 2) if cluster.seed % 2 else 100
+        if killed_at > 500:
+            raise Violation("refused-command", f"the refill of broker {node} never succeeds")
+    findings.checked["refills"] += 1
+    await settle(cluster, topic, 1)
+    if node not in cluster.replicas(topic, 0):
+        is_known = cluster.seed % 2 and not cluster.offline(topic, 0)
+        name = "killed-refill-drops-replica" if is_known else "false-success"
+        findings.add(name, f"after its refill, broker {node} has no replica of {topic}-0")

@@ -1,0 +1,201 @@
+"""Backups and mirrors of the whole cluster, by commands that are killed at any point.
+
+A command may fail. If a restore or a promotion succeeds, the copy must equal the source.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from random import Random
+from typing import Final
+
+from jepsen.simulated.context import SimulatedContext
+from jepsen.simulated.starts import any_call
+from jepsen.simulated.swarm.commands import attempt, newest_image
+from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.swarm.ledgers import read_whole
+from partitions.client import TopicPartition, offsets
+from partitions.client.groups import progress
+from partitions.copy.backup import upkeep
+from partitions.copy.backup.plan import Choice
+from partitions.copy.backup.repository import Repository
+from partitions.copy.backup.restore import Options, Restore
+from partitions.copy.backup.target import BackupTarget
+from partitions.copy.cluster.source import ClusterSource
+from partitions.copy.copier import Copier
+from partitions.copy.mirror.following import Mirror
+from partitions.copy.mirror.promotion import Promotion
+from partitions.copy.model import Exists
+from partitions.records import Record, build_batch
+from partitions.testing.command import SimCommand
+from partitions.testing.copies import Violation
+from partitions.testing.object_store import MemoryBucket
+from partitions.testing.reading import bounds, latest
+
+TARGET_NODE: Final = 11
+TARGET_SETTINGS: Final = {
+    f"{topic}.replication.factor": "1"
+    for topic in ("offsets.topic", "share.coordinator.state.topic")
+}
+CALLS_MAX: Final = 400
+READ, TAKEN, GROUP = "read", "taken", "readers"
+"""A topic that the group has read a part of, and one whose name the target may have already."""
+Work = Callable[[SimCommand], Awaitable[bool]]
+
+
+class Copying:
+    """What backups and mirrors share. The target is a cluster of one broker."""
+
+    def __init__(self, context: SimulatedContext, random: Random, findings: Findings) -> None:
+        self._context, self._random, self._findings = context, random, findings
+        self._source = context.cluster
+        self._target = self._source.neighbour([TARGET_NODE], TARGET_SETTINGS)
+        self._bucket = MemoryBucket(self._source.reactor)
+        self._old, self._new = self._source.client(), self._target.client()
+
+    async def prepare(self) -> None:
+        """Start the target, and give the source a group."""
+        self._target.start()
+        await self._fill(READ)
+        await offsets.commit(self._old, GROUP, {TopicPartition(READ, 0): 1})
+
+    async def _fill(self, topic: str) -> None:
+        await self._old.create_topic(topic, 1, 3)
+        batch = build_batch([Record(value=b"v")] * 3, base_timestamp=self._old.network.wall_ms())
+        await self._old.produce(topic, 0, bytes(batch))
+
+    async def follow(self) -> None:
+        """Copy until the heal."""
+        while not self._context.healed:
+            await self._attempt(self._copy, may_be_killed=self._random.random() < 0.7)
+            await self._context.pause(self._random.uniform(0, 1))
+
+    async def finish(self, topics: Sequence[str]) -> None:
+        """Complete the copy, and compare these topics, to which nobody writes any more."""
+        raise NotImplementedError
+
+    async def _copy(self, command: SimCommand) -> bool:
+        raise NotImplementedError
+
+    async def _attempt(self, work: Work, *, may_be_killed: bool) -> bool:
+        killed_at = any_call(self._random, CALLS_MAX) if may_be_killed else None
+        command = SimCommand(self._source, self._bucket)
+        has_succeeded = bool(await attempt(command, work, killed_at))
+        if may_be_killed and self._random.random() < 0.2:
+            self._target.brokers[TARGET_NODE].crash()
+            self._target.start()
+        return has_succeeded
+
+    async def _repeat(self, work: Work) -> bool:
+        for may_be_killed in (True, True, False, False, False):
+            if await self._attempt(work, may_be_killed=may_be_killed):
+                return True
+        return False
+
+    async def _compare(self, name: str, anomaly: str = "false-success") -> None:
+        image = newest_image(self._source)
+        topic, configs = image.topic(name), image.topic_config(name)
+        assert topic is not None
+        for number in range(len(topic.partitions)):
+            old, new = [await read_whole(each, name, number) for each in (self._old, self._new)]
+            start = (await bounds(self._old, name, number))[0]
+            old, new = [[r for r in each if r.offset >= start] for each in (old, new)]
+            is_compacted = "compact" in configs.get("cleanup.policy", "")
+            self._findings.checked["copied partitions"] += 1
+            if latest(old) != latest(new) if is_compacted else old != new:
+                places = [[record.offset for record in each] for each in (old, new)]
+                detail = f"{name}-{number} has the offsets {places[0]}, and its copy {places[1]}"
+                self._findings.add(anomaly, detail)
+
+    async def _compare_group(self, wanted: int, anomaly: str = "false-success") -> None:
+        found = [at.offset for at in (await progress.positions(self._new, GROUP)).values()]
+        if found != [wanted]:
+            self._findings.add(anomaly, f"the copied group is at {found}, and not at {wanted}")
+
+
+class Backups(Copying):
+    """Backups with prunes between them, and a restore."""
+
+    async def _copy(self, command: SimCommand) -> bool:
+        repository = Repository(command, command)
+        target = BackupTarget(repository, is_full=self._random.random() < 0.1)
+        source = ClusterSource(command.client(self._source))
+        done = await Copier(source, target, network=command).round()
+        command.world.note(command.address, "backup", done.faults)
+        if self._random.random() < 0.3:
+            await upkeep.prune(repository, before_ms=None, keep=self._random.randint(1, 2))
+        return done.is_finished and not done.faults
+
+    async def _verify(self, command: SimCommand) -> bool:
+        verified = await upkeep.verify(Repository(command, command))
+        command.world.note(command.address, "verify", verified.faults, verified.damage)
+        return not verified.damage
+
+    async def finish(self, topics: Sequence[str]) -> None:
+        is_whole = self._random.random() < 0.5
+        choice = Choice() if is_whole else Choice(topics=dict.fromkeys([*topics, READ]))
+
+        async def restore(command: SimCommand) -> bool:
+            repository, client = Repository(command, command), command.client(self._target)
+            restoring = Restore(repository, client, choice, Options(replication_factor=1))
+            try:
+                await restoring.prepare()
+            except Exists:  # The last one was killed after it had opened the topics.
+                return True
+            if await restoring.copy():
+                return False
+            await restoring.open()
+            return True
+
+        for name, work in ("create", self._copy), ("verify", self._verify), ("restore", restore):
+            if not await self._repeat(work):
+                raise Violation("refused-command", f"`backup {name}` never succeeds")
+        for topic in (*topics, READ):
+            await self._compare(topic)
+        if is_whole:
+            await self._compare_group(1)
+
+
+class Mirroring(Copying):
+    """A mirror and its promotion. With an odd seed, the target has a life of its own."""
+
+    async def prepare(self) -> None:
+        await super().prepare()
+        await self._fill(TAKEN)
+        self._is_in_use = self._source.seed % 2 == 1
+        self._stopped: set[str] = set()
+        if self._is_in_use:
+            await self._new.create_topic(TAKEN, 1, 1)
+
+    async def _copy(self, command: SimCommand) -> bool:
+        clients = command.client(self._source), command.client(self._target)
+        done = await Mirror(*clients, replication_factor=1).round()
+        command.world.note(command.address, "mirror", done.faults)
+        self._stopped = {fault.topic for fault in done.faults}
+        return done.is_finished
+
+    async def finish(self, topics: Sequence[str]) -> None:
+        if not await self._repeat(self._copy):
+            raise Violation("refused-command", "no round of the mirror succeeds")
+        going = [name for name in (*topics, READ) if name not in self._stopped]
+        if self._is_in_use:
+            await offsets.commit(self._new, GROUP, {TopicPartition(READ, 0): 2})
+
+        async def promote(command: SimCommand) -> bool:
+            clients = command.client(self._source), command.client(self._target)
+            outcome = await Promotion(*clients, [*going, TAKEN].__contains__).run(5)
+            command.world.note(command.address, "promote", outcome.obstacles)
+            return outcome.is_open
+
+        if not await self._repeat(promote):
+            if self._is_in_use:
+                return
+            raise Violation("refused-command", "`mirror promote` never succeeds")
+        for topic in going:
+            await self._compare(topic)
+        if self._is_in_use:
+            await self._compare(TAKEN, "promotion-leaves-out-topic")
+            await self._compare_group(2, "promotion-rewinds-group")
+        else:
+            await self._compare(TAKEN)
+            await self._compare_group(1)

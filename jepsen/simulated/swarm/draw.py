@@ -1,0 +1,176 @@
+"""What a seed draws from. A test fails for a missing fault, workload or setting of topics."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from random import Random
+from types import MappingProxyType
+from typing import Final, NamedTuple
+
+from jepsen.simulated import mistakes, operator, starts, tiering
+from jepsen.simulated.faults import FAULTS
+from jepsen.simulated.schedule import Step
+from metadata.cluster import feature_levels as levels
+
+NAME: Final = "swarm"
+STORM_S: Final = 3.0
+"""The last fault begins before this time."""
+KIB: Final = 1024
+
+
+class Feature(NamedTuple):
+    """Something that a topic, or its producer, can have."""
+
+    configs: Mapping[str, str] = MappingProxyType({})
+    level: int = 1
+    """The feature level that it needs."""
+    excludes: tuple[str, ...] = ()
+
+
+_COMPACT: Final = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0"}
+_VALIDATE: Final = {"confluent.value.schema.validation": "true"}
+FEATURES: Final = {
+    "compaction": Feature(_COMPACT, excludes=("tiering", "retention")),
+    "compaction-lag": Feature(
+        {
+            "min.compaction.lag.ms": "200",
+            "max.compaction.lag.ms": "500",
+            "delete.retention.ms": "500",
+        }
+    ),
+    "tiering": Feature(tiering.CONFIGS | {"local.retention.ms": "100"}, levels.TIERED_STORAGE),
+    "retention": Feature({"retention.bytes": "20000", "retention.ms": "600000"}),
+    "rolling": Feature({"segment.ms": "300", "index.interval.bytes": "0"}),
+    "transactions": Feature(),
+    "room": Feature(level=levels.WAITING_ROOMS, excludes=("retention",)),
+    "validation": Feature(_VALIDATE, levels.SCHEMA_CHECKS),
+    "size-limit": Feature({"max.message.bytes": "10000"}),
+    "recompression": Feature({"compression.type": "lz4"}),
+    "append-time": Feature({"message.timestamp.type": "LogAppendTime"}),
+    "time-limits": Feature(
+        {"message.timestamp.before.max.ms": "3600000", "message.timestamp.after.max.ms": "3600000"}
+    ),
+    "one-replica": Feature(),
+}
+MAIN_WORKLOADS: Final = ("queue", "txn", "subscribe", "copy", "copy-once")
+"""They use the same topic, so a run has one of them."""
+SIDE_WORKLOADS: Final = {
+    "table": 1,
+    "admin": 1,
+    "offsets": 1,
+    "share": levels.DEAD_LETTERS,
+    "delay": levels.WAITING_ROOMS,
+}
+ACTIVITIES: Final = {
+    "operators": levels.IMPORTS,
+    "moves": 1,
+    "refill": 1,
+    "trims": 1,
+    "store": levels.STORE_MEMBERS,
+    "backup": 1,
+    "mirror": 1,
+    "recovery": 1,
+}
+"""Both tables have the feature level that each needs."""
+LONE_FAULTS: Final = (
+    *("kill", "power", "pause", "cut", "deaf", "unheard"),
+    *("disk-hang", "disk-small", "disks-small", "flood", "drill"),
+)
+STORM_FAULTS: Final = (*FAULTS, "file-modes", *starts.FAULTS, *starts.FAULTS)
+"""Those of starts count twice, because no other scenario has them."""
+SETTINGS: Final[Mapping[str, Sequence[str]]] = {
+    "metadata.log.max.record.bytes.between.snapshots": ("200", "2000"),
+    "raft.max.inflight.messages": ("2",),
+    "raft.max.inflight.bytes": ("65536",),
+    "raft.max.append.bytes": ("2000",),
+    "replica.selector.class": ("org.apache.kafka.common.replica.RackAwareReplicaSelector",),
+    "log.index.cache.bytes": ("0", "4096"),
+    "log.record.validation": ("records",),
+    "log.scrub.interval.ms": ("3000",),
+    "log.retention.check.interval.ms": ("500",),
+    "follower.catch.up.partitions.max": ("1",),
+    "leader.imbalance.check.interval.seconds": ("1",),
+}
+
+
+class Draw(NamedTuple):
+    """One run. The defaults have nothing, so that a test can name just what it needs."""
+
+    workload: str = "queue"
+    sides: tuple[str, ...] = ()
+    ledgers: tuple[tuple[str, ...], ...] = ((),)
+    """The features of each."""
+    queue_feature: str = ""
+    """That of the topic of the workload `share`."""
+    activities: tuple[str, ...] = ()
+    steps: tuple[Step, ...] = ()
+    lone_fault: str = ""
+    brokers: int = 3
+    level: int = levels.LEVEL_MAX
+    """The cluster is founded at this feature level, and raised during the storm."""
+    settings: tuple[tuple[str, str], ...] = ()
+    tiny_share: float = 0.0
+    """The share of the thresholds that get a tiny value."""
+    wal_part_bytes: int = 64 * KIB
+    unsynced_bytes: int | None = None
+    """See `FileLimits`."""
+
+
+def draw(seed: int) -> Draw:
+    """Draw a run."""
+    random = Random(f"{NAME}/{seed}")
+    level = levels.LEVEL_MAX
+    if random.random() < 0.2:
+        level = random.randrange(levels.DEAD_LETTERS, level)
+
+    def some(needs: Mapping[str, int], share: float) -> tuple[str, ...]:
+        return tuple(name for name in needs if random.random() < share and needs[name] <= level)
+
+    activities = some(ACTIVITIES, 0.22)
+    if "backup" in activities:
+        activities = tuple(name for name in activities if name != "mirror")
+    brokers = operator.BROKERS if {"operators", "moves"} & {*activities} else 3
+    steps = list(_storm(random, brokers, level))
+    names = {step.fault.partition(" ")[0] for step in steps}
+    if "operators" in activities and "rot" not in names and random.random() < 0.4:
+        loss = random.choice(mistakes.LOSSES)
+        node = brokers if loss == mistakes.COPY else random.randint(1, brokers)
+        steps.append(Step(random.uniform(0.3, STORM_S), f"{loss} {node}", random.uniform(0.7, 1.5)))
+    needs = {name: feature.level for name, feature in FEATURES.items()}
+    queue_feature = random.choice(("compaction", "tiering", "rolling"))
+    return Draw(
+        workload=random.choice(MAIN_WORKLOADS),
+        sides=some(SIDE_WORKLOADS, 0.2),
+        ledgers=tuple(_compatible(some(needs, 0.35), random) for _ in range(random.randint(1, 3))),
+        queue_feature=queue_feature if needs[queue_feature] <= level else "",
+        activities=activities,
+        steps=tuple(steps),
+        lone_fault=random.choice(LONE_FAULTS) if random.random() < 0.7 else "",
+        brokers=brokers,
+        level=level,
+        settings=tuple((n, random.choice(v)) for n, v in SETTINGS.items() if random.random() < 0.4),
+        tiny_share=random.choice((0, 0.3, 0.6, 1)),
+        wal_part_bytes=random.choice((64, 64, 256, 1024)) * KIB,
+        unsynced_bytes=random.choice((None, None, 200 * KIB)),
+    )
+
+
+def _compatible(names: Iterable[str], random: Random) -> tuple[str, ...]:
+    kept: list[str] = []
+    for name in sorted(names, key=lambda _: random.random()):
+        if not any(name in FEATURES[n].excludes or n in FEATURES[name].excludes for n in kept):
+            kept.append(name)
+    return tuple(sorted(kept))
+
+
+def _storm(random: Random, brokers: int, level: int) -> Iterator[Step]:
+    """A few kinds of faults, each of them perhaps several times."""
+    kinds = random.sample([name for name in STORM_FAULTS if name != "bucket"], random.randint(1, 4))
+    if level >= levels.TIERED_STORAGE and random.random() < 0.2:
+        kinds.append("bucket")
+    targets = ["leader", "controller", "coordinator", *map(str, range(1, brokers + 1))]
+    for kind in [*kinds, *random.choices(kinds, k=random.randint(1, 3))]:
+        has_one = kind in FAULTS and "one" in FAULTS[kind].variants
+        variant = ":one" if has_one and random.random() < 0.6 else ""
+        fault = f"{kind}{variant} {random.choice(targets)}"
+        yield Step(random.uniform(0.3, STORM_S), fault, random.uniform(0.1, 1.5))

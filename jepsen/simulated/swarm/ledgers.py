@@ -1,0 +1,268 @@
+"""Topics with drawn features. Each has one producer, which remembers the fate of every record.
+
+Some records break the topic's rules. None of those may be stored, and a waiting room that has
+acknowledged one must keep it and name it.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection
+from contextlib import suppress
+from dataclasses import dataclass
+from random import Random
+from typing import Final
+
+from jepsen.histories.operation import FAIL, INFO, OK
+from jepsen.simulated.context import SimulatedContext
+from jepsen.simulated.swarm.draw import FEATURES
+from jepsen.simulated.swarm.findings import Findings
+from metadata.settings.delays import DELAY_TARGET
+from partitions.client import ClientError, delays
+from partitions.errors import ErrorCode
+from partitions.records import Codec, Record, build_batch
+from partitions.registry import records as registry_records
+from partitions.registry import topic as registry_topic
+from partitions.testing.client import ProducerIdentity, SimClient
+from partitions.testing.copies import SETTLE_US, Violation
+from partitions.testing.network import US
+from partitions.testing.reading import bounds, visible
+from partitions.testing.transactions import TransactionalProducer
+
+SCHEMAS: Final = "_schemas"
+ROOM_CONFIGS: Final = {
+    "segment.bytes": "2000",
+    "segment.ms": "300",
+    "retention.ms": "200",
+    "delay.default.ms": "700",
+    "delay.max.ms": "86400000",
+}
+KEYS: Final = 6
+TOO_LARGE_BYTES: Final = 12_000
+_FRAME: Final = b"\0\0\0\0\1"
+"""It names the schema with the id 1."""
+_BROKEN_RULE: Final = (ErrorCode.INVALID_RECORD, ErrorCode.MESSAGE_TOO_LARGE)
+_TIMED_OUT: Final = (
+    ErrorCode.INVALID_TXN_STATE,
+    ErrorCode.PRODUCER_FENCED,
+    ErrorCode.INVALID_PRODUCER_EPOCH,
+    ErrorCode.CONCURRENT_TRANSACTIONS,
+)
+
+
+@dataclass(slots=True)
+class _Sent:
+    record: Record
+    is_valid: bool
+    fate: str = INFO
+    offset: int = -1
+
+
+class Ledger:
+    """One partition, and perhaps a waiting room before it."""
+
+    def __init__(
+        self, context: SimulatedContext, name: str, features: Collection[str], random: Random
+    ) -> None:
+        self.name, self.features = name, features
+        self._context, self._cluster, self._random = context, context.cluster, random
+        self._has_room = "room" in features
+        self._entrance = f"{name}-room" if self._has_room else name
+        self._sent: list[_Sent] = []
+        self._value_bytes_max = random.choice((20, 300, 2500))
+        self._identity, self._sequence = ProducerIdentity(), 0
+
+    async def create(self, client: SimClient) -> None:
+        """Create the topics, and register the schema."""
+        configs = {"segment.bytes": str(self._random.choice((1024, 8000, 100_000)))}
+        for name in self.features:
+            configs |= FEATURES[name].configs
+        replicas = self._context.replicas_min if "one-replica" in self.features else 3
+        if "validation" in self.features:
+            await client.create_topic(SCHEMAS, 1, 3, registry_topic.CONFIGS)
+            schema = registry_records.SchemaValue(id=1, schema='"bytes"')
+            record = registry_records.schema(f"{self.name}-value", 1, schema)
+            batch = build_batch([record], base_timestamp=client.network.wall_ms())
+            await client.produce(SCHEMAS, 0, bytes(batch))
+        await client.create_topic(self.name, 1, replicas, configs)
+        if self._has_room:
+            await client.create_topic(
+                self._entrance, 1, replicas, ROOM_CONFIGS | {DELAY_TARGET: self.name}
+            )
+
+    # --- writing
+
+    async def write(self) -> None:
+        """Write until the heal, and until a write has succeeded after it."""
+        context, client, due_us = self._context, self._producer(), 0
+        while True:
+            if context.healed:
+                due_us = due_us or context.now_us() + 2 * SETTLE_US
+            sent = self._next_records()
+            try:
+                await self._send(client, sent)
+                if due_us and sent[0].is_valid and sent[0].fate == OK:
+                    return
+            except ClientError as error:
+                self._require_reason(error, sent[0])
+                if due_us and context.now_us() > due_us:
+                    raise Violation("unavailable", f"{self._entrance}: {error}") from error
+                client.close()
+                client = self._producer()
+            await context.pause(self._random.uniform(0, 0.2))
+
+    def _require_reason(self, error: ClientError, sent: _Sent) -> None:
+        reasons = [*_TIMED_OUT] if "transactions" in self.features else []
+        reasons += [] if sent.is_valid else _BROKEN_RULE
+        reasons += [ErrorCode.INVALID_TIMESTAMP] if self._has_wrong_clocks else []
+        if not error.retriable and error.code not in reasons:
+            raise Violation("refused-command", f"{self._entrance}: {error}") from error
+
+    @property
+    def _has_wrong_clocks(self) -> bool:
+        return "clock" in self._context.planned
+
+    def _producer(self) -> SimClient:
+        self._identity, self._sequence = ProducerIdentity(), 0
+        client = self._cluster.client()
+        if "transactions" in self.features:
+            client = self._cluster.transactional_producer(self.name, timeout_ms=3000)
+        client.patience_us = 4 * US
+        return client
+
+    def _next_records(self) -> list[_Sent]:
+        random, first = self._random, len(self._sent)
+        rules = [n for n in ("validation", "compaction", "size-limit") if n in self.features]
+        broken = random.choice(rules) if rules and first % 7 == 0 else ""
+        for number in range(first, first + (1 if broken else random.randint(1, 3))):
+            size = random.randrange(self._value_bytes_max)
+            padding = random.randbytes(TOO_LARGE_BYTES if broken == "size-limit" else size)
+            is_tombstone = not broken and random.random() < 0.1
+            record = Record(
+                key=None if broken == "compaction" else b"%d" % random.randrange(KEYS),
+                value=None
+                if is_tombstone
+                else (b"{" if broken == "validation" else _FRAME) + padding,
+                headers=(("number", b"%d" % number),),
+            )
+            self._sent.append(_Sent(record, is_valid=not broken))
+        return self._sent[first:]
+
+    async def _send(self, client: SimClient, sent: list[_Sent]) -> None:
+        if not isinstance(client, TransactionalProducer):
+            if self._identity.producer_id < 0:
+                self._identity = await client.init_producer_id()
+            await self._produce(client, sent)
+            _decide(sent, OK)
+            return
+        _decide(sent, FAIL)
+        if client.identity.producer_id < 0:
+            await client.start()
+        self._identity, self._sequence = client.identity, 0
+        await client.add([(self._entrance, 0)])
+        await self._produce(client, sent)
+        commits = self._random.random() < 0.7
+        _decide(sent, INFO if commits else FAIL)
+        await client.end(commits=commits)
+        _decide(sent, OK if commits else FAIL)
+
+    async def _produce(self, client: SimClient, sent: list[_Sent]) -> None:
+        batch = build_batch(
+            [each.record for each in sent],
+            base_timestamp=client.network.wall_ms(),
+            producer_id=self._identity.producer_id,
+            producer_epoch=self._identity.epoch,
+            base_sequence=self._sequence,
+            transactional=client.transactional_id is not None,
+            codec=self._random.choice((Codec.NONE, Codec.NONE, *Codec)),
+        )
+        base = await client.produce(self._entrance, 0, bytes(batch))
+        self._sequence += len(sent)
+        for offset, each in enumerate(sent, base):
+            each.offset = offset
+
+    # --- checking
+
+    async def check(self, findings: Findings) -> None:
+        """Compare what a consumer sees with what the producer was told."""
+        client = self._cluster.client()
+        excused = await self._check_room(client, findings) if self._has_room else ()
+        found = await read_whole(client, self.name)
+        start = (await bounds(client, self.name))[0] if "retention" in self.features else 0
+        numbers = Counter(_number(record) for record in found)
+        for record in found:
+            sent, where = self._sent[_number(record)], f"{self.name} at offset {record.offset}"
+            has_moved = not self._has_room and sent.offset not in (-1, record.offset)
+            if (record.key, record.value) != (sent.record.key, sent.record.value) or has_moved:
+                findings.add("changed-record", where)
+            if not sent.is_valid or sent.fate == FAIL:
+                findings.add("forbidden-record", f"{where} is aborted, or breaks a rule")
+            if numbers[_number(record)] > 1:
+                findings.add("duplicate", where)
+        for number, sent in enumerate(self._sent):
+            if sent.fate != OK or sent.offset < start or sent.offset in excused:
+                continue
+            findings.checked["acknowledged records"] += 1
+            if number not in numbers and not self._may_be_compacted(number, numbers):
+                findings.add(
+                    "lost-write", f"{self._entrance} has acknowledged offset {sent.offset}"
+                )
+        await self._check_times(client, found, findings)
+
+    def _may_be_compacted(self, number: int, present: Collection[int]) -> bool:
+        """A record whose fate is unknown may arrive late, and wrong clocks reorder a room."""
+        key = self._sent[number].record.key
+        is_ordered = not (self._has_room and self._has_wrong_clocks)
+        return "compaction" in self.features and any(
+            other in present or (sent.record.value is None and sent.fate != FAIL)
+            for other, sent in enumerate(self._sent)
+            if sent.record.key == key and (other >= number or sent.fate == INFO or not is_ordered)
+        )
+
+    async def _check_times(
+        self, client: SimClient, found: list[Record], findings: Findings
+    ) -> None:
+        """A search by time skips no record. It may find an aborted one before it."""
+        for wanted in self._random.sample(found, min(len(found), 3)):
+            offset = await client.list_offsets(self.name, 0, wanted.timestamp)
+            if not 0 <= offset <= wanted.offset and wanted in await read_whole(client, self.name):
+                detail = f"{self.name}: the time of offset {wanted.offset} leads to {offset}"
+                findings.add("skipped-by-time", detail)
+
+    async def _check_room(self, client: SimClient, findings: Findings) -> Collection[int]:
+        """Wait for the deliveries. Returns the offsets in the room that need not have arrived."""
+        room, due_us = self._entrance, self._context.now_us() + SETTLE_US
+        while True:
+            state = await delays.describe(client, room, 0, delays.PAGE_RECORDS)
+            is_far = self._has_wrong_clocks and state.next_due_time > state.leader_time + 2000
+            if not state.waiting or is_far:
+                break
+            if self._context.now_us() > due_us:
+                raise Violation("unsettled", f"{state.waiting} wait in {room}: {state.problem}")
+            await self._context.pause(0.2)
+        waiting = {each.offset for each in state.records}
+        refused = {s.offset for s in self._sent if s.fate == OK and not s.is_valid} - waiting
+        kept = {record.offset for record in await read_whole(client, room)}
+        for offset in sorted(refused - {each.offset for each in state.refused}):
+            findings.add("lost-write", f"{room} does not name its refused record {offset}")
+        for offset in sorted(refused - kept):
+            findings.add("refused-record-vanishes", f"{room} at offset {offset}")
+        findings.checked["rooms"] += 1
+        return waiting | refused
+
+
+async def read_whole(client: SimClient, topic: str, partition: int = 0) -> list[Record]:
+    """What a consumer sees. It begins again if retention overtakes it."""
+    for _ in range(3):
+        with suppress(ClientError):
+            return await visible(client, topic, partition)
+    return await visible(client, topic, partition)
+
+
+def _decide(sent: list[_Sent], fate: str) -> None:
+    for each in sent:
+        each.fate = fate
+
+
+def _number(record: Record) -> int:
+    return int(dict(record.headers)["number"] or b"")

@@ -1,0 +1,170 @@
+"""One fault on a cluster that is otherwise healthy, with checks *during* it.
+
+In a storm, anything may be unavailable. Here a majority of the replicas is untouched, so it must
+take writes. And if health is `ok`, a client must be able to write and read.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from contextlib import ExitStack
+from random import Random
+from typing import Final
+
+from jepsen.simulated.swarm.commands import complaints
+from jepsen.simulated.swarm.findings import Findings
+from partitions.client import ClientError
+from partitions.records import Record, build_batch
+from partitions.testing.broker import SimBroker
+from partitions.testing.client import SimClient
+from partitions.testing.cluster import SimCluster
+from partitions.testing.copies import Violation, settle
+from partitions.testing.network import US
+from raftlog.testing.reactor import steady_disk
+
+TOPIC: Final = "probe"
+PARTITIONS: Final = 3
+FAILOVER_US: Final = 10 * US
+"""An election, and the time-outs of a client that asks the wrong broker a few times."""
+HANG_US: Final = 15 * US
+"""A disk that hangs takes this much longer to be noticed."""
+RESERVE_BYTES: Final = 512 * 1024
+LARGE_BYTES: Final = 20_000
+FLOOD_PARTS: Final = 40
+"""A flood has enough bytes for so many parts of the write-ahead log, if these are small."""
+FLOOD_BYTES_MAX: Final = 3 * 1024 * 1024
+
+
+class LoneFault:
+    """Each fault is a method with the name that the draw has for it."""
+
+    def __init__(self, cluster: SimCluster, random: Random, findings: Findings) -> None:
+        self._cluster, self._random, self._findings = cluster, random, findings
+        self._cures = ExitStack()
+        self._patience_us = FAILOVER_US
+        self._has_majority = True
+
+    async def run(self, name: str) -> None:
+        """Begin the fault at the leader of a partition, check, and heal."""
+        cluster = self._cluster
+        await settle(cluster, TOPIC, PARTITIONS)
+        victim = cluster.leader(TOPIC, self._random.randrange(PARTITIONS))
+        assert victim is not None
+        cluster.world.note(-1, "lone fault", name, victim.node)
+        await getattr(self, f"_{name.replace('-', '_')}")(victim)
+        asking = cluster.spawn(complaints(cluster))
+        probes = [cluster.spawn(self._probe(number)) for number in range(PARTITIONS)]
+        failures = [failure for probe in probes if (failure := await probe)]
+        self._findings.checked["writes during a fault"] += PARTITIONS
+        detail = f"during {name} of broker {victim.node}: {failures[:1]}"
+        if failures and self._has_majority:
+            self._findings.add("unavailable-majority", detail)
+        if not await asking and failures and not await complaints(cluster):
+            is_known = name == "disks-small"
+            self._findings.add("full-disks-are-healthy" if is_known else "wrong-health", detail)
+        self._cures.close()
+        cluster.heal()
+        cluster.start()
+        await settle(cluster, TOPIC, PARTITIONS)
+
+    async def _probe(self, partition: int) -> str:
+        """Write a record and read it. Returns what went wrong."""
+        client = self._cluster.client()
+        client.patience_us = self._patience_us
+        try:
+            offset = await _produce(client, partition, 10)
+            found = await client.fetch(TOPIC, partition, offset)
+        except ClientError as error:
+            return f"{TOPIC}-{partition}: {error}"
+        return "" if found.high_watermark > offset else f"{TOPIC}-{partition} hides a record"
+
+    def _others(self, victim: SimBroker) -> list[int]:
+        return [node for node in self._cluster.brokers if node != victim.node]
+
+    async def _kill(self, victim: SimBroker) -> None:
+        victim.kill()
+
+    async def _power(self, victim: SimBroker) -> None:
+        victim.crash()
+
+    async def _pause(self, victim: SimBroker) -> None:
+        assert victim.process is not None
+        victim.process.pause(self._cluster.reactor.now_us() + 2 * FAILOVER_US)
+        self._cures.callback(victim.kill)
+
+    async def _cut(self, victim: SimBroker) -> None:
+        self._cluster.cut_off(victim.node)
+
+    async def _deaf(self, victim: SimBroker) -> None:
+        for node in self._others(victim):
+            self._cluster.cut_one_way(node, victim.node)
+
+    async def _unheard(self, victim: SimBroker) -> None:
+        for node in self._others(victim):
+            self._cluster.cut_one_way(victim.node, node)
+
+    async def _disk_hang(self, victim: SimBroker) -> None:
+        assert victim.process is not None
+        victim.hang_disk()
+        self._cures.callback(victim.process.release_disk)
+        self._patience_us += HANG_US
+
+    async def _disk_small(self, victim: SimBroker) -> None:
+        """Only the broker fills its disk, so it has to stop at its reserve."""
+        reserve = await self._shrink([victim], 100_000)
+        await self._pour(reserve + 400_000)
+
+    async def _disks_small(self, victim: SimBroker) -> None:
+        self._has_majority, self._patience_us = False, US
+        await self._shrink(self._cluster.running(), -100_000)
+
+    async def _shrink(self, brokers: Iterable[SimBroker], room_bytes: int) -> int:
+        """Leave so much room above the reserve, until the brokers have seen it. Returns that."""
+        for broker in brokers:
+            reserve = max(RESERVE_BYTES, 2 * broker.unchecked_settings["wal.part.bytes"])
+            broker.disk.capacity_bytes = broker.disk.root.used_bytes() + reserve + room_bytes
+            self._cures.callback(setattr, broker.disk, "capacity_bytes", None)
+        await self._cluster.sleep(US + US // 10)
+        return reserve
+
+    async def _flood(self, victim: SimBroker) -> None:
+        """Producers are faster than the checkpoints. The write-ahead log must keep its bound."""
+        victim.slow(lambda random, background: 50_000 if background else 200)
+        self._cures.callback(victim.slow, steady_disk)
+        part_bytes = victim.unchecked_settings["wal.part.bytes"]
+        await self._pour(min(FLOOD_PARTS * part_bytes, FLOOD_BYTES_MAX))
+
+    async def _pour(self, size: int, look: Callable[[], None] = lambda: None) -> None:
+        """Write so many bytes as fast as they are taken."""
+
+        async def write(partition: int) -> None:
+            client = self._cluster.client()
+            client.patience_us = FAILOVER_US
+            for _ in range(size // LARGE_BYTES // PARTITIONS):
+                try:
+                    await _produce(client, partition, LARGE_BYTES)
+                except ClientError as error:
+                    raise Violation("unavailable-majority", f"under load: {error}") from error
+                look()
+
+        for task in [self._cluster.spawn(write(number)) for number in range(PARTITIONS)]:
+            await task
+
+    async def _drill(self, victim: SimBroker) -> None:
+        """Snapshots of all volumes run as a cluster elsewhere. Then one reaches an original."""
+        cluster = self._cluster
+        drill = SimCluster(cluster.seed + 1, len(cluster.brokers), whole_trace=False)
+        drill.world.bucket.objects = dict(cluster.world.bucket.objects)
+        for node, copy in drill.brokers.items():
+            copy.take_over(cluster.brokers[node], cluster.brokers[node].disk.copy(self._random))
+        drill.start()
+        drill.reactor.run_until(2 * US)
+        stray = drill.brokers[self._random.choice(self._others(victim))]
+        if victim.mesh.meet(stray.mesh):
+            self._findings.add("accepted-copy", f"a copy of broker {stray.node} was let in")
+        await cluster.sleep(US // 2)
+
+
+async def _produce(client: SimClient, partition: int, size: int) -> int:
+    batch = build_batch([Record(value=bytes(size))], base_timestamp=client.network.wall_ms())
+    return await client.produce(TOPIC, partition, bytes(batch))

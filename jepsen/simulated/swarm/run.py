@@ -1,0 +1,181 @@
+"""A run of the scenario `swarm`: the usual one, with all that its seed has drawn beside it."""
+
+from __future__ import annotations
+
+from collections.abc import Coroutine, Iterator
+from contextlib import redirect_stderr
+from io import StringIO
+from typing import Any, Final
+from unittest.mock import patch
+
+from jepsen.checkers.verdict import Verdict, merged
+from jepsen.simulated import background_tasks, delays, operator, store, tiering
+from jepsen.simulated.client import TOPIC
+from jepsen.simulated.context import CLIENT_POOLS, ClientPool, SimulatedContext
+from jepsen.simulated.plan import Plan
+from jepsen.simulated.run import LIMIT_US, REPLICAS, Run
+from jepsen.simulated.swarm import commands, lone_faults, recovering
+from jepsen.simulated.swarm.copying import Backups, Copying, Mirroring
+from jepsen.simulated.swarm.draw import FEATURES, STORM_S, Draw
+from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.swarm.ledgers import Ledger
+from jepsen.simulated.swarm.watches import RedundancyWatch, check_rest
+from jepsen.workloads import WORKLOADS, judging
+from metadata.cluster.feature_levels import LEVEL_FEATURE, LEVEL_MAX, TIERED_STORAGE
+from metadata.quorum import controller
+from partitions.client import ClientError
+from partitions.testing.copies import SETTLE_US, Violation, settle
+from raftlog.testing import thresholds
+
+PACKAGES: Final = ("raftlog", "metadata", "partitions")
+JOBS: Final = "jobs"
+"""The topic of the workload `share`, when it runs beside another one."""
+SIDE_POOL: Final = ClientPool(3, 20.0)
+
+
+class SwarmRun(Run):
+    """See the package."""
+
+    def __init__(self, plan: Plan, draw: Draw) -> None:
+        super().__init__(plan)
+        self._draw, self._findings = draw, Findings()
+        self._tiny = thresholds.draw(thresholds.declared(*PACKAGES), plan.seed, draw.tiny_share)
+        context = self.context
+        self._sides = {
+            name: SimulatedContext(self._system, WORKLOADS[name](), SIDE_POOL)
+            for name in draw.sides
+            if name != plan.workload
+        }
+        context.beside += self._sides.values()
+        for broker in self.cluster.brokers.values():
+            broker.settings |= self._settings()
+            broker.unchecked_settings["wal.part.bytes"] = draw.wal_part_bytes
+            broker.unsynced_bytes = draw.unsynced_bytes or broker.unsynced_bytes
+        self._ledgers = [
+            Ledger(context, f"ledger-{number}", features, plan.random(f"ledger {number}"))
+            for number, features in enumerate(draw.ledgers)
+        ]
+        self._copying: Copying | None = None
+        for name, kind in ("backup", Backups), ("mirror", Mirroring):
+            if name in draw.activities:
+                self._copying = kind(context, plan.random(name), self._findings)
+        RedundancyWatch(self.cluster)
+
+    def _settings(self) -> dict[str, str]:
+        draw = self._draw
+        settings = {"log.dirs.free.bytes.min": str(lone_faults.RESERVE_BYTES)}
+        if draw.level >= TIERED_STORAGE:
+            settings |= tiering.SETTINGS
+        for side in self._sides.values():
+            settings |= CLIENT_POOLS[side.workload.client].settings
+        settings |= store.SETTINGS if "store" in draw.activities else {}
+        if "operators" in draw.activities:
+            settings = operator.SETTINGS | settings
+        return settings | dict(draw.settings)
+
+    def run(self) -> None:
+        note = self.cluster.world.note
+        note(-1, "draw", self._draw)
+        note(-1, "thresholds", *[f"{each}={value}" for each, value in self._tiny.items()])
+        # Commands report their progress on stderr.
+        with thresholds.replaced(self._tiny), redirect_stderr(StringIO()):
+            with patch.object(controller, "LEVEL_MAX", self._draw.level):
+                self.cluster.start()
+                self.cluster.run(self.cluster.all_alive(), limit_us=LIMIT_US)
+            super().run()
+
+    async def _prepare(self) -> None:
+        client, draw = self.cluster.client(), self._draw
+        if "operators" in draw.activities:
+            await operator.prepare(self.context)
+        for ledger in self._ledgers:
+            await ledger.create(client)
+        if "delay" in (*draw.sides, self._plan.workload):
+            await delays.prepare(self.context)
+        if "share" in self._sides:
+            places = self._system.share_places = {k: (JOBS, k) for k in self._system.share_places}
+            own = FEATURES[draw.queue_feature].configs if draw.queue_feature else {}
+            self._system.compacted = draw.queue_feature == "compaction"
+            await client.create_topic(JOBS, len(places), REPLICAS, {"segment.bytes": "2048", **own})
+        if self._copying is not None:
+            await self._copying.prepare()
+
+    def _activities(self) -> Iterator[Coroutine[Any, Any, None]]:
+        yield from super()._activities()
+        context, random, drawn = self.context, self._plan.random, self._draw.activities
+        yield from (ledger.write() for ledger in self._ledgers)
+        if "operators" in drawn:
+            yield operator.administer(context, random("operators"), count=2)
+        if "moves" in drawn:
+            yield commands.move(context, random("moves"))
+        if "trims" in drawn and self.tiers is None:
+            yield background_tasks.trim(context, random("trims"))
+        if "store" in drawn:
+            yield store.use_store(self.cluster, random("store"), lambda: context.healed)
+        if "recovery" in drawn:
+            yield recovering.rehearse(context, random("recovery"), self._findings)
+        if self._copying is not None:
+            yield self._copying.follow()
+        if self._draw.level < LEVEL_MAX:
+            yield self._raise_level()
+
+    async def _raise_level(self) -> None:
+        """It is refused while a broker is missing."""
+        context, client = self.context, self.cluster.client()
+        await context.pause(self._plan.random("level").uniform(0, STORM_S))
+        while True:
+            try:
+                return await client.update_features(LEVEL_FEATURE, LEVEL_MAX)
+            except ClientError as error:
+                if context.healed and context.now_us() > context.changed_us + SETTLE_US:
+                    raise Violation("refused-command", f"the level stays: {error}") from error
+            await context.pause(0.2)
+
+    async def _after_reads(self) -> None:
+        cluster, draw, findings = self.cluster, self._draw, self._findings
+        self.context.check_processes()
+        if draw.lone_fault or "refill" in draw.activities:
+            await cluster.client().create_topic(lone_faults.TOPIC, lone_faults.PARTITIONS, REPLICAS)
+        for topic in commands.newest_image(cluster).topics.values():
+            await settle(cluster, topic.name, len(topic.partitions))
+        await self._check_health()
+        if draw.lone_fault:
+            fault = lone_faults.LoneFault(cluster, self._plan.random("lone"), findings)
+            await fault.run(draw.lone_fault)
+            self.context.check_processes()
+        if "refill" in draw.activities:
+            await commands.refill(cluster, lone_faults.TOPIC, self._plan.random("refill"), findings)
+        await check_rest(cluster)
+        for ledger in self._ledgers:
+            await ledger.check(findings)
+        if self._copying is not None:
+            kept = [each.name for each in self._ledgers if "retention" not in each.features]
+            await self._copying.finish([TOPIC, *kept])
+        self.context.check_processes()
+
+    async def _check_health(self) -> None:
+        """After the storm the cluster is healthy again, unless a fault leaves a mark for long."""
+        context = self.context
+        if context.has_planned("rot", "bucket", "clone", "old-copy"):
+            return
+        due_us = context.now_us() + SETTLE_US
+        while reasons := await commands.complaints(self.cluster):
+            if context.now_us() > due_us:
+                raise Violation("wrong-health", f"long after the last fault: {reasons}")
+            await context.pause(0.5)
+        self._findings.checked["health"] += 1
+
+    def verdict(self) -> Verdict:
+        verdicts = [super().verdict(), self._findings.verdict()]
+        doubts = []
+        for name, side in self._sides.items():
+            own = judging.judge(side.history, side.workload)
+            found = {kind: [f"{name}: {each[0]}"] for kind, each in own.anomalies.items()}
+            verdicts.append(Verdict(own.valid, found))
+            doubts += [f"{name}: {doubt}" for doubt in own.doubts()]
+            for op in () if own.valid else side.history:
+                self.cluster.world.note(-1, name, op)
+        whole = merged(verdicts)
+        for doubt in doubts:
+            whole.doubt(doubt)
+        return whole

@@ -1,0 +1,82 @@
+"""Checks that look into the brokers: redundancy during moves, bounds, and growth at rest."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import Final
+
+from metadata.cluster.image import ImageDelta, MetadataImage
+from partitions.testing.broker import SimBroker
+from partitions.testing.cluster import SimCluster
+from partitions.testing.copies import Violation
+from partitions.testing.network import US
+
+LOOK_US: Final = 50_000
+REST_US: Final = 3 * US // 2
+RESTS_MAX: Final = 30
+
+
+class RedundancyWatch:
+    """No partition ever has fewer voters than the fewest replicas that it was assigned."""
+
+    def __init__(self, cluster: SimCluster) -> None:
+        """It is made before the first start."""
+        self._cluster = cluster
+        self._fewest: dict[int, int] = {}
+        self._directories = {broker.replica for broker in cluster.brokers.values()}
+        for broker in cluster.brokers.values():
+            broker.on_start = self._started
+        self._look()
+
+    def _started(self, broker: SimBroker) -> None:
+        broker.broker.metadata.watch(self._changed)
+
+    def _changed(self, image: MetadataImage, delta: ImageDelta) -> None:
+        self._directories.update(each.replica for each in image.brokers.values())
+        for topic in image.topics.values() if delta.partitions_assigned else ():
+            for each in topic.partitions:
+                count = len(each.replicas)
+                self._fewest[each.group] = min(count, self._fewest.get(each.group, count))
+
+    def _look(self) -> None:
+        cluster = self._cluster
+        # A node holds one replica of a group, so its former directory has to leave first.
+        counts = Counter(each.node for each in self._directories)
+        replaced = {node for node, count in counts.items() if count > 1}
+        for broker in cluster.running():
+            for group, replica in broker.broker.manager.replicas.items():
+                if replica.is_leader:
+                    nodes = {each.node for each in replica.group_handle.node.configuration.voters}
+                    if len(nodes | replaced) < self._fewest.get(group, 0):
+                        raise Violation(
+                            "lowered-redundancy",
+                            f"{replica.topic}-{replica.partition} has the voters {sorted(nodes)}, "
+                            f"and was never to have fewer than {self._fewest[group]}",
+                        )
+        cluster.reactor.post_at(cluster.reactor.now_us() + LOOK_US, self._look)
+
+
+def _sizes(cluster: SimCluster) -> dict[str, int]:
+    sizes = {"the number of objects": len(cluster.world.bucket.objects)}
+    sizes["the number of timers"] = cluster.reactor.scheduled
+    for broker in cluster.running():
+        nodes = [group.node for group in broker.broker.engine.groups.values()]
+        own = {
+            "the bytes on disk": broker.disk.root.used_bytes(),
+            "the open files": broker.disk.open_files,
+            "the entries": sum(node.last_index for node in nodes),
+            "the terms": sum(node.term for node in nodes),
+        }
+        sizes |= {f"{name} of broker {broker.node}": size for name, size in own.items()}
+    return sizes
+
+
+async def check_rest(cluster: SimCluster) -> None:
+    """Without clients, each size must stand still for longer than the intervals of the duties."""
+    growing = _sizes(cluster)
+    for _ in range(RESTS_MAX):
+        await cluster.sleep(REST_US)
+        growing = {n: size for n, size in _sizes(cluster).items() if size > growing.get(n, size)}
+        if not growing:
+            return
+    raise Violation("growth-at-rest", f"these keep growing: {', '.join(growing)}")

@@ -1,0 +1,112 @@
+"""The process of a command, such as a copier, which can be killed at any point."""
+
+from __future__ import annotations
+
+from collections.abc import Coroutine, Sequence
+from typing import Any, TypeVar
+
+from partitions import wire
+from partitions.client import Address, Client, Retry
+from partitions.object_stores.seam import BytesContent, Listing, ObjectStoreError
+from partitions.testing.cluster import SimCluster
+from partitions.testing.network import SimConnection, SimNetwork
+from partitions.testing.object_store import MemoryBucket, MemoryObjectStore
+from partitions.testing.tasks import Promise
+from partitions.testing.world import node_of
+
+T = TypeVar("T")
+R = TypeVar("R", bound=wire.Response)
+
+
+class Killed(BaseException):
+    """Unwinds a killed command. Each further call raises it again, so no cleanup has an effect."""
+
+
+class SimCommand(SimNetwork):
+    """The network and the object store of one command."""
+
+    def __init__(self, cluster: SimCluster, bucket: MemoryBucket | None = None) -> None:
+        super().__init__(cluster.world, cluster.new_address())
+        self.is_killed = False
+        self.calls = 0
+        """Its requests to brokers and to the object store."""
+        self.killed_at_call: int | None = None
+        self._object_store = MemoryObjectStore(self.process, bucket or MemoryBucket())
+        self._connections: list[SimConnection] = []
+
+    def client(self, cluster: SimCluster) -> Client:
+        """A client with about the patience of the commands."""
+        return Client(self, cluster.bootstrap, timeout_s=3, retry=Retry(6, wait_for_cluster=True))
+
+    async def kill(self) -> None:
+        """End the process. Requests that are on their way may still arrive."""
+        self.is_killed = True
+        for connection in self._connections:
+            connection.close()
+
+    async def if_alive(self) -> None:
+        """Only returns to a process that lives."""
+        if self.is_killed:
+            raise Killed
+
+    async def calling(self, name: str) -> None:
+        """A request of this API, or this operation of the object store, is about to be sent."""
+        self.calls += 1
+        if self.calls == self.killed_at_call:
+            await self.kill()
+        await self.if_alive()
+
+    def connection(self, address: Address) -> SimConnection:
+        self._connections.append(_Connection(self, node_of(address.host)))
+        return self._connections[-1]
+
+    async def sleep(self, seconds: float) -> None:
+        await super().sleep(seconds)
+        await self.if_alive()
+
+    async def gather(self, works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
+        async def unless_killed(work: Coroutine[Any, Any, T]) -> Any:
+            try:
+                return await work
+            except Killed:
+                return None
+
+        results = await super().gather([unless_killed(work) for work in works])
+        await self.if_alive()
+        return results
+
+    # --- `partitions.copy.backup.repository.Objects`
+
+    async def _ask(self, operation: str, *arguments: object) -> Any:
+        await self.calling(operation)
+        answer = Promise[object]()
+        getattr(self._object_store, operation)(*arguments, answer.resolve)
+        result = await answer
+        await self.if_alive()
+        if isinstance(result, ObjectStoreError):
+            raise result
+        return result
+
+    async def put(self, key: str, data: bytes) -> None:
+        await self._ask("put", key, BytesContent(data))
+
+    async def get(self, key: str, length: int) -> bytes:
+        data: bytes = await self._ask("get", key, 0, length)
+        return data
+
+    async def delete(self, keys: Sequence[str]) -> None:
+        await self._ask("delete", keys)
+
+    async def list(self, folder: str, after: str) -> Listing:
+        listing: Listing = await self._ask("list", folder, after)
+        return listing
+
+
+class _Connection(SimConnection):
+    _network: SimCommand
+
+    async def request(self, request: wire.Request[R], version: int, timeout_s: float) -> R:
+        await self._network.calling(request.API_KEY.name)
+        response = await super().request(request, version, timeout_s)
+        await self._network.if_alive()
+        return response

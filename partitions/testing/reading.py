@@ -1,0 +1,38 @@
+"""Reads whole partitions as a consumer would."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from partitions.client import Client, TopicPartition, offsets, records, results
+from partitions.records import Record, iter_records, with_visibility
+
+
+async def bounds(client: Client, name: str, partition: int = 0) -> tuple[int, int]:
+    """The log start and the last stable offset."""
+    place = TopicPartition(name, partition)
+    found = []
+    for time in (offsets.EARLIEST, offsets.LATEST):
+        listed = await offsets.list_offsets(client, {place: time}, committed=True)
+        found.append(results(listed)[place].offset)
+    return found[0], found[1]
+
+
+async def visible(
+    client: Client, name: str, partition: int = 0, *, committed: bool = True
+) -> list[Record]:
+    """The records that a consumer sees."""
+    at, end = await bounds(client, name, partition)
+    found = []
+    while at < end:
+        part = await records.fetch(client, TopicPartition(name, partition), at, committed=committed)
+        aborted = [(e.first_offset, e.producer_id) for e in part.aborted_transactions or ()]
+        for header, batch, is_shown in with_visibility(part.records or b"", aborted):
+            found += [each for each in iter_records(batch) if is_shown and each.offset >= at]
+            at = max(at, header.next_offset)
+    return found
+
+
+def latest(found: Iterable[Record]) -> dict[bytes | None, Record]:
+    """What a reader of a compacted topic knows at its end."""
+    return {key: r for key, r in {r.key: r for r in found}.items() if r.value is not None}
