@@ -7,8 +7,9 @@ BIN    := $(VENV)/bin
 COMPILE = $(BIN)/python packaging/compiler/build.py --install-mypy
 # An editable installation compiles nothing. Without the variable, pip would fetch the compiler for it.
 INSTALL = QUORATE_COMPILED=0 $(BIN)/python -m pip install --quiet --disable-pip-version-check --editable
+SWARM   = -m cli.main jepsen simulate --scenario swarm --minutes $(or $(MINUTES),10) $(if $(SEED),--seed $(SEED))
 
-.PHONY: quorum compiled compiled-test test guards verify fix unit sim mutants brokers-sim live soak fuzz rolling matrix groups-soak interop jepsen bench endurance clean
+.PHONY: quorum compiled compiled-test test guards verify fix unit sim mutants brokers-sim swarm live soak fuzz rolling matrix groups-soak interop jepsen bench endurance clean
 .DELETE_ON_ERROR:
 
 quorum: $(VENV)/.installed$(if $(findstring --registry,$(ARGS)),-registry) ## install what is missing, run a cluster on loopback, and compile meanwhile for the next start; ARGS=options of `quorate dev`
@@ -50,6 +51,14 @@ mutants: $(VENV)/.installed-dev     ## does the simulation catch every deliberat
 brokers-sim: $(VENV)/.installed-dev ## whole brokers: SEEDS=how many of each scenario, SCENARIO=, SEED=
 	@$(BIN)/python -m cli.main jepsen simulate --seeds $(or $(SEEDS),$(if $(SEED),1,10)) \
 		$(if $(SEED),--seed $(SEED)) $(if $(SCENARIO),--scenario $(SCENARIO))
+
+swarm: $(VENV)/.installed-dev       ## fresh seeds that draw everything: MINUTES=10, SEED=the first, COVERAGE=1 lists what they never reached
+ifdef COVERAGE
+	@QUORATE_COMPILED=0 $(BIN)/python -m coverage run $(SWARM) --processes 1; \
+		code=$$?; $(BIN)/python -m coverage report && exit $$code
+else
+	@$(BIN)/python $(SWARM)
+endif
 
 live: $(VENV)/.installed-dev        ## real processes, real clients
 	@$(BIN)/python .ci/checks.py live live2 live3 live4

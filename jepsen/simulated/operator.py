@@ -84,9 +84,13 @@ TOPIC_CHOICES: Final[Mapping[str, Sequence[str]]] = {
     "index.interval.bytes": ("0", "100"),
     "min.insync.replicas": ("1", "2"),
     "leader.replication.throttled.replicas": ("*", "0:1,1:2"),
+    "follower.replication.throttled.replicas": ("*",),
 }
 LOSSY_CHOICES: Final[Mapping[str, Sequence[str]]] = {
     **TOPIC_CHOICES,
+    "remote.log.copy.disable": ("true",),
+    "remote.log.delete.on.disable": ("true",),
+    "remote.storage.enable": ("true", "false"),
     "retention.ms": ("500",),
     "retention.bytes": ("1",),
     "cleanup.policy": ("compact", "compact,delete"),

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from random import Random
 from typing import NamedTuple
 
+from jepsen.simulated import draw as swarm
 from jepsen.simulated.scenarios import SCENARIOS, Scenario
 from jepsen.simulated.schedule import Step, rotating
-from jepsen.simulated.swarm import draw as swarm
 
 
 def default_workloads(faults: str | tuple[str, ...], seed: int = 0) -> Sequence[str]:

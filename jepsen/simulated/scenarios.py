@@ -8,11 +8,19 @@ from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from jepsen.faults.schedule import Span
-from jepsen.simulated import background_tasks, delays, mistakes, operator, rejoining, scripts, store
+from jepsen.simulated import (
+    background_tasks,
+    delays,
+    draw,
+    mistakes,
+    operator,
+    rejoining,
+    scripts,
+    store,
+)
 from jepsen.simulated.background_tasks import BackgroundTask
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.schedule import CALM_S, Step, in_turn, overlapping
-from jepsen.simulated.swarm import draw
 
 NODES: Final = ("1", "2", "3")
 ENDS: Final = ("power:one", "kill:one")

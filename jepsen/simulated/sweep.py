@@ -5,9 +5,12 @@ from __future__ import annotations
 import builtins
 import gc
 import signal
+import time
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
+from itertools import chain, islice, takewhile
+from queue import SimpleQueue
 from typing import Final
 
 from jepsen.mutants.table import MUTANTS
@@ -32,6 +35,31 @@ def sweep(plans: Sequence[Plan], processes: int) -> Iterator[Outcome]:
         return
     with launcher.pool(processes, partial(_begin, mutants), RUNS_MAX) as pool:
         yield from pool.imap_unordered(_brief, plans)
+
+
+def sweep_for(plans: Iterator[Plan], processes: int, seconds: float) -> Iterator[Outcome]:
+    """The same for endless plans. After `seconds` no run begins, except the first one.
+
+    With one process they run in this one, where a profiler or coverage.py sees them.
+    """
+    due_s, first = time.monotonic() + seconds, next(plans)
+    in_time = chain([first], takewhile(lambda _: time.monotonic() < due_s, plans))
+    _apply(first.mutants)
+    if processes == 1:
+        yield from map(_brief, in_time)
+        return
+    ended, running = SimpleQueue[Outcome | BaseException](), 0
+    with launcher.pool(processes, partial(_begin, first.mutants), RUNS_MAX) as pool:
+        while True:
+            for plan in islice(in_time, processes - running):
+                pool.apply_async(_brief, (plan,), callback=ended.put, error_callback=ended.put)
+                running += 1
+            if not running:
+                return
+            outcome, running = ended.get(), running - 1
+            if isinstance(outcome, BaseException):
+                raise outcome
+            yield outcome
 
 
 def _begin(mutants: Sequence[str]) -> None:

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 import random
 import time
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -85,6 +88,11 @@ class Faults(ParamType[tuple[str, ...]]):
 @click.option(
     "--seeds", type=click.IntRange(1), default=1, show_default=True, help="Number of seeds."
 )
+@click.option(
+    "--minutes",
+    type=click.FloatRange(0, min_open=True),
+    help="Instead of --seeds: take one seed after the other for so long.",
+)
 @click.option("--seed", type=int, help="The first seed. [default: random, and printed]")
 @click.option("--only", type=Numbers(), help="Inject only the faults of a seed with these numbers.")
 @mutant_option
@@ -100,6 +108,7 @@ def simulate(
     scenarios: tuple[str, ...],
     nemesis: tuple[str, ...] | None,
     seeds: int,
+    minutes: float | None,
     seed: int | None,
     only: tuple[int, ...] | None,
     mutants: tuple[str, ...],
@@ -113,25 +122,34 @@ def simulate(
     """
     from jepsen.checkers.verdict import worst
     from jepsen.simulated import SCENARIOS, Plan, default_workloads
-    from jepsen.simulated.sweep import sweep
+    from jepsen.simulated.sweep import sweep, sweep_for
 
     if scenarios and nemesis is not None:
         raise click.UsageError("Scenarios have their own faults: use --scenario or --nemesis.")
+    if minutes is not None and seeds > 1:
+        raise click.UsageError("Use --seeds or --minutes.")
     seed = random.getrandbits(32) if seed is None else seed
     faults = [nemesis] if nemesis is not None else scenarios or SCENARIOS
-    plans = [
+    plans = (
         Plan(each, name, number, only, mutants)
+        for number in (range(seed, seed + seeds) if minutes is None else itertools.count(seed))
         for name in faults
-        for each in ([workload] if workload else default_workloads(name))
-        for number in range(seed, seed + seeds)
-    ]
-    note(f"runs: {len(plans)}, first seed: {seed}")
-    found = list(_watched(sweep(plans, processes or os.cpu_count() or 1), len(plans), store))
+        for each in ([workload] if workload else default_workloads(name, number))
+    )
+    processes = processes or os.cpu_count() or 1
+    if minutes is None:
+        listed = list(plans)
+        note(f"runs: {len(listed)}, first seed: {seed}")
+        found = list(_watched(sweep(listed, processes), len(listed), store))
+    else:
+        note(f"minutes: {minutes:g}, first seed: {seed}")
+        found = list(_watched(sweep_for(plans, processes, 60 * minutes), None, store))
+    _tell_known(found)
     emit_rows(output, _rows(found), COLUMNS)
     click.get_current_context().exit(CODES[worst(outcome.verdict for outcome in found)])
 
 
-def _watched(outcomes: Iterable[Outcome], count: int, store: Path) -> Iterator[Outcome]:
+def _watched(outcomes: Iterable[Outcome], count: int | None, store: Path) -> Iterator[Outcome]:
     failed, said = 0, time.monotonic()
     for number, outcome in enumerate(outcomes, start=1):
         if outcome.history and failed < KEPT_MAX:
@@ -143,8 +161,16 @@ def _watched(outcomes: Iterable[Outcome], count: int, store: Path) -> Iterator[O
             _explain(outcome, shrink_it=failed == 1)
         if time.monotonic() - said > PROGRESS_S:
             said = time.monotonic()
-            note(f"  {number} of {count} runs, {failed} failed")
-        yield outcome
+            note(f"  {number}{f' of {count}' if count else ''} runs, {failed} failed")
+        yield replace(outcome, history=(), trace="")
+
+
+def _tell_known(found: Sequence[Outcome]) -> None:
+    from jepsen.simulated.swarm.findings import EXPECTED, KNOWN
+
+    runs = Counter(name for each in found for name in each.verdict.figures.get(EXPECTED, ()))
+    for name, count in sorted(runs.items()):
+        note(f"  a known fault, in {count} of the runs: {KNOWN[name]}")
 
 
 def _keep(outcome: Outcome, store: Path) -> None:

@@ -4,7 +4,9 @@ Each seed takes only a few of each. If all were always on, they would hide each 
 is killed every second never gets to recycle its log.
 
 A run has a storm of overlapping faults, then one fault alone on the healed cluster (`lone_faults`),
-and then rest. Start reading at `draw`, then `run`. `ledgers` are topics with drawn features,
+and then rest. Start reading at `jepsen.simulated.draw`, then `run`.
+
+`ledgers` are topics with drawn features.
 `copying`, `commands` and `recovering` run what operators run, and `watches` has the checks that
 look into the brokers. `findings` lists the faults that are known.
 """

@@ -15,7 +15,7 @@ from typing import Final
 
 from jepsen.histories.operation import FAIL, INFO, OK
 from jepsen.simulated.context import SimulatedContext
-from jepsen.simulated.swarm.draw import FEATURES
+from jepsen.simulated.draw import FEATURES
 from jepsen.simulated.swarm.findings import Findings
 from metadata.settings.delays import DELAY_TARGET
 from partitions.client import ClientError, delays
@@ -106,7 +106,7 @@ class Ledger:
             except ClientError as error:
                 self._require_reason(error, sent[0])
                 if due_us and context.now_us() > due_us:
-                    raise Violation("unavailable", f"{self._entrance}: {error}") from error
+                    raise Violation("stuck", f"{self._entrance}: {error}") from error
                 client.close()
                 client = self._producer()
             await context.pause(self._random.uniform(0, 0.2))

@@ -11,8 +11,8 @@ from random import Random
 from typing import Final
 
 from jepsen.simulated.context import SimulatedContext
+from jepsen.simulated.draw import STORM_S
 from jepsen.simulated.starts import any_call
-from jepsen.simulated.swarm.draw import STORM_S
 from jepsen.simulated.swarm.findings import Findings
 from partitions import recover
 from partitions.recover.object_store import NO_BUCKET

@@ -12,11 +12,11 @@ from jepsen.checkers.verdict import Verdict, merged
 from jepsen.simulated import background_tasks, delays, operator, store, tiering
 from jepsen.simulated.client import TOPIC
 from jepsen.simulated.context import CLIENT_POOLS, ClientPool, SimulatedContext
+from jepsen.simulated.draw import FEATURES, STORM_S, Draw
 from jepsen.simulated.plan import Plan
 from jepsen.simulated.run import LIMIT_US, REPLICAS, Run
 from jepsen.simulated.swarm import commands, lone_faults, recovering
 from jepsen.simulated.swarm.copying import Backups, Copying, Mirroring
-from jepsen.simulated.swarm.draw import FEATURES, STORM_S, Draw
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.ledgers import Ledger
 from jepsen.simulated.swarm.watches import RedundancyWatch, check_rest

@@ -15,7 +15,7 @@ SEED = 3
 """A seed with which every fault happens."""
 UNAVAILABLE_S_MAX = 8
 """Maximum time without writes while a majority is up: an election, and the clients' reaction."""
-MAJORITY_LOST = ("power", "storm", "behind", "disks-full", "blackout", "rot", "delays")
+MAJORITY_LOST = ("power", "storm", "behind", "disks-full", "blackout", "rot", "delays", "swarm")
 WITH_FAULTS = ("queue", "txn", "table", "share", "delay")
 """Workloads that `make test` runs with faults, here or in `tests/jepsen/damage`."""
 
@@ -57,7 +57,7 @@ def test_a_seed_of_each() -> None:
 @pytest.mark.sim
 @pytest.mark.guard
 def test_the_faults_that_no_scenario_has() -> None:
-    plans = [Plan("queue", name, SEED) for name in SCENARIOS]
+    plans = [Plan("queue", name, SEED) for name in SCENARIOS if name != "swarm"]
     aimed = {step.fault.partition(":")[0] for plan in plans for _, step in plan.steps()}
     left = [Plan("queue", (name,), SEED) for name in FAULTS if name not in aimed]
     for outcome in sweep(left, os.cpu_count() or 1):

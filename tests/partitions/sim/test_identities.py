@@ -170,12 +170,6 @@ def test_a_broker_that_no_longer_answers_gives_way_to_its_directory_on_another_m
     assert cluster.run(until(cluster, lambda: moved.mesh.connected() == [2, 3], 10 * US))
 
 
-def meet(one, other):
-    """A handshake between brokers of two simulations. Returns whether either accepts it."""
-    mine, theirs = one.mesh._hello(0, other.replica), other.mesh._hello(0, one.replica)
-    return any([one.mesh._is_peer(mine, theirs, None), other.mesh._is_peer(theirs, mine, None)])
-
-
 @pytest.mark.parametrize("leftover", ["twin", "old copy"])
 def test_what_is_left_of_a_copy_of_the_cluster_condemns_nobody(leftover):
     cluster, client, _ = with_topic()
@@ -187,14 +181,14 @@ def test_what_is_left_of_a_copy_of_the_cluster_condemns_nobody(leftover):
     wait(drill, 5 * US)
     real = cluster.brokers[2]
     if leftover == "twin":
-        assert not meet(real, drill.brokers[1])
+        assert not real.mesh.meet(drill.brokers[1].mesh)
     else:
         for _ in range(5):
             cluster.run(client.produce("t", 0, batch(-1, -1)))
         wait(cluster, US)
     cluster.brokers[1].kill()
     wait(cluster, US // 10)
-    assert not meet(real, drill.brokers[1])
+    assert not real.mesh.meet(drill.brokers[1].mesh)
     wait(cluster, US)
     assert real.running and not real.disk.exists(old_copy.FILE_NAME), "condemned"
     texts = " ".join(each.text for each in real.broker.warnings())

@@ -1,4 +1,7 @@
-"""What a seed draws from. A test fails for a missing fault, workload or setting of topics."""
+"""What a seed of the scenario `swarm` draws from.
+
+A test fails if a fault, a workload or a setting of topics is missing here.
+"""
 
 from __future__ import annotations
 

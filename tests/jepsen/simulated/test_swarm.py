@@ -1,0 +1,153 @@
+"""The swarm draws from all that exists, and its checks can fail.
+
+Any change of the brokers shifts what a seed does. So a test that needs a certain situation gives
+its own draw, and looks at a few seeds of it.
+"""
+
+from __future__ import annotations
+
+import os
+from itertools import count
+
+import pytest
+
+from jepsen.mutants import MUTANTS
+from jepsen.simulated import WORKLOADS, Plan, mistakes, operator, simulate, starts
+from jepsen.simulated import draw as tables
+from jepsen.simulated.draw import Draw, draw
+from jepsen.simulated.faults import FAULTS
+from jepsen.simulated.schedule import Step
+from jepsen.simulated.swarm.findings import CHECKED, EXPECTED, KNOWN
+from jepsen.simulated.swarm.ledgers import ROOM_CONFIGS
+from jepsen.simulated.swarm.watches import check_rest
+from jepsen.simulated.sweep import sweep, sweep_for
+from metadata.settings.delays import DELAY_TARGET
+from metadata.settings.effective import TopicConfig
+from metadata.settings.topics import IMPORT_SOURCE
+from partitions.testing import SimCluster, Violation
+
+NOT_DRAWN = {
+    "brokers set it": "compaction.requested.ms delay.target.id errors.deadletterqueue.group.enable",
+    "only a codec reads it": "compression.gzip.level compression.lz4.level compression.zstd.level",
+    "it only chooses what the check of schemas looks up": (
+        "confluent.key.schema.validation confluent.key.subject.name.strategy "
+        "confluent.value.subject.name.strategy"
+    ),
+    "it has no effect": "unclean.leader.election.enable",
+    "a restore of remote segments needs a cluster that has ended": (
+        "remote.log.restore.from remote.log.restore.into remote.log.restore.offsets"
+    ),
+}
+
+
+def plan_of(seed, given=None):
+    return Plan((given or draw(seed)).workload, "swarm", seed, given=given)
+
+
+def test_every_setting_of_topics_is_drawn_or_has_a_reason():
+    drawn = {name for feature in tables.FEATURES.values() for name in feature.configs}
+    drawn |= {*ROOM_CONFIGS, DELAY_TARGET, IMPORT_SOURCE, *operator.LOSSY_CHOICES}
+    settings = {name.replace("_", ".") for name in TopicConfig.__annotations__} - {"kind", "state"}
+    assert settings - drawn == {name for names in NOT_DRAWN.values() for name in names.split()}
+
+
+def test_every_workload_fault_and_pair_of_features_is_drawn():
+    draws = [draw(seed) for seed in range(1000)]
+    assert {name for each in draws for name in (each.workload, *each.sides)} == {*WORKLOADS}
+    faults = {step.fault.split()[0].partition(":")[0] for each in draws for step in each.steps}
+    assert faults == {*FAULTS, *mistakes.MISTAKES, *starts.FAULTS}
+    assert {name for each in draws for name in each.activities} == {*tables.ACTIVITIES}
+    pairs = {(a, b) for each in draws for own in each.ledgers for a in own for b in own}
+    for one, feature in tables.FEATURES.items():
+        for other, theirs in tables.FEATURES.items():
+            assert ((one, other) in pairs) != (other in feature.excludes or one in theirs.excludes)
+
+
+def test_a_file_that_grows_at_rest_is_found():
+    cluster = SimCluster(1, 1)
+    cluster.start()
+    cluster.run(check_rest(cluster))
+    file = cluster.brokers[1].disk.open("leak", create=True)
+
+    def leak():
+        file.pwrite([b"x"], file.size())
+        cluster.reactor.post_at(cluster.reactor.now_us() + 1_000_000, leak)
+
+    leak()
+    with pytest.raises(Violation, match="the bytes on disk of broker 1"):
+        cluster.run(check_rest(cluster))
+
+
+@pytest.mark.sim
+@pytest.mark.guard
+def test_a_seed_gives_the_same_run_in_another_process():
+    given = Draw(
+        ledgers=(("room", "tiering"),), steps=(Step(0.3, "start-crash", 0.2),), tiny_share=1
+    )
+    here = simulate(plan_of(1, given))
+    assert here.verdict.valid, here.verdict.anomalies
+    assert here.verdict.figures[CHECKED]["acknowledged records"]
+    there = sweep_for((plan_of(1, given) for _ in count()), 2, seconds=0)
+    assert [each.digest for each in there] == [here.digest]
+
+
+@pytest.mark.sim
+@pytest.mark.parametrize(
+    "seeds",
+    [
+        pytest.param(range(2, 14), marks=pytest.mark.guard, id="few"),
+        pytest.param(range(14, 100), marks=pytest.mark.soak, id="more"),
+    ],
+)
+def test_fixed_seeds(seeds):
+    """`make swarm` takes fresh ones."""
+    for outcome in sweep([plan_of(seed) for seed in seeds], os.cpu_count() or 1):
+        assert outcome.verdict.valid, (outcome.plan.command(), outcome.verdict.anomalies)
+
+
+SHOWN_BY = {
+    "full-disks-are-healthy": Draw(lone_fault="disks-small"),
+    "killed-refill-drops-replica": Draw(activities=("refill",)),
+    "refused-record-vanishes": Draw(ledgers=(("room", "validation"),)),
+    "promotion-leaves-out-topic": Draw(activities=("mirror",)),
+    "promotion-rewinds-group": Draw(activities=("mirror",)),
+}
+STILL_THERE = pytest.mark.xfail(strict=True, raises=Violation, reason="see `findings.KNOWN`")
+
+
+@pytest.mark.sim
+@pytest.mark.guard
+@pytest.mark.parametrize(
+    "name", [pytest.param(n, marks=STILL_THERE if n in KNOWN else ()) for n in SHOWN_BY | KNOWN]
+)
+def test_a_fault_that_the_swarm_has_shown_is_gone(name):
+    for seed in (1, 3, 5):
+        verdict = simulate(plan_of(seed, SHOWN_BY[name])).verdict
+        assert verdict.valid, verdict.anomalies
+        if name in verdict.figures[EXPECTED]:
+            raise Violation(name, verdict.figures[EXPECTED][name])
+
+
+KILLS = tuple(Step(0.3 + n, f"kill:one {n + 1}", 0.9) for n in range(3))
+CAUGHT_BY = {
+    "count-only-finished-syncs": (
+        Draw(lone_fault="disk-hang"),
+        "unavailable-majority wrong-health",
+    ),
+    "check-followers-once-a-second": (Draw(lone_fault="disk-small"), "ended"),
+    "believe-any-accuser": (Draw(lone_fault="drill"), "ended"),
+    "drop-voters-for-silent-successors": (
+        Draw(activities=("moves",), brokers=4, steps=KILLS),
+        "lowered-redundancy",
+    ),
+}
+
+
+@pytest.mark.sim
+@pytest.mark.guard
+@pytest.mark.parametrize("mutant", CAUGHT_BY)
+def test_the_checks_catch_a_mutant(mutant, monkeypatch):
+    given, anomalies = CAUGHT_BY[mutant]
+    MUTANTS[mutant].patch(monkeypatch)
+    found = (simulate(plan_of(seed, given)).verdict.anomalies for seed in range(10))
+    assert any(each.keys() >= {*anomalies.split()} for each in found)
