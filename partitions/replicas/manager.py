@@ -61,6 +61,10 @@ from raftlog.wal.wal import RecoveredGroup
 
 log = structlog.get_logger()
 
+_UNMOUNTED = (
+    "the disk of the partitions seems not to be mounted, and would hide this replica later. Mount "
+    "it and restart. If it is lost, remove the offline replicas with `quorate broker refill`"
+)
 _NEARLY_FULL = "the disk is nearly full (log.dirs.free.bytes.min)"
 LOG_CONFIGS_KEPT = 256
 """Partitions with the same settings share one object."""
@@ -143,6 +147,8 @@ class ReplicaManager:
         self._logged: Callable[[str], TopicConfig] | None = None
         self._starting_configs: dict[str, tuple[TopicConfig, TopicConfig, LogConfig]] = {}
         """By topic: the last result of `_starting_log_config`, after what it was made of."""
+        self._unmounted: frozenset[int] = frozenset()
+        """The replicas that the start knew, if it found the directory of none."""
         self._were_offline: set[int] = set()
         self.replicas: dict[int, PartitionReplica] = {}
         self._by_partition: dict[tuple[bytes, int], PartitionReplica] = {}
@@ -296,6 +302,7 @@ class ReplicaManager:
     def open(self, engine: Engine, known: Known) -> dict[int, PartitionLog]:
         """Open the logs of all known groups, except postponed replicas."""
         image, directories = self._image(), self.reopener(known)
+        self._unmounted = frozenset(known if directories.is_unmounted else ())
         config_of = cache(partial(self._config, image))
         for group, each in sorted(known.items()):
             creation = Creation.decode(each.creation)
@@ -464,7 +471,7 @@ class ReplicaManager:
             wal.write_round()
             wal.sync_job()()
         if self.postponed:  # they come first
-            self._postpone(group, wanted, _NEARLY_FULL)
+            self._postpone(group, wanted, "earlier replicas wait for the disk")
         else:
             self._create(group, wanted)
 
@@ -494,9 +501,12 @@ class ReplicaManager:
         return None if found is None else found[2].replicas[0]
 
     def _create(self, group: int, wanted: PostponedReplica) -> bool:
-        """Create the replica's files, and start it when its creation is durable; False if there is
-        no disk space."""
+        """Create the replica's files, and start it when its creation is durable; False if it has
+        to wait for its disk."""
         creation, config, hard_state = wanted
+        if self._unmounted and not self._unmounted.isdisjoint(self.offline):
+            self._postpone(group, wanted, _UNMOUNTED)
+            return False
         if not self._guard.takes_replicated(REPLICA_BYTES):
             self._postpone(group, wanted, _NEARLY_FULL)
             return False

@@ -36,12 +36,12 @@ class PartitionReopener:
         self.fs = fs
         self._config = config
         synced = any(each.checkpoint for each in known.values())
-        self._is_unmounted = synced and not partition_directories(PartitionFileSystem(fs))
+        self.is_unmounted = synced and not partition_directories(PartitionFileSystem(fs))
 
     def check_mounted(self) -> None:
         """Raise Inaccessible if the directories of all partitions are missing. Logs without a
         checkpoint would be created again below the mount point, and be hidden by the cure."""
-        if self._is_unmounted:
+        if self.is_unmounted:
             raise Inaccessible(
                 f"{PARTITIONS_DIRECTORY}/ has none of its directories: No such file or directory. "
                 "Is its disk mounted? Mount it, then start again"
