@@ -11,13 +11,19 @@ from typing import Final
 from jepsen.faults.evidence import Evidence
 from jepsen.faults.schedule import Fault
 from jepsen.simulated.mistakes import Mistake, kept_down
+from metadata.quorum.groups import STORE_GROUP
+from raftlog.disk.overlay import OverlayFileSystem
 from raftlog.errors import CorruptLog, DiskFailed
 from raftlog.testing.disk import PowerCut
-from raftlog.testing.disk_nodes import Directory
+from raftlog.testing.disk_nodes import Directory, Inode
+from raftlog.types import METADATA_GROUP
+from raftlog.wal.wal import Wal
 
 CALLS_MAX: Final = 300
 """A start seldom makes more calls that change the disk."""
 STARTS_MAX: Final = 5
+LOOK_US: Final = 300
+"""This is about as long as a sync takes."""
 
 
 def any_call(random: Random, most: int) -> int:
@@ -64,7 +70,11 @@ class LateMount(StartCrash):
             if name not in root.durable:
                 return
             mounted = root.entries[name]
-            root.entries[name] = root.durable[name] = Directory()
+            # A link to a missing disk fails like a file. An empty mount point cannot be told from
+            # the disk of a broker that has never synced a partition.
+            is_link = self.random.random() < 0.5 or not self._has_synced_partitions()
+            stand_in = Inode(broker.disk.page_bytes) if is_link else Directory()
+            root.entries[name] = root.durable[name] = stand_in
             try:
                 broker.start()
             except (CorruptLog, DiskFailed, OSError) as error:
@@ -75,6 +85,12 @@ class LateMount(StartCrash):
             await cluster.sleep(self._lasts_us)
             self._end()
             root.entries[name] = root.durable[name] = mounted
+
+    def _has_synced_partitions(self) -> bool:
+        wal, found = Wal.open(OverlayFileSystem(self._broker.disk), "wal", random=Random(0))
+        wal.close(clean=False)
+        partitions = found.groups.keys() - {METADATA_GROUP, STORE_GROUP}
+        return any(found.groups[group].checkpoint for group in partitions)
 
 
 class FolderModes(StartCrash):
@@ -89,7 +105,11 @@ class FolderModes(StartCrash):
             manager = broker.broker.manager
             paths = [each.log.path for each in manager.replicas.values() if random.random() < 0.6]
             broker.disk.forbidden.update(paths)
-            await cluster.sleep(self._lasts_us)
+            ends_at_once = random.random() < 0.5
+            while cluster.reactor.now_us() < self._until_us:
+                await cluster.sleep(LOOK_US)
+                if ends_at_once and manager.offline:
+                    break
             count = len(manager.offline)
             self._evidence = Evidence(count > 0, f"replicas that went offline: {count}")
             self._end()

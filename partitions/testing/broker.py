@@ -31,7 +31,6 @@ from raftlog.disk.known_peers import KnownPeers
 from raftlog.disk.properties import Properties, Voter, read_properties, write_properties
 from raftlog.engine.network.handshake import hello_of
 from raftlog.ready import SoftState
-from raftlog.seams import FileSystem
 from raftlog.testing.disk import VirtualDisk
 from raftlog.testing.reactor import Latency, VirtualProcess, steady_disk, steady_reads
 from raftlog.testing.streams import Stream
@@ -71,7 +70,7 @@ class SimCompactor:
     """Implements `partitions.replicas.compaction.Compactor`. Compactions take virtual time, and
     happen at its end."""
 
-    def __init__(self, fs: FileSystem, reactor: VirtualProcess) -> None:
+    def __init__(self, fs: VirtualDisk, reactor: VirtualProcess) -> None:
         self._fs = fs
         self._reactor = reactor
 
@@ -87,7 +86,10 @@ class SimCompactor:
 
     def _run(self, job: CompactionJob, done: Callable[[Compacted | Failure], None]) -> None:
         self._reactor.in_job = True
+        is_failing = "sync" in self._fs.faults.pending
         result = attempt(self._fs, job, lambda seconds: None)
+        if is_failing and "sync" not in self._fs.faults.pending:
+            self._fs.fail_sync()  # That has only failed the job. The fault is meant for the broker.
         self._reactor.in_job = False
         done(result)
 

@@ -35,7 +35,7 @@ from partitions.testing.reading import bounds, latest
 TARGET_NODE: Final = 11
 TARGET_SETTINGS: Final = {
     f"{topic}.replication.factor": "1"
-    for topic in ("offsets.topic", "share.coordinator.state.topic")
+    for topic in ("offsets.topic", "transaction.state.log", "share.coordinator.state.topic")
 }
 CALLS_MAX: Final = 400
 READ, TAKEN, GROUP = "read", "taken", "readers"
