@@ -69,6 +69,12 @@ def test_only_named_kinds_of_files_may_grow(measure, folder, status):
     assert growth.judge(Series(measure, kind), sampled(float), 900).status == status
 
 
+def test_one_sample_above_a_limit_fails_and_none_below_it():
+    store = Series(BYTES, "brokers, store")
+    assert not growth.judge(store, sampled(lambda at: at / 10), 900).fails
+    assert growth.judge(store, sampled(lambda at: 100 * (at == 0)), 900).fails
+
+
 def test_an_expected_failure_is_shown_and_fails_nothing(monkeypatch):
     result = report.Result(PLAN, {LASTING: sampled(float)})
     assert len(result.failures()) == 1

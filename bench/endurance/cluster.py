@@ -78,7 +78,7 @@ class Cluster(Quorate):
             **{f"{topic}.segment.bytes": 32 * 1024 for topic in _INTERNAL},
             "default.replication.factor": 3,
             "store.listener": self.store(node),
-            "store.history.revisions": 100,
+            "store.history.revisions": 20,
             "wal.part.bytes": 16 * MIB,
             "metadata.log.max.record.bytes.between.snapshots": 4096,
             "leader.imbalance.check.interval.seconds": round(cycle_s / 4),

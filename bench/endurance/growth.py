@@ -29,6 +29,8 @@ TOLERANCES = {
     FILES: (0.1, 50.0),
 }
 """A rise is tolerated up to this share of the first window, or up to this amount."""
+LIMITS = {f"{BYTES}: brokers, store": 3 * 64}
+"""These come and go in large files. They may do anything below their limit, and never exceed it."""
 CAUSES = {
     "*: broker [23]": "it warms up after each restart",
     "*: p99": "it follows the restarts",
@@ -65,6 +67,9 @@ class Trend(NamedTuple):
     medians: tuple[float, ...] = ()
     reason: str = ""
 
+    def __str__(self) -> str:
+        return "; ".join(filter(None, [self.course, self.reason]))
+
     @property
     def fails(self) -> bool:
         return self.status in ("grows", "too few samples")
@@ -85,6 +90,10 @@ def judge(series: Series, points: Points, seconds: float) -> Trend:
     if min(map(len, windows)) < SAMPLES_MIN:
         return Trend("too few samples")
     first, middle, last = medians = tuple(map(median, windows))
+    if limit := LIMITS.get(str(series)):
+        most = max(value for _, value in points)
+        reason = f"its peak is {most:,.0f}, and its limit {limit:,}"
+        return Trend("grows" if most > limit else "steady", medians, reason)
     share, amount = TOLERANCES[series.measure]
     tolerance = max(share * first, amount)
     rises = last - first > tolerance and min(middle - first, last - middle) > tolerance / 4

@@ -46,7 +46,7 @@ class Result:
                 found.append(f"workload {name}: {verdict.counts() or 'undecided'} {details}")
         found += [f"there were no {duty}" for duty, count in self.duties.items() if not count]
         failing = [(name, it) for name, it in self.trends().items() if it.fails]
-        found += [f"{name} grows: {it.course}" for name, it in failing if it.medians]
+        found += [f"{name} grows: {it}" for name, it in failing if it.medians]
         if unknown := [name for name, it in failing if not it.medians]:
             found.append(f"{len(unknown)} series have too few samples, such as {unknown[0]}")
         return found
@@ -55,7 +55,7 @@ class Result:
         known = [
             (name, it) for name, it in self.trends().items() if it.status == "expected failure"
         ]
-        return [f"{name} grows: {it.course}; {it.reason}" for name, it in known]
+        return [f"{name} grows: {it}" for name, it in known]
 
 
 def html(result: Result) -> bytes:

@@ -8,6 +8,7 @@ import signal
 import subprocess
 import time
 import traceback
+from contextlib import closing, suppress
 from functools import partial
 from itertools import cycle
 from pathlib import Path
@@ -23,6 +24,8 @@ from bench.endurance.growth import HEAP, LATENCY, Series
 from bench.endurance.plan import Plan
 from bench.endurance.report import Result
 from bench.endurance.samples import BACKUP, Sampler
+from jepsen.clients.client import Failed, Unknown
+from jepsen.clients.store import StoreKeys
 from jepsen.histories.files import Recorder, Recording
 from jepsen.live import runner
 from jepsen.reports.fault_windows import Window
@@ -34,6 +37,7 @@ from raftlog import launcher
 RATES = {"queue": 6, "subscribe": 6, "txn": 4, "share": 12, "table": 8, "delay": 8, "bank": 8}
 """The suite's workloads, with their operations a second. `bank` uses the store."""
 CLIENTS = 2
+VALUE_BYTES, VALUE_S = 100_000, 0.25
 DUTIES = {
     "parts of the write-ahead log": "quorate_wal_rolls_total",
     "compactions": "quorate_compactions_total",
@@ -101,7 +105,8 @@ class _Run:
     async def run(self) -> None:
         with trio.fail_after(self._plan.seconds + ENDING_S):
             async with trio.open_nursery() as nursery:
-                for task in (self._traffic, self._back_up, self._restart, self._sample):
+                loads = self._traffic, self._rewrite_a_key, self._back_up
+                for task in (*loads, self._restart, self._sample):
                     nursery.start_soon(task)
                 for name in RATES:
                     nursery.start_soon(self._workload, name)
@@ -130,6 +135,18 @@ class _Run:
         self._result.verdicts["keyed"] = found.verdict
         for name, points in found.latencies.items():
             self._result.series[Series(LATENCY, name)] = points
+
+    async def _rewrite_a_key(self) -> None:
+        """No setting shortens the time between the store's snapshots, but large values do."""
+        duties, name = self._result.duties, "large values in the store"
+        duties[name] = 0
+        keys = await trio.to_thread.run_sync(StoreKeys, self._cluster.store(LASTING))
+        with closing(keys):
+            while self._now_s() < self._plan.seconds:
+                with suppress(Failed, Unknown):
+                    await trio.to_thread.run_sync(keys.put, {"large": "x" * VALUE_BYTES})
+                    duties[name] += 1
+                await trio.sleep(VALUE_S)
 
     async def _back_up(self) -> None:
         cluster, plan, target = self._cluster, self._plan, self._folder / BACKUP
