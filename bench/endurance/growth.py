@@ -29,7 +29,11 @@ TOLERANCES = {
     FILES: (0.1, 50.0),
 }
 """A rise is tolerated up to this share of the first window, or up to this amount."""
-LIMITS = {f"{BYTES}: brokers, store": 3 * 64}
+WAL_PART_MIB, WAL_MIB = 16, 128
+LIMITS = {
+    f"{BYTES}: brokers, write-ahead log": 3 * WAL_MIB + WAL_PART_MIB,  # A sample may see one twice.
+    f"{BYTES}: brokers, store": 3 * 64,
+}
 """These come and go in large files. They may do anything below their limit, and never exceed it."""
 CAUSES = {
     "*: broker [23]": "it warms up after each restart",
