@@ -96,7 +96,7 @@ def _plots(result: Result) -> Iterator[Element]:
             top = peaks[left[0]]
             shown = [it for it in left[: len(COLOURS)] if peaks[it] * SPREAD_MAX >= top]
             del left[: len(shown)]
-            yield from _plot(result, sorted(shown), top or 1)
+            yield from _plot(result, sorted(shown, key=_brokers_first), top or 1)
 
 
 def _plot(result: Result, shown: list[Series], top: float) -> Iterator[Element]:
@@ -111,3 +111,8 @@ def _plot(result: Result, shown: list[Series], top: float) -> Iterator[Element]:
         keys.append(element("span", dot, name.subject, class_="key"))
     yield element("div", *keys, class_="panels")
     yield chart.draw([(up(level), f"{level:,g}") for level in ticks(top, 5)], *marks)
+
+
+def _brokers_first(series: Series) -> tuple[bool, str]:
+    """In this order, a broker has the same colour in all plots."""
+    return not series.subject.startswith("broker"), series.subject
