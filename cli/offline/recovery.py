@@ -99,7 +99,11 @@ class Session(NamedTuple):
             here = recover.examine(fs, self.part_bytes, unread)
             picked = choice.pick(here.copies)
         mine = Report(here.properties, here.copies)
-        alone = [copy for copy in picked if copy.alone(me) and not (copy.topic and copy.offline)]
+        alone = [
+            copy
+            for copy in picked
+            if copy.can_start_alone(here.properties) and not (copy.topic and copy.offline)
+        ]
         todo = [copy for copy in picked if copy not in alone]
         others = [(str(path), read_report(path)) for path in reports]
         groups = [copy.group for copy in (todo if choice.named else here.copies)]

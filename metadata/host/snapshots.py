@@ -25,9 +25,9 @@ from raftlog import system
 from raftlog.addresses import split
 from raftlog.disk.bootstrap import found_with
 from raftlog.disk.fs import OsFileSystem, replace_file
+from raftlog.disk.known_peers import FORMATTING_BYTES
 from raftlog.disk.properties import (
     DIRECTORY_ID_BYTES,
-    FORMATTING_BYTES,
     FORMATTING_VERSION,
     LOCK_NAME,
     DirectoryLock,

@@ -15,6 +15,7 @@ from partitions.storage import FileCache, LogConfig, PartitionLog
 from partitions.storage.scrub import verify
 from raftlog.core import members_of
 from raftlog.core.membership import Membership, voters_of
+from raftlog.disk.forced_recovery import precedes_recovery
 from raftlog.disk.overlay import OverlayFileSystem
 from raftlog.disk.properties import Properties, read_properties
 from raftlog.disk.segment_log import SegmentLog
@@ -86,6 +87,11 @@ class Copy(NamedTuple):
     def alone(self, me: ReplicaId) -> bool:
         """Is this replica the only voter already?"""
         return self.configuration.voters == (me,) and not self.configuration.outgoing
+
+    def can_start_alone(self, properties: Properties) -> bool:
+        """Is it the only voter, and not metadata whose forced recovery has to be repeated?"""
+        is_behind = precedes_recovery(self.hard_state, properties.recovery)
+        return self.alone(properties.replica) and not (is_behind and self.group == METADATA_GROUP)
 
     def others(self, me: ReplicaId) -> tuple[ReplicaId, ...]:
         """The members besides this one."""

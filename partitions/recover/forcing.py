@@ -15,7 +15,12 @@ from partitions.recover.store import NO_COPY, recovered_state, replace_log
 from partitions.replicas.creation import Creation
 from raftlog.addresses import split
 from raftlog.core.membership import members_of, voters_of
-from raftlog.disk.forced_recovery import forced_term, stage_sole_voter
+from raftlog.disk.forced_recovery import (
+    TERM_JUMP,
+    forced_term,
+    lowest_term,
+    stage_sole_voter,
+)
 from raftlog.disk.fs import replace_file
 from raftlog.disk.overlay import OverlayFileSystem
 from raftlog.disk.peer_addresses import write_addresses
@@ -106,9 +111,9 @@ def plan(
     copies = [salvaged.get(copy.group, copy) for copy in copies]
     for copy in copies:
         if copy.group not in salvaged:
-            _check_intact(copy, me)
+            _check_intact(copy, properties)
         _check(copy, me, accept_worse=accept_worse)
-    terms = tuple([forced_term(copy.hard_state.term, copy.last.term) for copy in copies])
+    terms = tuple([_term(copy, properties) for copy in copies])
     if any(copy.is_store and copy.group != STORE_GROUP for copy in copies):
         voter = _own_voter(properties, address)
         new_store = properties._replace(cluster_id=f"recovered-{digits.hex()}", voters=(voter,))
@@ -129,18 +134,24 @@ def plan(
     return Forced(after, tuple(copies), terms, tuple(salvages))
 
 
+def _term(copy: Copy, before: Properties) -> int:
+    """An interrupted run has raised the number of the recovery, but not the metadata's term."""
+    lowest = lowest_term(before.recovery) if copy.group == METADATA_GROUP else 0
+    return forced_term(max(copy.hard_state.term, lowest), copy.last.term)
+
+
 def _at_stake(copy: Copy) -> tuple[ReplicaId, ...]:
     """The members whose data may contradict the forced one. Learners of the store get its new
     state."""
     return (voters_of if copy.is_store else members_of)(copy.configuration)
 
 
-def _check_intact(copy: Copy, me: ReplicaId) -> None:
+def _check_intact(copy: Copy, properties: Properties) -> None:
     if copy.offline:
         raise Misconfigured(
             f"{copy.name}: this replica is offline and must not lead: {copy.offline}"
         )
-    if copy.alone(me):
+    if copy.can_start_alone(properties):
         raise Misconfigured(
             f"{copy.name}: this replica is the only voter already; just start the broker"
         )
@@ -210,7 +221,8 @@ def force(
         if copy.group in checkpoints:
             found.wal.stage_return(copy.group, checkpoints[copy.group], HardState(term, me))
         elif not copy.is_store:
-            staged = stage_sole_voter(found.wal, copy.group, me, copy.hard_state, copy.last)
+            former = HardState(term - TERM_JUMP, None)
+            staged = stage_sole_voter(found.wal, copy.group, me, former, copy.last)
             assert staged == HardState(term, me), f"{copy.name}: {staged} instead of term {term}"
     found.write()
     found.close(clean=True)

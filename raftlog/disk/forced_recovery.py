@@ -48,8 +48,12 @@ def precedes_recovery(hard_state: HardState, recovery: str) -> bool:
     Such a replica has not followed the recovery. One that was made since has no term yet, or one
     of the recovered group.
     """
-    number = int(recovery.partition(".")[0] or 0)
-    return 0 < hard_state.term < number * TERM_JUMP
+    return 0 < hard_state.term < lowest_term(recovery)
+
+
+def lowest_term(recovery: str) -> int:
+    """The metadata quorum has at least this term after the recovery with that id."""
+    return int(recovery.partition(".")[0] or 0) * TERM_JUMP
 
 
 def stage_sole_voter(

@@ -11,15 +11,16 @@ from jepsen.mutants import MUTANTS
 from metadata.host import snapshots
 from metadata.store.state.machine import StoreMachine
 from partitions import recover
+from partitions.recover import forcing
 from partitions.recover.object_store import NO_BUCKET
 from partitions.recover.store import saved_parts
 from partitions.testing import Violation
 from partitions.testing.logs import quiet_logs
-from raftlog.disk.properties import FILE_NAME
+from raftlog.disk.properties import FILE_NAME, replace_properties
 from raftlog.errors import Misconfigured
 from raftlog.testing.disk import VirtualDisk
 from tests.interruptions import Recovery, interrupt_everywhere
-from tests.partitions.recover.kit import DIGITS, PART_BYTES, force, look, named, read_from
+from tests.partitions.recover.kit import DIGITS, PART_BYTES, force, look, named, plan_of, read_from
 from tests.partitions.recover.stopped import COUNT, PATH, served, start, stopped, write
 from tests.partitions.replicas.test_returning import earlier_release
 from tests.releases import RELEASES, unpack
@@ -121,3 +122,16 @@ def test_saved_entries_that_are_replaced_are_caught(kind, monkeypatch):
     MUTANTS["keep-entries-again"].patch(monkeypatch)
     with pytest.raises(Violation, match="records after"):
         interrupt_everywhere(recovery, 0)
+
+
+def test_a_repetition_with_too_low_a_term_is_caught_and_cured_by_another(monkeypatch):
+    """Earlier releases have left such directories."""
+    disk = stopped(nodes=2)
+    replace_properties(disk, plan_of(disk).properties)
+    with monkeypatch.context() as patch:
+        patch.setattr(forcing, "lowest_term", lambda recovery: 0)
+        force(disk, plan_of(disk))
+    with pytest.raises(Misconfigured, match="repeat the same"):
+        start(disk)
+    force(disk, plan_of(disk, "metadata"))
+    assert len(served(disk)) == COUNT
