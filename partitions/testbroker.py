@@ -107,10 +107,13 @@ class Kafka:
     def delete_topics(self, names: set[str]) -> None:
         """Delete topics; returns when they and their committed offsets are deleted."""
         if "_schemas" in names:  # brokers protect it while it is compacted
-            from confluent_kafka.admin import ConfigResource
+            from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
 
-            plain = ConfigResource("topic", "_schemas", {"cleanup.policy": "delete"})
-            self._admin.alter_configs([plain])[plain].result(ADMIN_S)
+            policy = ConfigEntry(
+                "cleanup.policy", "delete", incremental_operation=AlterConfigOpType.SET
+            )
+            plain = ConfigResource("topic", "_schemas", incremental_configs=[policy])
+            self._admin.incremental_alter_configs([plain])[plain].result(ADMIN_S)
         if names:
             for deleted in self._admin.delete_topics(sorted(names)).values():
                 deleted.result(ADMIN_S)
