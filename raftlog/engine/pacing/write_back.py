@@ -15,10 +15,10 @@ write-ahead log holds writers back in the same two ways (`wal_room`).
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable
 from functools import partial
 from heapq import nlargest
-from threading import Lock
 
 from raftlog.engine import checkpoints
 from raftlog.engine.group import Group
@@ -105,8 +105,9 @@ class WriteBack:
         self._written = self._durable = self._covered = self._forgotten = self._next_check = 0
         """Sums since the start."""
         self._synced = 0
-        """The part of `_covered` whose jobs have run. Their threads change it."""
-        self._counting = Lock()
+        """The part of `_covered` whose jobs have run."""
+        self._just_synced: deque[int] = deque()
+        """What their threads have reported since `_synced` was read."""
         self._is_syncing = self._is_looking = self._is_far_behind = False
         self._wal = wal
         self._horizon_us = horizon_us
@@ -132,11 +133,13 @@ class WriteBack:
     @property
     def unsynced_bytes(self) -> int:
         """Bytes in the groups' own files that are not synced."""
-        return self._written - self._forgotten - self._synced
+        return self._written - self._forgotten - self.synced_bytes
 
     @property
     def synced_bytes(self) -> int:
         """Bytes in the groups' own files that were synced since the start."""
+        while self._just_synced:
+            self._synced += self._just_synced.popleft()
         return self._synced
 
     def staged(self, group: Group, ready: Ready) -> None:
@@ -163,8 +166,7 @@ class WriteBack:
             try:
                 job()
             finally:
-                with self._counting:
-                    self._synced += size
+                self._just_synced.append(size)
 
         return run
 
@@ -192,7 +194,7 @@ class WriteBack:
 
     def _account(self) -> None:
         """Book what was written and synced since the last check."""
-        now_us, synced, wal = self._reactor.now_us(), self._synced, self._wal
+        now_us, synced, wal = self._reactor.now_us(), self.synced_bytes, self._wal
         earned = (synced - self._checked_synced) // CLIENTS_SHARE
         credit = min(self._credit + earned - self._of_clients, self.limit_bytes // 16)
         self._credit = credit if self.unsynced_bytes >= self.limit_bytes else 0
