@@ -128,7 +128,7 @@ class Balancer:
             self._duty.after(when_us - self._reactor.now_us())
 
     def _look(self) -> None:
-        """Make a plan if one is wanted, on a storage thread: that may take a second."""
+        """Make a plan if one is wanted, on a thread of its own: that may take a second."""
         if self._is_busy or not (self._is_active and self._is_wanted):
             return
         settings = self._settings()
@@ -143,10 +143,9 @@ class Balancer:
             log.info("replacing a voter", **vote)
             self._call(REPLACE_VOTER, [vote])
             return
-        self._reactor.offload(
+        self._reactor.offload_read(
             lambda: plans.append(_plan(image, members, settings)),
             partial(self._step, self._planned, image, plans),
-            background=True,
         )
 
     def _members(self, image: MetadataImage) -> list[Member]:
