@@ -123,6 +123,12 @@ class PartitionFile:
                 self._failure = error
                 raise
 
+    def start_write_back(self, end: int) -> None:
+        """See `early_writes`; on any thread."""
+        hint = getattr(self._file, "start_write_back", None)
+        if hint is not None:
+            hint(end)
+
     def close(self) -> None:
         self._file.close()
 

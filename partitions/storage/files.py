@@ -15,6 +15,7 @@ from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass
 
 from partitions.storage.closed_writes import ClosedWrites
+from partitions.storage.early_writes import EarlyWrites
 from partitions.storage.file_system import PartitionFile, PartitionFileSystem
 from partitions.storage.readers.budget import TURN_BYTES
 from partitions.storage.readers.pool import ReadLimits, ReadPool
@@ -106,6 +107,7 @@ class FileCache:
         self.reactor: Reactor | None = None
         self.remover: Remover | None = None
         """Without these two, whoever needs a scan or a removal waits for it."""
+        self.early: EarlyWrites | None = None
         self.remote = remote
         """Without it, records in object storage cannot be read."""
         self._nowait = _NoWait(pool)
@@ -134,8 +136,9 @@ class FileCache:
         return len(self._pins)
 
     def use_background(self, reactor: Reactor) -> Remover:
-        """Scan and remove files on the reactor's background lane from now on."""
+        """Scan, write back and remove files on the reactor's background lane from now on."""
         self.reactor, self.remover = reactor, Remover(self.fs, reactor, self.settle)
+        self.early = EarlyWrites(reactor, self.pin, self.release)
         return self.remover
 
     def note_directory(self) -> int:

@@ -8,7 +8,7 @@ log's directory is missing after its files were synced) only takes its group off
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from struct import Struct
@@ -152,6 +152,16 @@ class SyncState:
         elif (queue := file.queue(buffers, position)) is not None:
             self.files.fs.queues[path] = queue
 
+    def write_early(self, path: str, size: int) -> None:
+        """A file that was just written has completed a piece; see `early_writes`."""
+        if self.files.early is not None and isinstance(self._dirty[path], PartitionFile):
+            self.files.early.add(path, size)
+
+    def _cancel_early(self, paths: Iterable[str]) -> None:
+        if self.files.early is not None:
+            for path in paths:
+                self.files.early.cancel(path)
+
     def finish_writes(self, path: str) -> None:
         """Block until a file has all that was written, also for other processes."""
         queue = self.files.fs.queues.get(path)
@@ -173,6 +183,7 @@ class SyncState:
             return None
         if self._referenced is None or self._referenced.path != path:
             self._referenced = _Name(path)
+        self._cancel_early((path,))
         return PinnedSegment(self.files, self.files.pin(path), self._referenced)
 
     def may_create(self) -> bool:
@@ -208,6 +219,7 @@ class SyncState:
         self._forget(segment.all_paths())
 
     def _forget(self, paths: Sequence[str]) -> None:
+        self._cancel_early(paths)
         for path in paths:
             self.files.fs.queues.pop(path, None)
             file = self._dirty.pop(path, None)
@@ -229,6 +241,7 @@ class SyncState:
 
         `manifest` and `producers` make the content of these files, on the storage thread.
         """
+        self._cancel_early(self._dirty)
         for path in garbage:
             self.files.close(path)
         removed = Garbage(garbage)
@@ -236,7 +249,7 @@ class SyncState:
             self.files.remover.add(removed)
         work = _Work(
             tuple(self._dirty.values()),
-            self._names_dirty or self._parent_dirty > 0 or producers is not None,
+            self._names_dirty or self._parent_dirty > 0,
             self._parent_dirty,
             producers,
             manifest,
@@ -264,6 +277,7 @@ class SyncState:
 
     def _sync_names(self, work: _Work) -> None:
         if work.producers is not None:
+            # Its name need not be durable: with an older table, a start only reads more headers.
             if self.files.fs.exists(recent := f"{self.path}/{RECENT_NAME}"):
                 self.files.fs.rename(recent, f"{self.path}/{FORMER_NAME}")
             self._write_new(RECENT_NAME, "new", work.producers())

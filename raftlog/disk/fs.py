@@ -20,6 +20,7 @@ from raftlog.only_reads import only_reads
 from raftlog.seams import FileSystem
 from raftlog.system import VECTORS_MAX, write_at
 from raftlog.system.direct_writes import write_direct
+from raftlog.system.files import start_write_back
 from raftlog.system.page_cache import CachedReader, uncached
 from raftlog.types import Buffer
 
@@ -127,6 +128,11 @@ class OsFile:
         """After an error the kernel may have dropped the pages: never call it again."""
         if self._syncs:
             system.sync(self._fd, data_only=True)
+
+    def start_write_back(self, end: int) -> None:
+        """A hint that the bytes before `end` will be synced. Other Files need not take it."""
+        if self._syncs:
+            start_write_back(self._fd, end)
 
     def truncate(self, size: int) -> None:
         """Cut or extend with zeros to `size` bytes."""

@@ -7,8 +7,9 @@ import fcntl
 import os
 import tempfile
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from functools import cache
 from pathlib import Path
 from typing import Final
 
@@ -17,6 +18,7 @@ from raftlog.types import Buffer
 
 VECTORS_MAX: Final = 1000
 """Buffers per write or send. IOV_MAX is 1024 on Linux, macOS and the BSDs."""
+_SYNC_FILE_RANGE_WRITE: Final = 2
 _UNSUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL)
 
 
@@ -37,6 +39,26 @@ def sync(descriptor: int, *, data_only: bool = False) -> None:
         os.fdatasync(descriptor)
     else:
         os.fsync(descriptor)
+
+
+def start_write_back(descriptor: int, end: int) -> None:
+    """Have the dirty pages before `end` written soon, if the system takes such a hint. It does not
+    wait for them, since that would use up the error that the next sync has to report."""
+    call = _sync_file_range()
+    if call is not None:
+        call(descriptor, 0, end, _SYNC_FILE_RANGE_WRITE)
+
+
+@cache
+def _sync_file_range() -> Callable[[int, int, int, int], int] | None:
+    try:
+        import ctypes  # few processes need it
+
+        call = ctypes.CDLL(None).sync_file_range
+    except (ImportError, OSError, AttributeError):
+        return None
+    call.argtypes = [ctypes.c_int, ctypes.c_int64, ctypes.c_int64, ctypes.c_uint]
+    return call
 
 
 def write_at(descriptor: int, buffers: Sequence[Buffer], offset: int) -> int:

@@ -63,6 +63,11 @@ def unsynced_bytes_max(root: Path = Path("/")) -> int:
     return max(UNSYNCED_BYTES_MIN, size // UNSYNCED_PARTS)
 
 
+def checkpoint_threads(wanted: int) -> int:
+    """The threads that help with checkpoints. Each reserves tens of megabytes of address space."""
+    return 1 if any(_of_address_space(Path("/"))) else wanted
+
+
 def _of_cgroups(root: Path) -> Iterator[MemoryLimit]:
     for size, name in system.cgroup_memory_limits(root):
         yield MemoryLimit(size, f"the cgroup's {name} of {size // MIB} MiB")

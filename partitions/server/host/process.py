@@ -42,6 +42,7 @@ from partitions.server.host.key_sets import fetch_keys
 from partitions.server.host.listener import Listener, Pump, Shared
 from partitions.server.host.login_threads import run_checks
 from partitions.server.host.machine_limits import (
+    checkpoint_threads,
     memory_limit,
     segment_bytes_max,
     unsynced_bytes_max,
@@ -243,7 +244,7 @@ class _Process:
             capacity=Capacity(self._memory.replicas, self._memory.name),
             budget_bytes=self._memory.budget_bytes,
             run_syncs=ParallelJobs(PARALLEL_SYNCS, "storage-sync").run_all,
-            run_checkpoints=ParallelJobs(PARALLEL_SYNCS, "checkpoint").run_all,
+            run_checkpoints=ParallelJobs(checkpoint_threads(PARALLEL_SYNCS), "checkpoint").run_all,
         )
         gc.set_threshold(YOUNG_OBJECTS, 2**30)  # what survives one collection of a recovery stays
         broker = Broker(self._settings, self._properties, host)

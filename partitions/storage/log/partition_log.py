@@ -31,6 +31,7 @@ from partitions.storage.compaction.job import CompactedSegment, CompactionJob
 from partitions.storage.compaction.part import CompactedPart
 from partitions.storage.compaction.stream import SnapshotStream
 from partitions.storage.config import SPAN_MAX, LogConfig
+from partitions.storage.early_writes import PIECE_BYTES
 from partitions.storage.errors import OffsetOutOfRange
 from partitions.storage.files import FileCache
 from partitions.storage.leader_epochs import TermRun, end_of_epoch
@@ -560,6 +561,8 @@ class PartitionLog:
                 self.sync.write_direct(active.log_path, data, position)
             else:
                 self.sync.write(active.log_path, data, position)
+                if position // PIECE_BYTES < active.size // PIECE_BYTES:
+                    self.sync.write_early(active.log_path, active.size)
             if not position and self._may_save_times(active):
                 side.append(Times(active.max_timestamp, b""))
                 active.times_saved = True
