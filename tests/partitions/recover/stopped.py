@@ -74,11 +74,11 @@ def start(disk):
 
 
 def served(disk):
-    """(group, offset, value) of the records in the replicas that a start puts in service."""
+    """(group, offset, value) of the local records in the replicas that a start puts in service."""
     found = set()
     for group, replica in start(disk).manager.replicas.items():
         log = replica.log
-        offset = log.log_start_offset
+        offset = max(log.log_start_offset, (log.compacted.files or log.segments)[0].base)
         while offset < log.end:
             for header, batch in split_batches(log.read_batches(offset, 1 << 20, log.end)):
                 found |= {(group, x.offset, bytes(x.value or b"")) for x in iter_records(batch)}

@@ -99,20 +99,22 @@ def test_no_record_is_lost(kind, references, recycled, again):
 
 @pytest.mark.parametrize("release", first(1, RELEASES), ids=lambda release: release.commit)
 @pytest.mark.guard
-def test_the_first_start_on_a_directory_of_a_release(release, tmp_path):
+def test_the_first_start_on_a_directory_of_a_release(release, tmp_path, monkeypatch):
+    monkeypatch.setattr("partitions.testing.broker.node_of", lambda host: 1)
     unpack(release.commit, tmp_path)
     interrupt_everywhere(Recovery(read_from(tmp_path / "broker"), start, served), 0.25)
 
 
 @pytest.mark.guard
-def test_a_restore_of_the_store():
-    interrupt_everywhere(a_restore())
+@pytest.mark.parametrize("again", first(1, [5, None]))
+def test_a_restore_of_the_store(again):
+    interrupt_everywhere(a_restore(), again)
 
 
 def test_a_restore_that_takes_its_own_files_for_data_is_caught(monkeypatch):
     monkeypatch.setattr(snapshots, "_leftovers", lambda fs: [])
     with pytest.raises(Misconfigured, match="exists, and has"):
-        interrupt_everywhere(a_restore())
+        interrupt_everywhere(a_restore(), 0)
 
 
 @pytest.mark.guard
