@@ -3,9 +3,9 @@
 A sweep does that for all parts that are complete when it begins, with one checkpoint for each log.
 So the further the disk is behind, the more a sync frees.
 
-While the log is short, a sweep is put off: a little, so that the replicas of a group do not sync at
-the same moment, and longer if it has many logs. After a start, their syncs would also compete with
-the elections for the disk and the interpreter.
+While the log is short and the disk has space, a sweep is put off: a little, so that the replicas of
+a group do not sync at the same moment, and longer if it has many logs. After a start, their syncs
+would also compete with the elections for the disk and the interpreter.
 """
 
 from __future__ import annotations
@@ -39,7 +39,8 @@ STEPS_AHEAD = 2
 PARTS_PER_STEP = threshold(4, tiny=(1,))
 SPARES_MAX = 8
 SPARES_US = 10_000_000
-"""The files of a sweep stay as spares, until the log has had nothing to recycle for this time."""
+"""The files of a sweep stay as spares, until the log has had nothing to recycle for this time, or
+for as long as SPARES_MAX parts used to last."""
 PAUSED_US = 10_000
 NO_ROOM_US = 1_000_000
 """The times after which a sweep is repeated that a paused group, or a full disk, has stopped."""
@@ -126,14 +127,14 @@ class WalRecycler:
         is_starting, self._is_starting = self._is_starting, False
         if not parts:
             if wal.spares > 1 and self._spares:
-                self._later(SPARES_US, self._drop_spares)
+                self._later(min(SPARES_US, SPARES_MAX * self._part_us), self._drop_spares)
             if allocate:
                 self._tend_files(partial(self._work, allocate=False), allocate=True)
             return
         if self._due_us is None:
             is_piled_up = is_starting and len(parts) > START_PARTS_MAX
             self._due_us = now_us + (0 if is_piled_up else self._delay_us(parts[-1]))
-        if now_us < self._due_us and not wal.is_long:
+        if now_us < self._due_us and not wal.is_long and wal.may_grow():
             self._later(self._due_us - now_us, self._work)
         else:
             self._begin(parts)
@@ -170,8 +171,8 @@ class WalRecycler:
         syncing = -(-len(dirty) // checkpoints.LOGS_PER_STEP)
         steps = max(1, syncing, -(-len(held) // GROUPS_PER_STEP))
         sweep = self._sweep = _Sweep(deque(parts), dirty, held, self._reactor.now_us(), steps)
-        self._busy = True
-        self._spares = min(SPARES_MAX, max(len(parts), self._spares - 1))
+        self._busy, may_grow = True, self._wal.may_grow()
+        self._spares = min(SPARES_MAX, max(len(parts), self._spares - 1)) if may_grow else 0
         for _ in range(min(STEPS_AHEAD, steps)):
             self._step(sweep)
 

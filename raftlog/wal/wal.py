@@ -711,6 +711,13 @@ class Wal:
         """Is half of the reserve used?"""
         return 2 * self.bytes_for_entries < self._ceiling() - self.bound_bytes
 
+    def may_grow(self) -> bool:
+        """Has the disk so much space that files which only save work will not be missed?"""
+        try:
+            return self._fs.free_bytes() >= self.bound_bytes
+        except OSError:
+            return False
+
     def _complete_parts(self) -> list[Part]:
         return self._contents.parts[: None if self._sealed else -1]
 

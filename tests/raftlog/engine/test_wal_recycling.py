@@ -72,6 +72,13 @@ def test_processes_that_end_while_they_wait_pile_up_no_parts(monkeypatch) -> Non
         assert node.engine.wal.statistics().parts <= wal_recycling.START_PARTS_MAX + 1
 
 
+def test_nothing_is_put_off_on_a_disk_with_little_space(monkeypatch) -> None:
+    rig, node = restarted(monkeypatch, 4)
+    node.disk.capacity_bytes = 100 * PART_BYTES
+    restart(rig)
+    assert node.engine.wal.statistics().parts == 1
+
+
 def test_a_long_log_ends_the_wait(monkeypatch: pytest.MonkeyPatch) -> None:
     rig, node = restarted(monkeypatch, 4)
     began_us = rig.reactor.now_us()
