@@ -41,6 +41,8 @@ SPARES_MAX = 8
 SPARES_US = 10_000_000
 """The files of a sweep stay as spares, until the log has had nothing to recycle for this time, or
 for as long as SPARES_MAX parts used to last."""
+FIRST_SWEEP_US = 1_000_000
+"""Assumed until one has ended."""
 PAUSED_US = 10_000
 NO_ROOM_US = 1_000_000
 """The times after which a sweep is repeated that a paused group, or a full disk, has stopped."""
@@ -82,8 +84,8 @@ class WalRecycler:
         self._busy = self._is_stopped = False
         self._is_starting = True
         self._active = -1
-        self._rolled_us = reactor.now_us()
-        self._part_us = self._sweep_us = 0
+        self._rolled_us = self._tending_us = reactor.now_us()
+        self._part_us, self._sweep_us = 0, FIRST_SWEEP_US
         """How long the last part, and the last sweep, have lasted."""
         self._due_us: int | None = None
         self._timer: Timer | None = None
@@ -107,7 +109,8 @@ class WalRecycler:
         far, and a margin that grows with its age."""
         sweep = self._sweep
         if sweep is None:
-            return self._sweep_us
+            waited_us = self._reactor.now_us() - self._tending_us if self._busy else 0
+            return self._sweep_us + 2 * waited_us
         age_us = self._reactor.now_us() - sweep.began_us
         whole_us = age_us * (sweep.steps + 1) // max(1, sweep.ended)
         return max(whole_us, 0 if sweep.ended else self._sweep_us) - age_us // 2
@@ -153,6 +156,7 @@ class WalRecycler:
         """After a failed allocation, the next is tried when the log moves to another part."""
         job = self._wal.prepare_spare_job(keep=self._spares, allocate=allocate)
         was_busy, self._busy = self._busy, True
+        self._tending_us = self._reactor.now_us()
 
         def done(error: BaseException | None) -> None:
             if error is not None:

@@ -145,3 +145,16 @@ def test_a_sweep_and_a_flood_of_requests_leave_the_lane_to_other_work():
     load.engine.reactor.offload(lambda: None, ended.append, background=True)
     load.rig.run(4 * JOB_US / 1e6)
     assert ended
+
+
+def test_waiting_appends_are_bounded_and_end_with_their_connection():
+    load = Load(4, nodes=3)
+    write_back = load.engine.write_back
+    write_back.limit_bytes = 100_000
+    load.node.process.hang_disk()
+    load.run(2)
+    assert 100_000 <= write_back.held.size_bytes < 200_000
+    for other in load.rig.nodes[1:]:
+        assert write_back.held.size_bytes
+        other.crash()
+    assert not write_back.held.size_bytes
