@@ -120,8 +120,12 @@ def check_copies(cluster: SimCluster, topic: str, partitions: int) -> None:
     for partition in range(partitions):
         replicas = cluster.replicas(topic, partition)
         damaged = {node for node in cluster.brokers if (node, topic, partition) in cluster.damaged}
-        if not cluster.offline(topic, partition) <= damaged:
-            raise Violation("offline-replica", f"{topic}-{partition}: an undamaged copy is offline")
+        for node in cluster.offline(topic, partition) - damaged:
+            reasons = [
+                each.reason for each in cluster.brokers[node].broker.manager.offline.values()
+            ]
+            detail = f"{topic}-{partition}: an undamaged copy is offline on n{node}: {reasons}"
+            raise Violation("offline-replica", detail)
         replicas = {node: copy for node, copy in replicas.items() if node not in damaged}
         first = 1 + max(r.log.snapshot().position.index for r in replicas.values())
         offset = max(max(r.log.compacted.end, r.local_start_offset) for r in replicas.values())
