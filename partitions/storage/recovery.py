@@ -175,6 +175,9 @@ def load_log(
     if not segments:
         if not manifest:
             raise CorruptLog(f"{path}: the first segment is missing")
+        if target is not None and target > meta.position.index:  # A new segment would cut its file.
+            first = f"{path}/{segment_name(meta.position.offset)}"
+            raise _missing(first, meta.position.index, target)
         segments, claims = [_fresh(files, path, config, birth, meta)], True
     _check_range(path, segments, meta.position.index, target or 0)
     if detail is not None and checkpoint is not None:
@@ -211,10 +214,14 @@ def _check_range(path: str, segments: Sequence[Segment], begin: int, wanted: int
             "sidecar of their segment is damaged or gone. This replica must not vote"
         )
     if reached < wanted:
-        raise CorruptLog(
-            f"{segments[-1].path}: entries {reached + 1}..{wanted} were durable and are missing "
-            "from the segment or its sidecar. This replica must not vote"
-        )
+        raise _missing(segments[-1].path, reached, wanted)
+
+
+def _missing(segment: str, reached: int, wanted: int) -> CorruptLog:
+    return CorruptLog(
+        f"{segment}: entries {reached + 1}..{wanted} were durable and are missing "
+        "from the segment or its sidecar. This replica must not vote"
+    )
 
 
 def _update(catalog: Catalog, rows: Mapping[int, Row], segments: Sequence[Segment]) -> None:

@@ -317,6 +317,7 @@ class SyncState:
     def installed(self, paths: Sequence[str]) -> None:
         """The log that the install job has written is in use: remove these files of the old one."""
         self._installs += 1
+        self._names_dirty = True  # The sidecar of the new log is made without `write`.
         self._forget(paths)
         garbage = Garbage(paths)
         self._unlink(garbage)

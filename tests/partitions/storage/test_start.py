@@ -18,9 +18,9 @@ from partitions.storage import (
     decode_manifest,
 )
 from partitions.storage.reading import MISLEADING_MAX
-from raftlog.errors import Compacted, PeerFault
+from raftlog.errors import Compacted, CorruptLog, PeerFault
 from raftlog.testing.disk import PowerCut, VirtualDisk
-from raftlog.types import EntryKind, LogPosition
+from raftlog.types import Entry, EntryKind, LogPosition
 from tests.partitions.storage.kit import CREATION, PATH, TINY, Modelled, append_some
 from tests.partitions.storage.test_log import filled, fresh, segment_files
 
@@ -271,6 +271,38 @@ def test_a_sync_that_was_overtaken_by_an_install_changes_nothing() -> None:
     job()
     log = PartitionLog.open(target.disk, PATH, TINY, target.checkpoint, target.trusted)
     assert log.snapshot() == source.log.snapshot()
+
+
+def installed_with_one_entry(seed: int) -> tuple[VirtualDisk, PartitionLog]:
+    source, disk = trimmed(), VirtualDisk(Random(seed))
+    log, meta = Modelled(disk).log, source.log.snapshot()
+    sink = log.receive_snapshot(meta)
+    for cursor, data in stream(source.log, 4096):
+        sink.write(cursor, data)
+    sink.install()
+    index, term, offset = meta.position
+    log.append(
+        [Entry(index=index + 1, term=term, kind=EntryKind.NOOP, base=offset, span=0, payload=b"")]
+    )
+    log.sync_job()()
+    return disk, log
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_a_checkpoint_after_an_install_survives_a_power_loss_without_any_batch(seed: int) -> None:
+    disk, log = installed_with_one_entry(seed)
+    disk.crash()
+    opened = PartitionLog.open(disk, PATH, TINY, log.checkpoint(), log.last().index)
+    assert opened.last() == log.last()
+
+
+def test_a_damaged_start_of_the_only_segment_changes_no_file() -> None:
+    disk, log = installed_with_one_entry(0)
+    disk.flip_bit(log.segments[0].raft_path, 0)
+    calls = disk.calls
+    with pytest.raises(CorruptLog, match="were durable"):
+        PartitionLog.open(disk, PATH, TINY, log.checkpoint(), log.last().index)
+    assert disk.calls == calls
 
 
 def test_few_files_stay_open_and_unsynced_ones_do() -> None:
