@@ -141,6 +141,7 @@ MEANINGS: Final = {
     "unreplicated-write": "an entry was committed that no majority of the voters has",
     "stranded-store": "the store did not follow the voters of the metadata quorum",
     "unavailable-majority": "a partition took no write although most of its replicas were healthy",
+    "unbounded-wal": "the files of a write-ahead log grew beyond its bound",
     "unreadable-replica": "a replica returned nothing below its high watermark",
     "unsettled": "replication or a move did not finish after the last fault",
     "unsettled-tier": "the object store did not come to hold exactly what the logs name",

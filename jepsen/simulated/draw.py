@@ -83,6 +83,7 @@ STORM_FAULTS: Final = (*FAULTS, "file-modes", *starts.FAULTS, *starts.FAULTS)
 """Those of starts count twice, because no other scenario has them."""
 SETTINGS: Final[Mapping[str, Sequence[str]]] = {
     "metadata.log.max.record.bytes.between.snapshots": ("200", "2000"),
+    "wal.max.bytes": ("0",),
     "raft.max.inflight.messages": ("2",),
     "raft.max.inflight.bytes": ("65536",),
     "raft.max.append.bytes": ("2000",),

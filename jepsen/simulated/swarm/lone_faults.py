@@ -30,6 +30,7 @@ HANG_US: Final = 15 * US
 """A disk that hangs takes this much longer to be noticed."""
 RESERVE_BYTES: Final = 512 * 1024
 LARGE_BYTES: Final = 20_000
+ROUND_BYTES_MAX: Final = 512 * 1024
 FLOOD_PARTS: Final = 40
 """A flood has enough bytes for so many parts of the write-ahead log, if these are small."""
 FLOOD_BYTES_MAX: Final = 3 * 1024 * 1024
@@ -132,7 +133,20 @@ class LoneFault:
         victim.slow(lambda random, background: 50_000 if background else 200)
         self._cures.callback(victim.slow, steady_disk)
         part_bytes = victim.unchecked_settings["wal.part.bytes"]
-        await self._pour(min(FLOOD_PARTS * part_bytes, FLOOD_BYTES_MAX))
+        disk, wal = victim.disk, victim.broker.engine.wal
+
+        def size() -> int:
+            return sum(disk.size(f"wal/{n}") for n in disk.listdir("wal") if n.endswith(".wal"))
+
+        # Parts are so small here that one round may be larger, and pass the bound.
+        most = max(size(), wal.bound_bytes) + ROUND_BYTES_MAX
+
+        def look() -> None:
+            if size() > most:
+                detail = f"broker {victim.node} has {size()} bytes of at most {wal.bound_bytes}"
+                raise Violation("unbounded-wal", detail)
+
+        await self._pour(min(FLOOD_PARTS * part_bytes, FLOOD_BYTES_MAX), look)
 
     async def _pour(self, size: int, look: Callable[[], None] = lambda: None) -> None:
         """Write so many bytes as fast as they are taken."""

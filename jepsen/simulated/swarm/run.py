@@ -71,6 +71,8 @@ class SwarmRun(Run):
         settings |= store.SETTINGS if "store" in draw.activities else {}
         if "operators" in draw.activities:
             settings = operator.SETTINGS | settings
+        if draw.lone_fault == "flood":
+            settings |= {"wal.max.bytes": "0", "wal.reference.min.bytes": "0"}
         return settings | dict(draw.settings)
 
     def run(self) -> None:

@@ -135,6 +135,7 @@ CAUGHT_BY = {
         "unavailable-majority wrong-health",
     ),
     "check-followers-once-a-second": (Draw(lone_fault="disk-small"), "ended"),
+    "let-the-wal-grow": (Draw(lone_fault="flood"), "unbounded-wal"),
     "believe-any-accuser": (Draw(lone_fault="drill"), "ended"),
     "drop-voters-for-silent-successors": (
         Draw(activities=("moves",), brokers=4, steps=KILLS),
