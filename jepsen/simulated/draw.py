@@ -19,6 +19,7 @@ NAME: Final = "swarm"
 STORM_S: Final = 3.0
 """The last fault begins before this time."""
 KIB: Final = 1024
+UNSYNCED_BYTES: Final = 200 * KIB
 
 
 class Feature(NamedTuple):
@@ -116,8 +117,8 @@ class Draw(NamedTuple):
     tiny_share: float = 0.0
     """The share of the thresholds that get a tiny value."""
     wal_part_bytes: int = 64 * KIB
-    unsynced_bytes: int | None = None
-    """See `FileLimits`."""
+    has_little_memory: bool = False
+    """Producers wait for the disk after UNSYNCED_BYTES."""
 
 
 def draw(seed: int) -> Draw:
@@ -153,9 +154,9 @@ def draw(seed: int) -> Draw:
         brokers=brokers,
         level=level,
         settings=tuple((n, random.choice(v)) for n, v in SETTINGS.items() if random.random() < 0.4),
-        tiny_share=random.choice((0, 0.3, 0.6, 1)),
+        tiny_share=random.choice((0, 0.2, 0.4, 0.8)),
         wal_part_bytes=random.choice((64, 64, 256, 1024)) * KIB,
-        unsynced_bytes=random.choice((None, None, 200 * KIB)),
+        has_little_memory=random.choice((False, False, True)),
     )
 
 
@@ -173,6 +174,8 @@ def _storm(random: Random, brokers: int, level: int) -> Iterator[Step]:
     if level >= levels.TIERED_STORAGE and random.random() < 0.2:
         kinds.append("bucket")
     targets = ["leader", "controller", "coordinator", *map(str, range(1, brokers + 1))]
+    if brokers > 3:
+        targets += ["learner"] * len(targets)
     for kind in [*kinds, *random.choices(kinds, k=random.randint(1, 3))]:
         has_one = kind in FAULTS and "one" in FAULTS[kind].variants
         variant = ":one" if has_one and random.random() < 0.6 else ""

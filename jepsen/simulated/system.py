@@ -219,6 +219,11 @@ def select_node(cluster: SimCluster, whom: str, random: Random) -> int | None:
         return int(whom)
     if whom == "controller":
         broker = cluster.controller()
+    elif whom == "learner":
+        held = [each for b in cluster.running() for each in b.broker.manager.replicas.values()]
+        led = [each.group_handle.node.configuration for each in held if each.is_leader]
+        learners = [cluster.brokers[learner.node] for each in led for learner in each.learners]
+        broker = random.choice(learners) if learners else None
     elif whom == "letters":
         broker = cluster.leader(LETTERS, 0)
     elif whom in ("room", "target"):

@@ -22,10 +22,10 @@ from raftlog.thresholds import threshold
 
 log = structlog.get_logger()
 
-CHECK_US = threshold(10_000_000, tiny=(1000000,))
+CHECK_US = threshold(10_000_000, tiny=(1_000_000,))
 BUSY_CHECK_US = 1_000_000
 """While catalogs are incomplete."""
-LOGS_MAX = threshold(16, tiny=(1,))
+LOGS_MAX = threshold(16, tiny=(3,))
 """Logs that are synced for their catalog at one time."""
 
 

@@ -14,9 +14,10 @@ from cli.kafka import health, survey
 from cli.kafka.reassignments import moving
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.mistakes import until
+from jepsen.simulated.operator import LEADER_RATE, RATES
 from jepsen.simulated.swarm.findings import Findings
 from metadata.cluster.image import MetadataImage
-from partitions.client import ClientError
+from partitions.client import ClientError, configs
 from partitions.copy.model import CopyError
 from partitions.testing.cluster import SimCluster
 from partitions.testing.command import Killed, SimCommand
@@ -70,9 +71,16 @@ async def move(context: SimulatedContext, random: Random) -> None:
         nodes = random.sample(context.usable, count)
         await moving.reassign(command.client(cluster), {(topic.name, number): nodes})
 
+    async def throttle(rate: str | None) -> None:
+        await configs.alter(
+            cluster.client(), configs.ResourceType.BROKER, {"": {LEADER_RATE: rate}}
+        )
+
+    await throttle(random.choice((RATES[0], RATES[0], None)))
     while not context.healed:
         await attempt(SimCommand(cluster), work)
-        await context.pause(random.uniform(0, 0.3))
+        await context.pause(random.uniform(0, 0.4))
+    await throttle(None)
 
 
 async def refill(cluster: SimCluster, topic: str, random: Random, findings: Findings) -> None:

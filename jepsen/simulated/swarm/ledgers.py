@@ -109,7 +109,7 @@ class Ledger:
                     raise Violation("stuck", f"{self._entrance}: {error}") from error
                 client.close()
                 client = self._producer()
-            await context.pause(self._random.uniform(0, 0.2))
+            await context.pause(self._random.uniform(0, 0.3))
 
     def _require_reason(self, error: ClientError, sent: _Sent) -> None:
         reasons = [*_TIMED_OUT] if "transactions" in self.features else []

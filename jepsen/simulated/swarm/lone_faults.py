@@ -11,6 +11,8 @@ from contextlib import ExitStack
 from random import Random
 from typing import Final
 
+from jepsen.simulated.context import SimulatedContext
+from jepsen.simulated.draw import UNSYNCED_BYTES
 from jepsen.simulated.swarm.commands import complaints
 from jepsen.simulated.swarm.findings import Findings
 from partitions.client import ClientError
@@ -39,8 +41,9 @@ FLOOD_BYTES_MAX: Final = 3 * 1024 * 1024
 class LoneFault:
     """Each fault is a method with the name that the draw has for it."""
 
-    def __init__(self, cluster: SimCluster, random: Random, findings: Findings) -> None:
-        self._cluster, self._random, self._findings = cluster, random, findings
+    def __init__(self, context: SimulatedContext, random: Random, findings: Findings) -> None:
+        self._context, self._cluster = context, context.cluster
+        self._random, self._findings = random, findings
         self._cures = ExitStack()
         self._patience_us = FAILOVER_US
         self._has_majority = True
@@ -63,6 +66,7 @@ class LoneFault:
         if not await asking and failures and not await complaints(cluster):
             is_known = name == "disks-small"
             self._findings.add("full-disks-are-healthy" if is_known else "wrong-health", detail)
+        self._context.check_processes()
         self._cures.close()
         cluster.heal()
         cluster.start()
@@ -109,6 +113,8 @@ class LoneFault:
         victim.hang_disk()
         self._cures.callback(victim.process.release_disk)
         self._patience_us += HANG_US
+        # The followers commit without their leader's disk, until too much waits for it.
+        await self._pour(2 * PARTITIONS * UNSYNCED_BYTES)
 
     async def _disk_small(self, victim: SimBroker) -> None:
         """Only the broker fills its disk, so it has to stop at its reserve."""
@@ -153,7 +159,7 @@ class LoneFault:
 
         async def write(partition: int) -> None:
             client = self._cluster.client()
-            client.patience_us = FAILOVER_US
+            client.patience_us = self._patience_us
             for _ in range(size // LARGE_BYTES // PARTITIONS):
                 try:
                     await _produce(client, partition, LARGE_BYTES)

@@ -12,7 +12,7 @@ from jepsen.checkers.verdict import Verdict, merged
 from jepsen.simulated import background_tasks, delays, operator, store, tiering
 from jepsen.simulated.client import TOPIC
 from jepsen.simulated.context import CLIENT_POOLS, ClientPool, SimulatedContext
-from jepsen.simulated.draw import FEATURES, STORM_S, Draw
+from jepsen.simulated.draw import FEATURES, STORM_S, UNSYNCED_BYTES, Draw
 from jepsen.simulated.plan import Plan
 from jepsen.simulated.run import LIMIT_US, REPLICAS, Run
 from jepsen.simulated.swarm import commands, lone_faults, recovering
@@ -41,6 +41,7 @@ class SwarmRun(Run):
         self._draw, self._findings = draw, Findings()
         self._tiny = thresholds.draw(thresholds.declared(*PACKAGES), plan.seed, draw.tiny_share)
         context = self.context
+        context.pool = context.pool._replace(calm_s=0)
         self._sides = {
             name: SimulatedContext(self._system, WORKLOADS[name](), SIDE_POOL)
             for name in draw.sides
@@ -50,7 +51,8 @@ class SwarmRun(Run):
         for broker in self.cluster.brokers.values():
             broker.settings |= self._settings()
             broker.unchecked_settings["wal.part.bytes"] = draw.wal_part_bytes
-            broker.unsynced_bytes = draw.unsynced_bytes or broker.unsynced_bytes
+            if draw.has_little_memory or draw.lone_fault == "disk-hang":
+                broker.unsynced_bytes = UNSYNCED_BYTES
         self._ledgers = [
             Ledger(context, f"ledger-{number}", features, plan.random(f"ledger {number}"))
             for number, features in enumerate(draw.ledgers)
@@ -63,14 +65,14 @@ class SwarmRun(Run):
 
     def _settings(self) -> dict[str, str]:
         draw = self._draw
-        settings = {"log.dirs.free.bytes.min": str(lone_faults.RESERVE_BYTES)}
+        settings = dict(operator.SETTINGS) if "operators" in draw.activities else {}
+        settings |= {"log.dirs.free.bytes.min": str(lone_faults.RESERVE_BYTES)}
         if draw.level >= TIERED_STORAGE:
-            settings |= tiering.SETTINGS
+            seldom = {} if self._plan.is_tiered else {"remote.log.manager.task.interval.ms": "400"}
+            settings |= tiering.SETTINGS | seldom
         for side in self._sides.values():
             settings |= CLIENT_POOLS[side.workload.client].settings
         settings |= store.SETTINGS if "store" in draw.activities else {}
-        if "operators" in draw.activities:
-            settings = operator.SETTINGS | settings
         if draw.lone_fault == "flood":
             settings |= {"wal.max.bytes": "0", "wal.reference.min.bytes": "0"}
         return settings | dict(draw.settings)
@@ -142,9 +144,8 @@ class SwarmRun(Run):
             await settle(cluster, topic.name, len(topic.partitions))
         await self._check_health()
         if draw.lone_fault:
-            fault = lone_faults.LoneFault(cluster, self._plan.random("lone"), findings)
+            fault = lone_faults.LoneFault(self.context, self._plan.random("lone"), findings)
             await fault.run(draw.lone_fault)
-            self.context.check_processes()
         if "refill" in draw.activities:
             await commands.refill(cluster, lone_faults.TOPIC, self._plan.random("refill"), findings)
         await check_rest(cluster)

@@ -13,7 +13,8 @@ from partitions.testing.network import US
 
 LOOK_US: Final = 50_000
 REST_US: Final = 3 * US // 2
-RESTS_MAX: Final = 30
+RESTS_MAX: Final = 60
+"""With tiny thresholds, the duties take long to work off what the clients have left."""
 
 
 class RedundancyWatch:

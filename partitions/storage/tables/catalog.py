@@ -38,7 +38,7 @@ from raftlog.thresholds import threshold
 CATALOG_NAME = "log.catalog"
 UNDESCRIBED_BYTES = threshold(32 * 1024, tiny=(100,))
 """Bytes of the active segment's sidecar after which it gets another row."""
-ROWS_MAX = threshold(64, tiny=(1,))
+ROWS_MAX = threshold(64, tiny=(3,))
 """Rows of sealed segments in one sync job: each keeps a file open."""
 SLACK_BYTES = threshold(16 * 1024, tiny=(0,))
 """The file is written anew when it is by this larger than twice its useful rows."""

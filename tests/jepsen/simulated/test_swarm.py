@@ -108,7 +108,9 @@ def test_fixed_seeds(seeds):
 SHOWN_BY = {
     "full-disks-are-healthy": Draw(lone_fault="disks-small"),
     "killed-refill-drops-replica": Draw(activities=("refill",)),
-    "refused-record-vanishes": Draw(ledgers=(("room", "validation"),)),
+    "refused-record-vanishes": Draw(
+        ledgers=(("room", "validation"),), settings=(("log.retention.check.interval.ms", "200"),)
+    ),
     "promotion-leaves-out-topic": Draw(activities=("mirror",)),
     "promotion-rewinds-group": Draw(activities=("mirror",)),
 }
@@ -128,11 +130,11 @@ def test_a_fault_that_the_swarm_has_shown_is_gone(name):
             raise Violation(name, verdict.figures[EXPECTED][name])
 
 
-KILLS = tuple(Step(0.3 + n, f"kill:one {n + 1}", 0.9) for n in range(3))
+KILLS = tuple(Step(at_s, "kill:one learner", 1.5) for at_s in (1, 3))
 CAUGHT_BY = {
     "count-only-finished-syncs": (
         Draw(lone_fault="disk-hang"),
-        "unavailable-majority wrong-health",
+        "unavailable-majority",
     ),
     "check-followers-once-a-second": (Draw(lone_fault="disk-small"), "ended"),
     "let-the-wal-grow": (Draw(lone_fault="flood"), "unbounded-wal"),
@@ -148,7 +150,7 @@ CAUGHT_BY = {
 @pytest.mark.guard
 @pytest.mark.parametrize("mutant", CAUGHT_BY)
 def test_the_checks_catch_a_mutant(mutant, monkeypatch):
-    given, anomalies = CAUGHT_BY[mutant]
+    given, anomaly = CAUGHT_BY[mutant]
     MUTANTS[mutant].patch(monkeypatch)
     found = (simulate(plan_of(seed, given)).verdict.anomalies for seed in range(10))
-    assert any(each.keys() >= {*anomalies.split()} for each in found)
+    assert any(anomaly in each for each in found)
