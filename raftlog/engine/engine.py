@@ -252,7 +252,15 @@ class Engine:
         try:
             kind = frames.kind(frame)
             if kind == frames.RAFT:
-                self._receive_raft(replica, frame)
+                group_id, message = decode(frame)
+                group, back, size = self.groups.get(group_id), self.write_back, len(frame)
+                if group is None:
+                    self._unknown += 1
+                elif not (
+                    back.refuses
+                    and back.held.takes(group, replica, message, size, back.memory_bytes)
+                ):
+                    self._deliver(group, replica, message, size)
             elif kind == frames.ROUND:
                 self.links.heard_round(replica, frame)
             elif kind == frames.APP:
@@ -263,16 +271,6 @@ class Engine:
             raise
         except Exception as error:
             self._broken(error)
-
-    def _receive_raft(self, replica: ReplicaId, frame: memoryview) -> None:
-        group_id, message = decode(frame)
-        group = self.groups.get(group_id)
-        if group is None:
-            self._unknown += 1
-            return
-        back, size = self.write_back, len(frame)
-        if not (back.refuses and back.held.takes(group, replica, message, size, back.memory_bytes)):
-            self._deliver(group, replica, message, size)
 
     def _deliver_held(self, group: Group, replica: ReplicaId, message: Message, size: int) -> None:
         if self.runs(group):

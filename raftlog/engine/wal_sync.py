@@ -93,7 +93,7 @@ class WalSync:
     def begin(self) -> None:
         """Start the thread's sync of what was written, unless one is running."""
         if self._written and not self._syncing and not self._inline:
-            self._take()
+            self._syncing, self._written = self._written, []
             self._began_us = self._reactor.now_us()
             self._reactor.offload(partial(self._timed, self._wal.sync_job()), self._done)
 
@@ -102,17 +102,14 @@ class WalSync:
         if not self._inline:
             return
         self._inline = False
-        self._take()
+        self._syncing, self._written = self._written, []
         self.inline += 1
         try:
             self._timed(self._wal.sync_job())
         except BaseException as error:  # reported like an error of the thread: ends the process
             self._done(error)
         else:
-            self._reactor.call_soon(lambda: self._done(None))
-
-    def _take(self) -> None:
-        self._syncing, self._written = self._written, []
+            self._reactor.call_soon(partial(self._done, None))
 
     def _timed(self, job: Callable[[], None]) -> None:
         begin = self._reactor.now_us()

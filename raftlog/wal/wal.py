@@ -641,7 +641,8 @@ class Wal:
     def _sync(
         self, claim: int, target: int, parts: list[Part], files: Sequence[Callable[[], None]]
     ) -> None:
-        self._check()
+        if self._failed is not None:
+            raise self._failed
         try:
             if files:
                 self._run_all([partial(make_durable, self._fs, self._directory, parts), *files])
@@ -657,7 +658,8 @@ class Wal:
 
         Raises ValueError if none has. The groups in `references.damaged` must not acknowledge.
         """
-        self._check()
+        if self._failed is not None:
+            raise self._failed
         completed, self._completed = self._completed, []
         self._syncs += len(completed)
         durable = max(completed, default=self._durable)
