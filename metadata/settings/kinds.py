@@ -3,7 +3,7 @@
 A topic has one kind, and each of its partitions is in one state. Something is allowed if both rows
 allow it. Code reads the columns, and does not look at the settings that select a row:
 
-    who may append          partitions.replicas.admission
+    who may append or trim  partitions.replicas.admission
     what retention does     PartitionReplica.kept_from
     what may be combined    metadata.cluster.decisions.kinds
     what a copy makes of it partitions.copy.cluster.settings
@@ -92,6 +92,8 @@ class TopicKind(TopicRules):
     """It can be created in these states, besides OPEN."""
     can_be_compacted: bool = True
     can_be_tiered: bool = True
+    can_be_trimmed: bool = True
+    """If not, DeleteRecords gets the `error`. Retention and copiers do not ask this column."""
     fixed_settings: tuple[str, ...] = ()
     """Clients cannot change these."""
     stays_because: str = ""
@@ -165,6 +167,7 @@ INTERNAL: Final = TopicKind(
     advice="clients may only read it",
     retention=Retention.NOTHING,
     can_be_tiered=False,
+    can_be_trimmed=False,
     fixed_settings=("cleanup.policy", "message.timestamp.type", "retention.bytes", "retention.ms"),
     copy=Copy.LEFT_OUT,
 )

@@ -1,8 +1,8 @@
-"""Who may append to a partition, by the table of `metadata.settings.kinds`."""
+"""Who may append to a partition or trim it, by the table of `metadata.settings.kinds`."""
 
 from __future__ import annotations
 
-from metadata.settings.kinds import TopicKind, TopicState, Writer
+from metadata.settings.kinds import TopicKind, TopicRules, TopicState, Writer
 from partitions.errors import ErrorCode, KafkaError
 
 
@@ -10,5 +10,15 @@ def check_writer(topic: str, kind: TopicKind, state: TopicState, writer: Writer)
     """Raise KafkaError if the writer is refused. The message begins with `topic`."""
     for rules in (state, kind):
         if writer not in rules.writers and writer is not Writer.MARKER:
-            advice = f": {rules.advice}" if rules.advice else ""
-            raise KafkaError(ErrorCode[rules.error], f"{topic} is {rules.name}{advice}")
+            raise _refusal(topic, rules)
+
+
+def check_trim(topic: str, kind: TopicKind) -> None:
+    """Raise KafkaError if clients may not delete the topic's records."""
+    if not kind.can_be_trimmed:
+        raise _refusal(topic, kind)
+
+
+def _refusal(topic: str, rules: TopicRules) -> KafkaError:
+    advice = f": {rules.advice}" if rules.advice else ""
+    return KafkaError(ErrorCode[rules.error], f"{topic} is {rules.name}{advice}")

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import NamedTuple
 
+from metadata.settings.kinds import kind_of
 from partitions import wire
 from partitions.api.data.services import DataServices
 from partitions.api.framework.context import Answer, RequestContext, guarded
@@ -18,7 +19,7 @@ from partitions.api.framework.gather import Gather, write_due_us
 from partitions.api.framework.leader_confirmation import confirm, not_confirmed
 from partitions.api.framework.leadership import KAFKAS_FIRST_EPOCH
 from partitions.errors import ErrorCode, KafkaError
-from partitions.internal_topics import check_not_internal
+from partitions.replicas.admission import check_trim
 from partitions.replicas.interface import (
     NO_OFFSET,
     NO_TIMESTAMP,
@@ -366,12 +367,13 @@ def delete_records(
     for wanted, result in zip(request.topics, response.topics, strict=True):
         denied = _check(services, context, Operation.DELETE, wanted.name)
         topic = services.image().topic(wanted.name)
+        kind = kind_of(wanted.name, services.image().topic_config(wanted.name))
         for part, answer in zip(wanted.partitions, result.partitions, strict=True):
             try:
                 _once(times[wanted.name, part.partition_index])
                 if denied is not None:
                     raise denied
-                check_not_internal(wanted.name)
+                check_trim(wanted.name, kind)
                 replica = services.leadership.leading_replica(topic, part.partition_index)
                 offset = _trim_offset(replica, part.offset)
                 replica.delete_records(offset, guarded(context, partial(done, answer)))
