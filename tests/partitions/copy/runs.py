@@ -74,6 +74,7 @@ class Run:
 
         async def transact():
             await producer.start()
+            await producer.add([("txn", 0)])
             commits = random.random() < 0.6
             own = {"producer_id": producer.identity[0], "producer_epoch": producer.identity[1]}
             for sequence in range(random.randint(1, 3)):
