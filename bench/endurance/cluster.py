@@ -10,7 +10,7 @@ from pathlib import Path
 
 from bench.cluster import led_topic_on, metrics_at
 from bench.endurance.growth import WAL_MIB, WAL_PART_MIB
-from bench.endurance.plan import EVENTS, Plan, ms
+from bench.endurance.plan import DELIVERY_S, EVENTS, Plan, ms
 from jepsen.clients import delays
 from jepsen.clients.client import Client, Unsuitable
 from jepsen.clients.key_value import CLIENTS
@@ -71,7 +71,7 @@ class Cluster(Quorate):
 
     def settings(self, node: int) -> dict[str, str | int]:
         cycle_s = self._plan.cycle_s
-        often, kept = ms(cycle_s / 4), ms(self._plan.retention_s)
+        often, kept = ms(cycle_s / 4), ms(2 * DELIVERY_S)
         return {
             **super().settings(node),
             **self._of_tiering(node),

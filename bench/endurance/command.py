@@ -25,7 +25,7 @@ from jepsen.clients.client import Unsuitable
 @click.command(epilog="Example: make endurance MINUTES=2 PARTITIONS=40 LEAK=heap")
 @option("minutes", "How long the load lasts.", type=click.FloatRange(1, 600), default=60.0)
 @option("partitions", "Those with keyed records.", type=click.IntRange(4, 10_000), default=1000)
-@option("rate", "Keyed records a second.", type=click.IntRange(10, 10_000), default=300)
+@option("rate", "Keyed records a second.", type=click.IntRange(10, 10_000), default=200)
 @option("leak", "Plant a leak, which must fail the run.", type=click.Choice(list(LEAKS)))
 @click.option("--build", type=click.Choice(BUILDS), default=builds.COMPILED, show_default=True)
 @option(

@@ -6,7 +6,9 @@ from typing import NamedTuple
 
 EVENTS, STATES, ARCHIVE = "events", "states", "archive"
 RECORD_BYTES = 2048
-CYCLES = 24
+DELIVERY_S = 60
+"""Producers retry for so long, so brokers must remember them for longer."""
+CYCLES = 18
 CYCLE_S_MIN, CYCLE_S_MAX = 4.0, 150.0
 ROLLS_PER_SECOND_MAX = 50
 RETENTION_S_MIN = 20.0
@@ -24,7 +26,7 @@ class Plan(NamedTuple):
 
     @property
     def cycle_s(self) -> float:
-        """Each partition gets a new segment so often, and the backup is pruned."""
+        """Each partition gets a new segment so often."""
         least = max(CYCLE_S_MIN, self.partitions / ROLLS_PER_SECOND_MAX)
         return max(least, min(self.seconds / CYCLES, CYCLE_S_MAX))
 

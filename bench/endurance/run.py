@@ -84,7 +84,9 @@ def endure(plan: Plan, folder: Path) -> Result:
     finally:
         cluster.stop()
     for history in sorted(folder.glob("*.jsonl")):
-        result.verdicts[history.stem] = judging.judge(Recording(history), WORKLOADS[history.stem]())
+        # Histories lack the restarts, so `_workload` checks the recovery instead.
+        workload = WORKLOADS[history.stem]()
+        result.verdicts[history.stem] = judging.judge(Recording(history), workload, recovers=False)
     if not result.failures():
         for data in filter(Path.is_dir, list(folder.iterdir())):
             shutil.rmtree(data)
@@ -169,7 +171,7 @@ class _Run:
                 process = await nursery.start(run, follow)
                 self._others[BACKUP] = process.pid
                 while (left_s := plan.seconds - self._now_s()) > 0:
-                    await trio.sleep(min(plan.cycle_s, left_s))
+                    await trio.sleep(min(plan.cycle_s / 2, left_s))
                     if any(target.glob("points/*.gz")):
                         await check("prune", f"--older-than={round(plan.cycle_s)}s")
                         self._result.duties["prunes"] += 1

@@ -21,7 +21,7 @@ from confluent_kafka import Consumer, KafkaError, Message, Producer
 from bench.client import percentiles
 from bench.endurance.growth import Points
 from bench.endurance.ledger import Ledger, Record
-from bench.endurance.plan import RECORD_BYTES, Plan
+from bench.endurance.plan import DELIVERY_S, RECORD_BYTES, Plan
 from jepsen.checkers.verdict import Verdict
 
 PRODUCERS = 2
@@ -50,7 +50,7 @@ class Traffic:
         writing: dict[str, str | int] = {
             "partitioner": "murmur2",
             "enable.idempotence": True,
-            "delivery.timeout.ms": 1000 * PATIENCE_S,
+            "delivery.timeout.ms": 1000 * DELIVERY_S,
         }
         self._producers = [Producer({**common, **writing}) for _ in range(PRODUCERS)]
         reading = {"group.id": "traffic", "auto.offset.reset": "earliest", "check.crcs": "true"}

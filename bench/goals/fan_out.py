@@ -15,7 +15,7 @@ from bench.goals.systems import Turn
 from bench.goals.tools import warm_up_s
 from bench.rounds import Figures
 from cli.bench.pacing import Pacer
-from cli.bench.producing import LOOK_S, PATIENCE_S, greet
+from cli.bench.producing import PATIENCE_S, greet
 from cli.bench.rounds import PACED_SETTINGS
 
 GROUPS, PER_SECOND = 4, 5000
@@ -57,12 +57,13 @@ def _measure(turn: Turn, topic: str) -> Figures:
             own = {"group.id": f"{topic}-{number}", "auto.offset.reset": "earliest"}
             consumers.append(stack.enter_context(closing(Consumer({**servers, **own}))))
             consumers[-1].subscribe([topic])
-        while not all(consumer.assignment() for consumer in consumers):
-            for consumer in consumers:  # The round's alarm limits this wait.
-                consumer.poll(LOOK_S)
+        for greetings in threads.map(lambda it: it.consume(PARTITIONS, PATIENCE_S), consumers):
+            if len(greetings) < PARTITIONS:
+                raise SystemExit(f"a group does not read all partitions after {PATIENCE_S:g} s")
         pacer = Pacer(PER_SECOND, warming, counted, time.perf_counter)
         reading = threads.map(read, consumers)
         pacer.run(send, time.sleep, lambda: producer.poll(0), PATIENCE_S)
+        producer.flush(PATIENCE_S)
         list(reading)
     latencies = pacer.end_to_end.histogram
     found = {f"p{share}_us": 1e6 * latencies.at(share / 100) for share in (50, 99)}
