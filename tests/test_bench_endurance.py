@@ -86,7 +86,7 @@ def test_an_expected_failure_is_shown_and_fails_nothing(monkeypatch):
 @pytest.mark.parametrize(
     "lack",
     [
-        {"series": {LASTING: sampled(lambda at: 0)[:80]}},
+        {"series": {LASTING: sampled(lambda at: 0)[:60]}},
         {"duties": Counter(compactions=0)},
         {"verdicts": {"queue": Verdict(None)}},
         {"verdicts": {"keyed": Ledger().verdict()}},

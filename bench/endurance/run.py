@@ -41,7 +41,7 @@ VALUE_BYTES, VALUE_S = 100_000, 0.25
 DUTIES = {
     "parts of the write-ahead log": "quorate_wal_rolls_total",
     "compactions": "quorate_compactions_total",
-    "passes of the scrub": "quorate_scrub_passes_total",
+    "scrubbed bytes": "quorate_scrub_read_bytes_total",
     "uploads": "kafka_server_brokertopicmetrics_remotecopyrequests_total",
     "remote reads": "kafka_server_brokertopicmetrics_remotefetchrequests_total",
     "removed objects": "quorate_remote_objects_removed_total",

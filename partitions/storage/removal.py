@@ -26,6 +26,9 @@ log = structlog.get_logger()
 STEP_US = 20_000
 STEP_FILES = threshold(64, tiny=(1,))
 """A job ends after this time, or after so many files."""
+STEPS_MAX = 100
+"""A job that has waited for others may take as long as they did, up to so many steps. Each trim
+queues a job of its own, so with one step for all of them, garbage would pile up."""
 
 
 class Garbage:
@@ -108,10 +111,12 @@ class Remover:
                 self._ended.append(done)
         self._steps = None
 
-    def _step(self, steps: Iterator[None]) -> None:
+    def _step(self, steps: Iterator[None], queued_us: int) -> None:
         """On the background lane."""
-        until_us = self._reactor.now_us() + STEP_US
-        for _ in islice(steps, STEP_FILES):
+        now_us = self._reactor.now_us()
+        count = min(max(1, (now_us - queued_us) // STEP_US), STEPS_MAX)
+        until_us = now_us + count * STEP_US
+        for _ in islice(steps, count * STEP_FILES):
             if self._reactor.now_us() >= until_us:
                 return
 
@@ -122,7 +127,8 @@ class Remover:
         while self._ended:
             self._ended.popleft()()
         if self._steps is not None:
-            self._reactor.offload(partial(self._step, self._steps), self._stepped, background=True)
+            step = partial(self._step, self._steps, self._reactor.now_us())
+            self._reactor.offload(step, self._stepped, background=True)
         elif self._waiting:
             self._begin()
         else:
