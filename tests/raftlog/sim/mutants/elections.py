@@ -27,7 +27,7 @@ def votes_twice(patch: MonkeyPatch) -> None:
     patch.setattr(election, "_vote", vote)
 
 
-@mutant({"a leader has the votes of a quorum"}, circumstances=LATE_VOTES)
+@mutant({"one leader per term", "a leader has the votes of a quorum"}, circumstances=LATE_VOTES)
 def counts_votes_of_other_terms(patch: MonkeyPatch) -> None:
     """A candidate counts a vote that was given to it in an earlier term."""
     patch.setattr(election, "_answers", lambda term, reply: True)
