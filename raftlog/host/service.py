@@ -46,6 +46,7 @@ from raftlog.engine import (
     StateMachines,
     open_groups,
 )
+from raftlog.engine.network import frames
 from raftlog.engine.state_machine import COMMAND_BYTES_MAX, SNAPSHOT_BYTES, SNAPSHOT_ENTRIES
 from raftlog.engine.wal_sync import INLINE_BELOW_US
 from raftlog.errors import (
@@ -64,6 +65,7 @@ from raftlog.host.mesh import Mesh, PeerAddress, PeerTls
 from raftlog.host.peer_listener import make_mesh
 from raftlog.host.reactor import TrioReactor
 from raftlog.logs import WARNING_US, get_logger
+from raftlog.messages import Message
 from raftlog.ready import SoftState
 from raftlog.types import METADATA_GROUP, Configuration, ReplicaId, Role
 from raftlog.wal.synced_rounds import NAME as WITNESS
@@ -295,6 +297,10 @@ class RaftHost:
         if self._reserve.is_low:
             raise Overloaded("this process has no file descriptors left; try again later")
 
+    def _can_follow(self, group: Group, message: Message, size: int) -> bool:
+        """The same for what a leader sends. It goes on with the others, and sends it again."""
+        return not (self._reserve.is_low and frames.has_data(message))
+
     def set_peers(self, addresses: Mapping[int, tuple[str, int]]) -> None:
         """Set the addresses of nodes that are not founders, before they are added to a group."""
         peers = {node: PeerAddress(*address) for node, address in addresses.items()}
@@ -447,6 +453,7 @@ class RaftHost:
                 self._fail,
                 inline_sync_below_us=INLINE_BELOW_US,
             )
+            engine.has_room = self._can_follow
             self._engine = mesh.events = engine
             self._unstarted.pop_all()
             mesh.identities.attach(

@@ -327,3 +327,41 @@ def test_writes_wait_while_the_reserve_of_descriptors_is_low(tmp_path, addresses
                 write.result(0.2)
             assert store.get("a").value == b"1"
         assert write.result()
+
+
+GREEDY_FOLLOWER = """
+import contextlib, resource, socket, sys, trio, metadata
+from raftlog.disk.segment_log import SegmentLog
+create = SegmentLog.__init__
+SegmentLog.__init__ = lambda self, fs, path, meta, size: create(self, fs, path, meta, 1000)
+async def main():
+    async with metadata.open(*sys.argv[1:3], sys.argv[3:], timeout=60, sync=False) as store:
+        await store.put("joined", "")
+        resource.setrlimit(resource.RLIMIT_NOFILE, (128, 128))
+        with contextlib.ExitStack() as sockets:
+            with contextlib.suppress(OSError):
+                while True:
+                    sockets.enter_context(socket.socket())
+            print(flush=True)
+            await trio.lowlevel.wait_readable(0)
+        print((await store.get("a")).version)
+trio.run(main)
+"""
+
+
+def test_a_follower_without_descriptors_leaves_the_loop_to_its_program(tmp_path):
+    first, second, third = [f"127.0.0.1:{port}" for port in free_ports.pick(3)]
+    options, pipe = {"timeout": PATIENCE_S, "sync": False}, subprocess.PIPE
+    command = [sys.executable, "-c", GREEDY_FOLLOWER, tmp_path / "3", third, first, second]
+    with blocking.open(tmp_path / "1", first, **options) as store:
+        store.add_member(second)
+        with blocking.open(tmp_path / "2", second, [first], **options):
+            store.add_member(third)
+            with subprocess.Popen(command, stdin=pipe, stdout=pipe) as follower:
+                try:
+                    assert follower.stdout.readline()
+                    for _ in range(60):
+                        store.put("a", bytes(1000))
+                    assert follower.communicate(timeout=PATIENCE_S)[0] == b"60\n"
+                finally:
+                    follower.kill()
