@@ -20,6 +20,7 @@ from metadata.store.errors import Compacted
 from metadata.store.operations import prefix_end
 from metadata.store.state.machine import StoreMachine
 from metadata.store.state.results import Change, ChangeList
+from metadata.store.state.rows import MODIFIED
 
 VERSIONS_AT_ONCE_MAX: Final = 1_000
 """No further revision is read after so many versions, in the watcher's range or not."""
@@ -29,6 +30,8 @@ BYTES_AT_ONCE_MAX: Final = 1024 * 1024
 REPORTS: Final = 4
 """Reports of progress within the length of the history."""
 REPORTS_AT_ONCE_MAX: Final = 1_000
+SKIPPED_MAX: Final = 100_000_000
+"""Far fewer revisions than a restore skips: watches of the old store must fail."""
 
 
 class Changes(NamedTuple):
@@ -81,6 +84,7 @@ class Watchers:
     """All watchers of one member."""
 
     def __init__(self, machine: StoreMachine, history_revisions: int = 10_000) -> None:
+        self._kept = history_revisions
         self._report_after = history_revisions // REPORTS
         self._reported = OrderedDict[Watcher, int]()
         """The revision at which each was last woken to report its progress, oldest first."""
@@ -203,6 +207,24 @@ class Watchers:
 
     def seen(self, watcher: Watcher) -> int:
         return max(watcher.next - 1, 0 if watcher in self._woken else self._told)
+
+    def skip_compacted(self, watcher: Watcher) -> bool:
+        """After `take` has raised Compacted: go on if the watcher has certainly missed nothing.
+        Not if the history is shorter than usual: a client that compacts expects the error."""
+        keys, first, span = self._machine.keys, watcher.next, (watcher.key, watcher.end)
+        if keys.revision - keys.compacted < self._kept or keys.compacted - first > SKIPPED_MAX:
+            return False
+        if keys.count(*span) > SCANNED_MAX:
+            return False
+        found = 0
+        for found, row in enumerate(keys.rows(*span, keys.compacted), 1):
+            if row[MODIFIED] >= first or found > SCANNED_MAX:
+                return False
+        if not (found and watcher.end is None) and keys.past_deletions.may_have(*span, first):
+            return False
+        watcher.next = keys.compacted
+        watcher.wake()
+        return True
 
     def take(self, watcher: Watcher) -> list[Changes]:
         keys = self._machine.keys

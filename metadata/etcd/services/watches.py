@@ -253,6 +253,8 @@ class WatchStream:
         try:
             found = watch.watcher.take()
         except Compacted as error:
+            if self._member.watchers.skip_compacted(watch.watcher):
+                return
             self._forget(watch)
             self._respond(watch.id, canceled=True, compact_revision=error.revision)
             return

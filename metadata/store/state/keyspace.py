@@ -33,6 +33,7 @@ from metadata.store.state.packing import (
     pack,
     row_of,
 )
+from metadata.store.state.past_deletions import PastDeletions
 from metadata.store.state.results import Change, ChangeList, Pair, Rows, Run, live_before
 from metadata.store.state.rows import Row
 from metadata.store.state.versions import Versions
@@ -75,6 +76,7 @@ class Keyspace:
         """The part of `bytes_used` for superseded versions and deletions."""
         self.leases = LeaseTable()
         self.operations = Operations()
+        self.past_deletions = PastDeletions()
         self._bytes = 0
         self._versions = Versions()
         """In the order of the last write, so that snapshots are the same on every member."""
@@ -393,6 +395,8 @@ class Keyspace:
         for packed in chain.from_iterable(batches):
             number, before, _, modified, version, _, length = numbers_of(packed)
             useless.append(before)
+            if not version:
+                self.past_deletions.add(key_of(packed), modified)
             if not version and modified < self.compacted:  # else it can still be watched
                 useless.append(number)
                 chunk, at, newest = self._gone.find(packed[:length])
@@ -433,6 +437,7 @@ class Keyspace:
     ) -> None:
         """Like `restore`, with a step for each part. The memory of `replaced` is freed first."""
         self.revision, self.compacted = revision, compacted
+        self.past_deletions = PastDeletions(compacted)
         replaced._work = None
         self._work = chain(self._release(replaced), self._restore(parts))
 

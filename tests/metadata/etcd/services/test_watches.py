@@ -16,6 +16,8 @@ from metadata.etcd.messages import (
 )
 from metadata.etcd.services import watches
 from metadata.store.member import StoreLimits
+from metadata.store.state.keyspace import Keyspace
+from metadata.store.state.past_deletions import PREFIXES_MAX, PastDeletions
 from tests.metadata.etcd.services.client import EtcdClient, VirtualCall
 from tests.metadata.store.virtual import VirtualStore
 
@@ -199,3 +201,38 @@ def test_a_quiet_watch_is_told_its_progress_before_that_is_compacted() -> None:
         assert quiet.responses[-1].header.revision >= store.members[2].machine.keys.compacted
     assert store.members[2].machine.keys.compacted > 20
     assert len(quiet.responses) < 15 and len(unasked.responses) == 1
+
+
+def test_a_watch_resumes_in_compacted_history_if_it_has_missed_nothing() -> None:
+    store = VirtualStore(3, StoreLimits(history_revisions=20))
+    store.leader()
+    client = EtcdClient(store)
+    start = max(client.ask("Put", key=key).header.revision for key in (b"a", b"b", b"c")) + 1
+    client.ask("Put", key=b"b")
+    client.ask("DeleteRange", key=b"c")
+    for _ in range(60):
+        client.ask("Put", key=b"other")
+    for key in (b"a", b"b", b"c", b"d"):
+        client.ask("Put", member=2, key=key)
+
+    def resumes(key: bytes, end: bytes) -> bool:
+        call = watch(client, key=key, range_end=end, start_revision=start)
+        store.run_until(lambda: len(call.responses) > 1)
+        assert bool(call.responses[1].events) != bool(call.responses[1].compact_revision)
+        return not call.responses[1].canceled
+
+    spans = [(key, end) for key in (b"a", b"b", b"c", b"d") for end in (b"", key + b"z")]
+    assert [span for span in spans if resumes(*span)] == spans[:2] + spans[6:]
+    machine, restored = store.members[2].machine, Keyspace()
+    restored.restore(machine.keys.revision, machine.keys.compacted, machine.keys.captured())
+    machine.keys = restored
+    assert [span for span in spans if resumes(*span)] == spans[:1]
+
+
+def test_no_past_deletion_is_missed_among_very_many() -> None:
+    past, keys = PastDeletions(), [b"locks/%d" % (number * 7919) for number in range(3000)]
+    for revision, key in enumerate(keys, 1):
+        past.add(key, revision)
+    for revision, key in enumerate(keys, 1):
+        assert past.may_have(key, None, revision) and past.may_have(key, key + b"\0", revision)
+    assert len(past._last) <= PREFIXES_MAX and not past.may_have(b"config/", b"config0", 1)
