@@ -46,7 +46,7 @@ def new_id() -> int:
 class Lease:
     """A lease, to which keys can be attached: `put(key, value, lease=lease)`."""
 
-    __slots__ = ("id", "ttl", "_clock", "_scope", "_until", "_loss")
+    __slots__ = ("id", "ttl", "_clock", "_scope", "_until", "_loss", "_has_lock_ended")
 
     def __init__(self, ttl: int, scope: trio.CancelScope) -> None:
         self.id = new_id()
@@ -55,6 +55,7 @@ class Lease:
         self._scope = scope
         self._clock = trio.lowlevel.current_clock()
         self._until = inf
+        self._has_lock_ended = False
         self._loss = f"lease {self.id} of {ttl} s was not kept alive in time, and may be over"
 
     def __int__(self) -> int:

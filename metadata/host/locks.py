@@ -17,6 +17,7 @@ import trio
 
 from metadata.host.events import Events
 from metadata.host.leases import Lease, LeaseStore, keep
+from metadata.host.releases import Releases
 from metadata.store.errors import Compacted, InvalidRequest, LeaseLost, Locked, StoreError
 from metadata.store.locks import before, key_of
 from metadata.store.operations import EQUAL, Compare, Put, Range
@@ -36,6 +37,8 @@ class Transactions(Protocol):
 class LockStore(LeaseStore, Transactions, Protocol):
     """What a lock needs of a `Store`."""
 
+    @property
+    def _releases(self) -> Releases: ...
     def _has_room_for_watch(self) -> bool: ...
     async def _read(self, wanted: Range, max_age_ms: int | None) -> tuple[int, list[Any]]: ...
     async def leader(self, name: str) -> KeyValue | None: ...
@@ -58,11 +61,17 @@ class Held:
     @property
     def is_held(self) -> bool:
         """Whether it is still held, by the clock of this moment. Once false, it stays so."""
-        return self.lease.is_held
+        return self.lease.is_held and not self.lease._has_lock_ended
 
     def check(self) -> None:
         """Raise LeaseLost once others may hold it."""
         self.lease.check()
+        if self.lease._has_lock_ended:
+            raise LeaseLost(_deleted(self.name))
+
+
+def _deleted(name: str) -> str:
+    return f"the key of {name!r} was deleted: others may hold the lock now"
 
 
 class Leadership(Held):
@@ -115,10 +124,12 @@ async def _held(
             raise LeaseLost(f"the key of {name!r} was deleted during the wait")
         watching = trio.CancelScope()
         store.nursery.start_soon(_watch_key, store, held, revision, watching)
+        forget = store._releases.add(key, lease)
         try:
             yield held
         finally:
             watching.cancel()
+            forget()
 
 
 async def _exists_in(store: LockStore, held: Held) -> int | None:
@@ -141,7 +152,9 @@ async def _watch_key(
                 await trio.sleep(0 if isinstance(error, Compacted) else LOOK_S)
             with suppress(StoreError):
                 revision = await _exists_in(store, held)
-        held.lease._lose(f"the key of {held.name!r} was deleted: others may hold the lock now")
+        held.lease._has_lock_ended = True
+        if not await store._releases.was_released(held.lease):
+            held.lease._lose(_deleted(held.name))
 
 
 async def _turn(store: LockStore, name: bytes, token: int, until: float) -> bool:

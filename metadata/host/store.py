@@ -11,6 +11,7 @@ from contextlib import (
     asynccontextmanager,
     nullcontext,
 )
+from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
 
@@ -21,6 +22,7 @@ from metadata.host.calls import Call, Calls
 from metadata.host.events import Events
 from metadata.host.leases import Lease, keep, new_id
 from metadata.host.locks import Held, Leadership, elect, lock
+from metadata.host.releases import Releases
 from metadata.host.snapshots import save_parts
 from metadata.host.views import View, view_of
 from metadata.store import arguments
@@ -159,7 +161,7 @@ class Store(AuthMethods):
         low, high = span(key, prefix, start, end)
         if end is not None and not high:
             raise InvalidRequest("end is empty: leave it out to delete all keys from start on")
-        _, answer = await self._write(Delete(low, high))
+        _, answer = await self._releases.write(self._write, Delete(low, high))
         return int(answer[0])
 
     async def txn(
@@ -174,7 +176,7 @@ class Store(AuthMethods):
             arguments.listed("then", then, KINDS, "operations"),
             arguments.listed("otherwise", otherwise, KINDS, "operations"),
         )
-        revision, (succeeded, answers) = await self._write(txn)
+        revision, (succeeded, answers) = await self._releases.write(self._write, txn)
         done = txn.then if succeeded else txn.otherwise
         results = [_result(*pair, revision) for pair in zip(done, answers, strict=True)]
         return TxnResult(succeeded, results, revision)
@@ -270,7 +272,7 @@ class Store(AuthMethods):
 
     async def revoke(self, lease: Lease | int) -> None:
         """Revoke a lease, and delete its keys. Raises LeaseNotFound."""
-        await self._write(Revoke(arguments.lease_id(lease)))
+        await self._releases.write(self._write, Revoke(arguments.lease_id(lease)))
 
     async def leases(self) -> list[LeaseStatus]:
         """List all leases, sorted by id."""
@@ -386,6 +388,10 @@ class Store(AuthMethods):
         if maybe:
             raise OutcomeUnknown(self._late("the write was sent, and may still be applied"))
         raise Unavailable(self._late("nothing was written"))
+
+    @cached_property
+    def _releases(self) -> Releases:
+        return Releases()
 
     def _keeping(self, ttl: int) -> AbstractContextManager[object]:
         """For the time in which a lease is kept alive."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import atexit
 import os
+import sys
 import threading
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
@@ -16,6 +17,7 @@ import trio
 from metadata.host.background import closed_by
 from metadata.host.events import Events
 from metadata.host.green_threads import refuse_green_threads
+from metadata.host.releases import outer_caller
 from metadata.host.signals import on_termination
 from metadata.host.store import Store
 from metadata.store.errors import Closed
@@ -127,10 +129,12 @@ class StoreThread:
         if self.forked:
             raise Closed("this process was forked from the one that opened the store: open it here")
         future: Work[T] = Work()
+        caller = _task_or_thread()
 
         async def run() -> None:
             if not future.set_running_or_notify_cancel():
                 return
+            outer_caller.set(caller)
             try:
                 with future.scope:
                     future.set_result(await work())
@@ -185,6 +189,14 @@ class StoreThread:
         if not self.forked:
             self.stop()
             self._thread.join()
+
+
+def _task_or_thread() -> object:
+    """Programs that do not use asyncio are spared its import."""
+    try:
+        return sys.modules["asyncio"].current_task() or threading.current_thread()
+    except (KeyError, AttributeError, RuntimeError):
+        return threading.current_thread()
 
 
 def _running() -> Future[Any]:

@@ -203,7 +203,7 @@ async def test_a_client_without_room_for_watches_reads_its_key(member: str, monk
     monkeypatch.setattr("metadata.host.locks.LOOK_S", 0.01)
     with trio.fail_after(60), pytest.raises(LeaseLost, match="deleted"):
         async with connect(member) as store, store.lock("cron", ttl=600) as held:
-            await store.delete(held.key)
+            await store.delete(prefix=held.key)
             await trio.sleep_forever()
 
 
