@@ -24,6 +24,7 @@ from partitions.client.groups.share_consumer import RELEASE, RENEW
 from partitions.errors import ErrorCode
 from raftlog import launcher
 from tests.cli.test_queue import FakeMember
+from tests.live.waiting import wait_for
 from tests.metadata.host.conftest import member  # noqa: F401
 
 PATIENCE_S = 60
@@ -111,3 +112,58 @@ def test_a_worker_ends_the_command_of_a_lost_message(broker, capsys):
         worker.work(lambda: bool(queue.waiting))
     assert worker.finished == {RELEASE: 1}
     assert "so its command was ended" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("start", ["", "timeout 100", "trap '' TERM;", "setsid", "nohup"])
+def test_only_daemons_outlast_a_command_that_exits(start, monkeypatch, request):
+    monkeypatch.setattr("cli.supervision.user_command.LINGER_S", 0)
+    before = signal.signal(signal.SIGHUP, signal.SIG_DFL)
+    request.addfinalizer(lambda: signal.signal(signal.SIGHUP, before))
+    words = ["sh", "-c", f"{start} sh -c 'echo $$; exec sleep 100' & exit 3"]
+    command = UserCommand(words, lambda: 1, lambda: False, 0.05, stdout=subprocess.PIPE)
+    with command.process.stdout as output:
+        child = int(output.readline())
+        assert command.wait() == 3
+        os.set_blocking(output.fileno(), False)
+        if stays := output.read() is None:
+            os.kill(child, signal.SIGKILL)
+    assert stays == (start in ("setsid", "nohup"))
+
+
+@pytest.mark.parametrize("urgent", [False, True])
+def test_a_command_may_clean_up_while_its_lock_holds(urgent):
+    words = ["sh", "-c", "trap 'echo; read a; exit 7' TERM; echo; while :; do sleep 0.1; done"]
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    command = UserCommand(words, lambda: 1, lambda: True, 0, 0, lambda: urgent, **pipes)
+    with command.process as process:
+        assert process.stdout.readline() and not command.is_over() and process.stdout.readline()
+        assert command.is_over() == urgent
+    assert command.wait() == (-signal.SIGKILL if urgent else 7)
+
+
+ASKING = """
+import os, signal
+from concurrent.futures import ThreadPoolExecutor
+from cli.supervision.user_command import UserCommand
+def ask(_):
+    words = ["sh", "-c", "read a </dev/tty; echo $a"]
+    return UserCommand(words, lambda: 1, lambda: False, 1, process_group=0).wait()
+heard = []
+signal.signal(signal.SIGINT, lambda *_: heard.append(1))
+codes = list(ThreadPoolExecutor(2).map(ask, range(2)))
+print(codes, flush=True)
+print(ask(0), heard, os.tcgetpgrp(0) == os.getpgrp())
+"""
+
+
+def test_the_commands_of_a_worker_take_turns_at_the_terminal():
+    words = [sys.executable, "-c", ON_TERMINAL, sys.executable, "-c", ASKING]
+    ours, its = pty.openpty()
+    with subprocess.Popen(words, stdin=its, stdout=subprocess.PIPE, text=True) as worker:
+        os.close(its)
+        with open(ours, "wb", buffering=0) as terminal:
+            terminal.write(b"one\ntwo\n")
+            assert [worker.stdout.readline() for _ in range(3)] == ["one\n", "two\n", "[0, 0]\n"]
+            wait_for(lambda: os.tcgetpgrp(ours) != worker.pid, PATIENCE_S, "the third question")
+            terminal.write(b"\x03")
+            assert worker.communicate(timeout=PATIENCE_S)[0] == "-2 [1] True\n"

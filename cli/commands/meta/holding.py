@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import signal
 import socket
 import sys
 from collections.abc import Callable, Sequence
@@ -64,7 +65,8 @@ def lock(
 
     If the lock cannot be renewed, the command and all its children get SIGTERM, and SIGKILL before
     others can acquire the lock. If it is deleted, they get SIGKILL at once. On a signal they get
-    SIGTERM, and SIGKILL after the time of --ttl; the lock is held until they have ended.
+    SIGTERM, and SIGKILL after the time of --ttl; the lock is held until they have ended. After
+    a single Ctrl-C or SIGTERM, that time only begins when the command itself has exited.
     """
     hold(ctx, lambda store: store.lock(name, ttl=ttl), command, output, members)
 
@@ -145,7 +147,7 @@ def hold(
             async with block(store) as held:
                 await trio.lowlevel.checkpoint()
                 if command:
-                    return await _run(command, held, lambda: bool(signals))
+                    return await _run(command, held, signals)
                 emit_record(output, {"name": held.name, "token": held.token})
                 sys.stdout.flush()
                 await trio.sleep_forever()
@@ -154,7 +156,7 @@ def hold(
     ctx.exit(use(members, work))
 
 
-async def _run(command: Sequence[str], held: Held, is_signalled: Callable[[], bool]) -> int:
+async def _run(command: Sequence[str], held: Held, signals: list[int]) -> int:
     """Run the command to its end; returns its exit code as a shell does."""
     import trio
 
@@ -165,14 +167,19 @@ async def _run(command: Sequence[str], held: Held, is_signalled: Callable[[], bo
     def left() -> float:
         return lease.proven_s / lease.ttl
 
+    def is_urgent() -> bool:
+        return signals not in ([signal.SIGINT], [signal.SIGTERM])
+
     with trio.CancelScope(shield=True), ExitStack() as stack:
         try:
             mark = stack.enter_context(reaped_mark())
-            running = UserCommand(command, left, is_signalled, lease.ttl, mark, env=environment)
+            running = UserCommand(
+                command, left, lambda: bool(signals), lease.ttl, mark, is_urgent, env=environment
+            )
         except OSError as error:
             raise PreconditionFailed(f"cannot run {command[0]}: {error.strerror}") from error
         code = await trio.to_thread.run_sync(running.wait)
-        if is_signalled():  # Ctrl-C reaches the command too, which may have been faster.
+        if signals:  # Ctrl-C reaches the command too, which may have been faster.
             await trio.to_thread.run_sync(running.wait)
     if running.has_lost_lock:
         held.check()

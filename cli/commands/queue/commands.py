@@ -23,7 +23,7 @@ HEADER = b"MESSAGE_HEADER_"
 NOT_STARTED = (126, 127)
 """What `env` in a script's first line exits with if it cannot run the interpreter."""
 GRACE_S = 5.0
-"""From SIGTERM to SIGKILL."""
+"""Until SIGKILL, for the children of a command that has exited."""
 
 
 class CommandRunner:

@@ -1,0 +1,64 @@
+"""Lends the terminal to commands in process groups of their own, as a shell does for its jobs.
+
+The system stops a group that reads the terminal from the background. Only then does a command get
+it, and keeps it until it exits. So questions come one at a time, and Ctrl-C reaches no other one.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import threading
+from contextlib import suppress
+from typing import Final
+
+_moving: Final = threading.Lock()
+
+
+class TerminalLoan:
+    """For one process that leads its group."""
+
+    def __init__(self, process: subprocess.Popen[bytes]) -> None:
+        self._process = process
+        self._is_wanted = self._is_lent = False
+
+    def poll(self) -> int | None:
+        """As `Popen.poll`. Also passes on to this process what Ctrl-C and Ctrl-Z have done."""
+        process, stop = self._process, self._stop_signal()
+        self._is_wanted |= stop in (signal.SIGTTIN, signal.SIGTTOU)
+        if self._is_lent and (stop == signal.SIGTSTP or process.returncode is not None):
+            _move(process.pid, os.getpgrp())
+            self._is_lent, self._is_wanted = False, True
+            if stop:
+                os.killpg(os.getpgrp(), stop)
+            elif process.returncode in (-signal.SIGINT, 128 + signal.SIGINT):
+                os.kill(os.getpid(), signal.SIGINT)
+        elif self._is_wanted and process.returncode is None and _move(os.getpgrp(), process.pid):
+            self._is_lent, self._is_wanted = True, False
+            os.killpg(process.pid, signal.SIGCONT)
+        return process.returncode
+
+    def _stop_signal(self) -> int:
+        """What has stopped it since the last call, or 0."""
+        if self._process.poll() is None:
+            with suppress(ChildProcessError):
+                pid, status = os.waitpid(self._process.pid, os.WNOHANG | os.WUNTRACED)
+                if os.WIFSTOPPED(status):
+                    return os.WSTOPSIG(status)
+                if pid:
+                    self._process.returncode = os.waitstatus_to_exitcode(status)
+        return 0
+
+
+def _move(owner: int, group: int) -> bool:
+    """Give the terminal to a group, if the group `owner` has it."""
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTTOU])
+    try:
+        with _moving, suppress(OSError), open(os.ctermid(), "rb", buffering=0) as terminal:
+            if os.tcgetpgrp(terminal.fileno()) == owner:
+                os.tcsetpgrp(terminal.fileno(), group)
+                return True
+        return False
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, before)
