@@ -1,5 +1,5 @@
-"""A holder may release its lock early, by deleting its key or revoking its lease. That is no loss,
-so its block goes on. The same write by another task or thread of the program is one."""
+"""A holder may release its lock early, by deleting its key. That is no loss, so its block goes on.
+The same write by another task or thread of the program is one."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any, Final
 import trio
 
 from metadata.host.leases import Lease
-from metadata.store.operations import Delete, Operation, Revoke, Txn
+from metadata.store.operations import Delete, Operation, Txn
 from metadata.store.state.machine import refuse_invalid
 
 outer_caller: Final = ContextVar[object]("outer_caller", default=None)
@@ -22,20 +22,20 @@ def _caller() -> object:
 
 
 class Releases:
-    """The locks that are held through one store, by holder and key or lease."""
+    """The locks that are held through one store, by holder and key."""
 
     def __init__(self) -> None:
-        self._held: dict[tuple[object, bytes | int], Lease] = {}
+        self._held: dict[tuple[object, bytes], Lease] = {}
         self._under_way: dict[Lease, trio.Event] = {}
         self._released: set[Lease] = set()
 
     def add(self, key: bytes, lease: Lease) -> Callable[[], None]:
         """The caller holds a lock, until it calls the result."""
         caller = _caller()
-        self._held[caller, key] = self._held[caller, lease.id] = lease
+        self._held[caller, key] = lease
 
         def remove() -> None:
-            del self._held[caller, key], self._held[caller, lease.id]
+            del self._held[caller, key]
             self._released.discard(lease)
 
         return remove
@@ -68,11 +68,9 @@ class Releases:
 
     def _ended_by(self, operation: Operation, answer: Any = None) -> Iterator[Lease]:
         """Without the answer, all that it may end."""
-        name: bytes | int = 0
-        if type(operation) is Revoke:
-            name = operation.lease
-        elif type(operation) is Delete and operation.end is None and (not answer or answer[0]):
-            name = operation.key
+        if type(operation) is Delete and operation.end is None and (not answer or answer[0]):
+            if lease := self._held.get((_caller(), operation.key)):
+                yield lease
         elif type(operation) is Txn and answer:
             done = operation.then if answer[0] else operation.otherwise
             for each, result in zip(done, answer[1], strict=True):
@@ -80,5 +78,3 @@ class Releases:
         elif type(operation) is Txn:
             for each in (*operation.then, *operation.otherwise):
                 yield from self._ended_by(each)
-        if lease := self._held.get((_caller(), name)):
-            yield lease

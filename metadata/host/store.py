@@ -272,7 +272,7 @@ class Store(AuthMethods):
 
     async def revoke(self, lease: Lease | int) -> None:
         """Revoke a lease, and delete its keys. Raises LeaseNotFound."""
-        await self._releases.write(self._write, Revoke(arguments.lease_id(lease)))
+        await self._write(Revoke(arguments.lease_id(lease)))
 
     async def leases(self) -> list[LeaseStatus]:
         """List all leases, sorted by id."""

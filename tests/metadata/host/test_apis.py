@@ -171,7 +171,7 @@ def test_a_task_that_swallows_its_cancellation_gets_another(member, monkeypatch)
             with pytest.raises(LeaseLost):
                 async with store.lock("a", ttl=600) as held:
                     with suppress(asyncio.CancelledError):
-                        await store.delete(held.key)
+                        await store.delete(prefix=held.key)
                         await asyncio.sleep(PATIENCE_S)
                     await asyncio.sleep(PATIENCE_S)
                     pytest.fail("it works on")

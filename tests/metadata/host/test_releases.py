@@ -13,7 +13,6 @@ from metadata import LeaseLost, aio, blocking
 RELEASES = {
     "delete": lambda store, held: store.delete(held.key),
     "txn": lambda store, held: store.txn([], [metadata.put("a", ""), metadata.delete(held.key)]),
-    "revoke": lambda store, held: store.revoke(held.lease),
 }
 each_release = pytest.mark.parametrize("release", RELEASES.values(), ids=RELEASES)
 
