@@ -1,12 +1,16 @@
-"""`quorate cluster recover` on the volume of a broker, as if all others were lost at that moment.
+"""`quorate cluster recover` on the volume of a broker, as if the others were lost.
 
 It works on a snapshot, so the run goes on. One partition may have a flipped bit. The command is
 killed at any disk call, and repeated. Then the broker must serve all that the first preview showed.
+Sometimes a second broker has survived. It follows in the same way, and must then join.
 """
 
 from __future__ import annotations
 
+import json
+from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from random import Random
 from typing import Final
 
@@ -21,6 +25,7 @@ from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import SETTLE_US, fingerprint
 from raftlog.errors import Misconfigured
 from raftlog.testing.disk import PowerCut
+from raftlog.types import METADATA_GROUP
 
 CALLS_MAX: Final = 150
 
@@ -32,43 +37,78 @@ async def rehearse(context: SimulatedContext, random: Random, findings: Findings
     candidates = [each for each in cluster.brokers.values() if not each.kept_down]
     if not candidates:
         return
-    original = random.choice(candidates)
     alone = SimCluster(cluster.seed, len(cluster.brokers), whole_trace=False)
     alone.reactor.run_until(cluster.reactor.now_us())
     alone.world.bucket.objects = dict(cluster.world.bucket.objects)
-    broker = alone.brokers[original.node]
-    broker.take_over(original, original.disk.copy(Random(random.random())))
+    original, *others = random.sample(candidates, min(len(candidates), random.randint(1, 2)))
+    for each in (original, *others):
+        alone.brokers[each.node].take_over(each, each.disk.copy(Random(random.random())))
+    broker, survivors = alone.brokers[original.node], [alone.brokers[each.node] for each in others]
     held = [each for each in original.broker.manager.replicas.values() if each.end_offset]
     if local := [each for each in held if not each.config.remote_storage_enable]:
         rotten = random.choice(local)
         for _ in range(random.randrange(3)):
             alone.damage(broker.node, rotten.topic, rotten.partition, random)
     try:
-        first = _plan(broker, random)
+        first = _plan(broker, survivors, random)
     except Misconfigured as refusal:
         cluster.world.note(broker.node, "recovery refused", str(refusal))
         return
-    plan = first
+    _recover(alone, broker, survivors, first, random, findings)
+
+
+def _recover(
+    alone: SimCluster,
+    broker: SimBroker,
+    survivors: list[SimBroker],
+    first: recover.Forced,
+    random: Random,
+    findings: Findings,
+) -> None:
+    wall_ms, before = alone.reactor.wall_ms(), _look(broker)
+
+    def force() -> None:
+        if (plan := _plan(broker, survivors, random)).copies:
+            recover.force(broker.disk, plan, wall_ms, part_bytes=_part_bytes(broker), random=random)
+
+    def follow(other: SimBroker) -> None:
+        forced = tuple(copy.group for copy in first.copies)
+        written = recover.Report(_look(broker).properties, before.copies, forced)
+        report = recover.decode_report(json.dumps(recover.encode_report(written, first)), "report")
+        plan = recover.plan_follow(_look(other), report)
+        recover.follow(
+            other.disk, plan, report, wall_ms, part_bytes=_part_bytes(other), random=random
+        )
+
+    _interrupt(broker, force, random)
+    _check(alone, broker, first, findings)
+    if any(copy.group == METADATA_GROUP for copy in first.copies):
+        for other in survivors:
+            _interrupt(other, partial(follow, other), random)
+            _check_joins(alone, other, findings)
+
+
+def _interrupt(broker: SimBroker, command: Callable[[], None], random: Random) -> None:
+    disk = broker.disk
     for is_last in (False, False, True):
-        disk = broker.disk
         disk.cut_at_call = None if is_last else disk.calls + any_call(random, CALLS_MAX)
         with suppress(PowerCut):
-            if plan.copies:
-                wall_ms = alone.reactor.wall_ms()
-                recover.force(disk, plan, wall_ms, part_bytes=_part_bytes(broker), random=random)
+            command()
         random.choice((disk.kill, disk.crash))()
-        plan = plan if is_last else _plan(broker, random)
-    _check(alone, broker, first, findings)
+
+
+def _look(broker: SimBroker) -> recover.Directory:
+    return recover.examine(broker.disk, _part_bytes(broker))
 
 
 def _part_bytes(broker: SimBroker) -> int:
     return broker.unchecked_settings["wal.part.bytes"]
 
 
-def _plan(broker: SimBroker, random: Random) -> recover.Forced:
+def _plan(broker: SimBroker, survivors: list[SimBroker], random: Random) -> recover.Forced:
     """The preview for all groups that need a recovery."""
     disk, me, calls = broker.disk, broker.replica, broker.disk.calls
-    groups = [each.group for each in recover.examine(disk, _part_bytes(broker)).copies]
+    groups = [each.group for each in _look(broker).copies]
     here = recover.examine(disk, _part_bytes(broker), groups)
     copies = [
         each for each in here.copies if each.offline or (each.votes(me) and not each.alone(me))
@@ -78,7 +118,7 @@ def _plan(broker: SimBroker, random: Random) -> recover.Forced:
     return recover.plan(
         here.properties,
         copies,
-        (),
+        [each.replica for each in survivors],
         accept_worse=True,
         digits=random.randbytes(8),
         address=broker.peer_address,
@@ -110,3 +150,11 @@ def _check(alone: SimCluster, broker: SimBroker, plan: recover.Forced, findings:
     for copy in plan.copies:
         if (replica := manager.replicas.get(copy.group)) is not None:
             fingerprint(replica, replica.log.last().index + 1, replica.local_start_offset)
+
+
+def _check_joins(alone: SimCluster, other: SimBroker, findings: Findings) -> None:
+    other.start()
+    findings.checked["survivors"] += 1
+    limit_us = alone.reactor.now_us() + SETTLE_US
+    if not alone.reactor.run_until(lambda: other.broker.registered, limit_us=limit_us):
+        findings.add("false-success", f"broker {other.node} has followed, and does not join")

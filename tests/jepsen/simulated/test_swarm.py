@@ -7,6 +7,7 @@ its own draw, and looks at a few seeds of it.
 from __future__ import annotations
 
 import os
+from collections import Counter
 from itertools import count
 
 import pytest
@@ -103,6 +104,19 @@ def test_fixed_seeds(seeds):
     """`make swarm` takes fresh ones."""
     for outcome in sweep([plan_of(seed) for seed in seeds], os.cpu_count() or 1):
         assert outcome.verdict.valid, (outcome.plan.command(), outcome.verdict.anomalies)
+
+
+@pytest.mark.sim
+@pytest.mark.guard
+def test_recoveries_salvage_and_follow():
+    checked = Counter()
+    for seed in range(20):
+        verdict = simulate(plan_of(seed, Draw(activities=("recovery",)))).verdict
+        assert verdict.valid, verdict.anomalies
+        checked.update(verdict.figures[CHECKED])
+        if min(checked["salvages"], checked["survivors"]) >= 2:
+            return
+    pytest.fail(f"only this was reached: {checked}")
 
 
 SHOWN_BY = {
