@@ -109,7 +109,7 @@ class Draw(NamedTuple):
     """That of the topic of the workload `share`."""
     activities: tuple[str, ...] = ()
     steps: tuple[Step, ...] = ()
-    lone_fault: str = ""
+    lone_faults: tuple[str, ...] = ()
     brokers: int = 3
     level: int = levels.LEVEL_MAX
     """The cluster is founded at this feature level, and raised during the storm."""
@@ -150,7 +150,7 @@ def draw(seed: int) -> Draw:
         queue_feature=queue_feature if needs[queue_feature] <= level else "",
         activities=activities,
         steps=tuple(steps),
-        lone_fault=random.choice(LONE_FAULTS) if random.random() < 0.7 else "",
+        lone_faults=tuple(name for name in LONE_FAULTS if random.random() < 0.2),
         brokers=brokers,
         level=level,
         settings=tuple((n, random.choice(v)) for n, v in SETTINGS.items() if random.random() < 0.4),

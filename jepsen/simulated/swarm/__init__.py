@@ -3,7 +3,7 @@
 Each seed takes only a few of each. If all were always on, they would hide each other: a broker that
 is killed every second never gets to recycle its log.
 
-A run has a storm of overlapping faults, then one fault alone on the healed cluster (`lone_faults`),
+A run has a storm of overlapping faults, then single faults on the healed cluster (`lone_faults`),
 and then rest. Start reading at `jepsen.simulated.draw`, then `run`.
 
 `ledgers` are topics with drawn features.

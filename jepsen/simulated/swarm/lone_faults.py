@@ -36,6 +36,15 @@ ROUND_BYTES_MAX: Final = 512 * 1024
 FLOOD_PARTS: Final = 40
 """A flood has enough bytes for so many parts of the write-ahead log, if these are small."""
 FLOOD_BYTES_MAX: Final = 3 * 1024 * 1024
+FLOOD_SETTINGS: Final = {
+    "wal.max.bytes": "0",
+    "wal.reference.min.bytes": "0",
+    "raft.max.inflight.bytes": "65536",
+    "raft.max.append.bytes": "32768",
+}
+"""All that is in flight may end up in one round, so it has to shrink with the parts."""
+RETURN_US: Final = 3 * US // 2
+"""Brokers look at their disks, and dial their peers, once a second."""
 
 
 class LoneFault:
@@ -70,6 +79,7 @@ class LoneFault:
         self._cures.close()
         cluster.heal()
         cluster.start()
+        await cluster.sleep(RETURN_US)
         await settle(cluster, TOPIC, PARTITIONS)
 
     async def _probe(self, partition: int) -> str:

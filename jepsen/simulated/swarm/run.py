@@ -51,7 +51,7 @@ class SwarmRun(Run):
         for broker in self.cluster.brokers.values():
             broker.settings |= self._settings()
             broker.unchecked_settings["wal.part.bytes"] = draw.wal_part_bytes
-            if draw.has_little_memory or draw.lone_fault == "disk-hang":
+            if draw.has_little_memory or "disk-hang" in draw.lone_faults:
                 broker.unsynced_bytes = UNSYNCED_BYTES
         self._ledgers = [
             Ledger(context, f"ledger-{number}", features, plan.random(f"ledger {number}"))
@@ -73,8 +73,8 @@ class SwarmRun(Run):
         for side in self._sides.values():
             settings |= CLIENT_POOLS[side.workload.client].settings
         settings |= store.SETTINGS if "store" in draw.activities else {}
-        if draw.lone_fault == "flood":
-            settings |= {"wal.max.bytes": "0", "wal.reference.min.bytes": "0"}
+        if "flood" in draw.lone_faults:
+            settings |= lone_faults.FLOOD_SETTINGS
         return settings | dict(draw.settings)
 
     def run(self) -> None:
@@ -138,14 +138,14 @@ class SwarmRun(Run):
     async def _after_reads(self) -> None:
         cluster, draw, findings = self.cluster, self._draw, self._findings
         self.context.check_processes()
-        if draw.lone_fault or "refill" in draw.activities:
+        if draw.lone_faults or "refill" in draw.activities:
             await cluster.client().create_topic(lone_faults.TOPIC, lone_faults.PARTITIONS, REPLICAS)
         for topic in commands.newest_image(cluster).topics.values():
             await settle(cluster, topic.name, len(topic.partitions))
         await self._check_health()
-        if draw.lone_fault:
-            fault = lone_faults.LoneFault(self.context, self._plan.random("lone"), findings)
-            await fault.run(draw.lone_fault)
+        for name in draw.lone_faults:
+            fault = lone_faults.LoneFault(self.context, self._plan.random(name), findings)
+            await fault.run(name)
         if "refill" in draw.activities:
             await commands.refill(cluster, lone_faults.TOPIC, self._plan.random("refill"), findings)
         await check_rest(cluster)

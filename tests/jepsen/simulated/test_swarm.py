@@ -120,7 +120,7 @@ def test_recoveries_salvage_and_follow():
 
 
 SHOWN_BY = {
-    "full-disks-are-healthy": Draw(lone_fault="disks-small"),
+    "full-disks-are-healthy": Draw(lone_faults=("disks-small",)),
     "killed-refill-drops-replica": Draw(activities=("refill",)),
     "refused-record-vanishes": Draw(
         ledgers=(("room", "validation"),), settings=(("log.retention.check.interval.ms", "200"),)
@@ -147,12 +147,12 @@ def test_a_fault_that_the_swarm_has_shown_is_gone(name):
 KILLS = tuple(Step(at_s, "kill:one learner", 1.5) for at_s in (1, 3))
 CAUGHT_BY = {
     "count-only-finished-syncs": (
-        Draw(lone_fault="disk-hang"),
+        Draw(lone_faults=("disk-hang",)),
         "unavailable-majority",
     ),
-    "check-followers-once-a-second": (Draw(lone_fault="disk-small"), "ended"),
-    "let-the-wal-grow": (Draw(lone_fault="flood"), "unbounded-wal"),
-    "believe-any-accuser": (Draw(lone_fault="drill"), "ended"),
+    "check-followers-once-a-second": (Draw(lone_faults=("disk-small",)), "ended"),
+    "let-the-wal-grow": (Draw(lone_faults=("flood",)), "unbounded-wal"),
+    "believe-any-accuser": (Draw(lone_faults=("drill",)), "ended"),
     "drop-voters-for-silent-successors": (
         Draw(activities=("moves",), brokers=4, steps=KILLS),
         "lowered-redundancy",
