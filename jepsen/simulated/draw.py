@@ -80,8 +80,7 @@ LONE_FAULTS: Final = (
     *("kill", "power", "pause", "cut", "deaf", "unheard"),
     *("disk-hang", "disk-small", "disks-small", "flood", "drill"),
 )
-STORM_FAULTS: Final = (*FAULTS, "file-modes", *starts.FAULTS, *starts.FAULTS)
-"""Those of starts count twice, because no other scenario has them."""
+STORM_FAULTS: Final = (*FAULTS, "file-modes")
 SETTINGS: Final[Mapping[str, Sequence[str]]] = {
     "metadata.log.max.record.bytes.between.snapshots": ("200", "2000"),
     "wal.max.bytes": ("0",),
@@ -170,7 +169,9 @@ def _compatible(names: Iterable[str], random: Random) -> tuple[str, ...]:
 
 def _storm(random: Random, brokers: int, level: int) -> Iterator[Step]:
     """A few kinds of faults, each of them perhaps several times."""
-    kinds = random.sample([name for name in STORM_FAULTS if name != "bucket"], random.randint(1, 4))
+    kinds = random.sample([name for name in STORM_FAULTS if name != "bucket"], random.randint(1, 3))
+    # These are drawn more often, because no other scenario has them.
+    kinds += [name for name in starts.FAULTS if random.random() < 0.3]
     if level >= levels.TIERED_STORAGE and random.random() < 0.2:
         kinds.append("bucket")
     targets = ["leader", "controller", "coordinator", *map(str, range(1, brokers + 1))]

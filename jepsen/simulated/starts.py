@@ -66,7 +66,7 @@ class LateMount(StartCrash):
         cluster, broker = self._cluster, self._broker
         async with kept_down(cluster, broker):
             self._end()
-            root, name = broker.disk.root, self.random.choice(("partitions", "partitions", "wal"))
+            root, name = broker.disk.root, self.random.choice(["partitions"] * 4 + ["wal"])
             if name not in root.durable:
                 return
             mounted = root.entries[name]

@@ -6,7 +6,6 @@ is killed every second never gets to recycle its log.
 A run has a storm of overlapping faults, then single faults on the healed cluster (`lone_faults`),
 and then rest. Start reading at `jepsen.simulated.draw`, then `run`.
 
-`ledgers` are topics with drawn features.
-`copying`, `commands` and `recovering` run what operators run, and `watches` has the checks that
-look into the brokers. `findings` lists the faults that are known.
+`ledgers` are topics with drawn features. `copying`, `commands` and `recovering` run what operators
+run. `watches` has the checks that look into the brokers, and `findings` the faults that are known.
 """

@@ -85,7 +85,8 @@ async def move(context: SimulatedContext, random: Random) -> None:
 
 async def refill(cluster: SimCluster, topic: str, random: Random, findings: Findings) -> None:
     """A replica of a healthy partition goes offline. `refill` is killed at later and later points,
-    and repeated until it succeeds. Then the partition must be as it was."""
+    and repeated until it succeeds. Then the partition must be as it was. Even seeds only kill it
+    at its first request, so that a known fault hides no other."""
     before = cluster.replicas(topic, 0)
     if len(before) < 3:
         return
