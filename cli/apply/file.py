@@ -34,6 +34,7 @@ from metadata.input.text import printable
 from metadata.settings.definition import ConfigDef
 from metadata.settings.delays import DELAY_DEFAULT, DELAY_MAX, DELAY_TARGET
 from metadata.settings.errors import InvalidConfig
+from metadata.settings.internal_topics import is_internal
 from metadata.settings.table import group_definition, topic_definition
 from partitions.registry.formats import LEVELS, TYPES
 
@@ -67,7 +68,8 @@ def read_declarations(path: Path) -> Declarations:
         groups.append(DeclaredSettings(table.place, name, settings, queues.of_workers(name)))
         own = _topic(name, table)
         if PREFIX + name not in root.table("topics").values:
-            topics.append(replace(own, name=PREFIX + name, config={}, partitions=1))
+            size = {key: x for key, x in own.config.items() if key == "max.message.bytes"}
+            topics.append(replace(own, name=PREFIX + name, config=size, partitions=1))
         topics.append(replace(own, partitions=max(1, own.partitions)))
     letters = {PREFIX + each.name for each in groups}
     topics = [
@@ -216,6 +218,8 @@ def _room(name: str, table: _Table) -> DeclaredTopic:
             table.refuse(key, f"it is also given as {setting}")
     config |= table.options(_DELAYS, topic_definition)
     target = table.required("target")
+    if is_internal(target):
+        table.refuse("target", f"{target} is an internal topic")
     with table.checking("config"):  # Brokers cannot validate a room before its target exists.
         own = config | {DELAY_TARGET: "target"}
         check_kind(name, None, own, NO_LAYERS)

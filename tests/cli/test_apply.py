@@ -91,6 +91,7 @@ def test_it_changes_only_what_the_file_names(apply, broker, quorate):
         ("[rooms.a]", "rooms.a.target: it is missing"),
         ("[rooms.a]\ntarget = 'a'", "rooms: they form a circle"),
         ("[rooms.a]\ntarget = 'gone'", "rooms.a: no such topic"),
+        ("[rooms.a]\ntarget = '__consumer_offsets'", "rooms.a.target: __consumer_offsets is an"),
         ("[rooms.t]\ntarget = 'first'", "rooms.t: the topic exists, and is no waiting room"),
         ("[rooms.a]\ntarget = 'first'\nconfig.cleanup.policy = 'compact'", "cannot be compacted"),
         ("[rooms.a]\ntarget = 'first'\ndefault_delay = '2h'\nmax_delay = '1h'", "above delay.max"),
@@ -118,6 +119,11 @@ def test_an_interrupted_run_reports_its_changes_and_is_continued(apply, monkeypa
         first = apply(FILE)
     assert first.code == ExitCode.FAILED
     assert changes(apply(FILE)) == planned[len(json.loads(first.out or "[]")) :]
+
+
+def test_dead_letters_may_be_as_large_as_the_messages_of_their_queue(apply):
+    done = changes(apply("[queues.big]\nconfig.max.message.bytes = '8MB'"))
+    assert ("dlq.big", "max.message.bytes", None, "8000000") in done
 
 
 def test_another_run_may_be_quicker(apply, monkeypatch):
