@@ -119,7 +119,9 @@ def kafka(request: pytest.FixtureRequest) -> Iterator[Kafka]:
     is_marked = _is_marked(request.node)
     broker: Kafka = request.getfixturevalue("_kafka_faults" if is_marked else "kafka_broker")
     before = broker.topics()
-    with broker.own_schema_registry():
+    # Brokers validate records only against `_schemas`, where the session has the file's schemas.
+    shares_schemas = request.config.getini("kafka_apply") and "_schemas" in before
+    with nullcontext() if shares_schemas else broker.own_schema_registry():
         _apply(request.config, broker)
         yield broker
     if is_marked or _faults(request.config).shared_size:

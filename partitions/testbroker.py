@@ -91,6 +91,8 @@ class Kafka:
             f"--max-replicas={self.bootstrap.count(',') + 1}",
         ]
         if _has_schemas(Path(file)):
+            for registry in self._registries[-1:]:  # It is not the test that asks for it.
+                registry.options = [f"-Xclient.id={OWN_CLIENT}"]
             options.append(f"--schema-registry={self.schema_registry}")
         command = _command(
             "apply", os.path.abspath(file), *options, *OF_CLIENTS, f"-Xclient.id={OWN_CLIENT}"
@@ -252,6 +254,7 @@ class _Registry:
     def __init__(self, kafka: Kafka) -> None:
         self._kafka = kafka
         self._url = ""
+        self.options: list[str] = []
         self._stack = ExitStack()
         self.stop = self._stack.close
 
@@ -261,7 +264,7 @@ class _Registry:
             names = ("_schemas", *(f"_schemas-{number + 2}" for number in range(len(used))))
             topic = next(name for name in names if name not in used)
             where = (f"--bootstrap={self._kafka.bootstrap}", f"--topic={topic}")
-            process = self._stack.enter_context(_quorate(*REGISTRY, *where))
+            process = self._stack.enter_context(_quorate(*REGISTRY, *where, *self.options))
             self._url = process.read("schema registry")["url"]
         return self._url
 

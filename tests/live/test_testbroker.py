@@ -178,3 +178,24 @@ def test_a_group_of_the_consumer_protocol_is_rebalanced(count: int) -> None:
             wait_for(lambda: consumer.poll(0.1) or rebalance.done(), PATIENCE_S, "the rebalance")
             rebalance.result()
             assert len(revoked) == count // 2
+
+
+WITH_A_FILE = """
+import pytest
+
+def test_registry(kafka, kafka_broker):
+    assert kafka.topics() == {"_schemas"}
+
+@pytest.mark.bad_day(brokers=1)
+def test_without_a_client(kafka, kafka_broker):
+    kafka.slow("Produce")
+"""
+
+
+@pytest.mark.guard
+def test_the_registry_of_a_file_is_that_of_the_brokers_and_no_client(project: Path) -> None:
+    (project / "a.avsc").write_text('"int"')
+    (project / "topics.toml").write_text('schemas.a.file = "a.avsc"')
+    (project / "test_file.py").write_text(WITH_A_FILE)
+    said = run(project, "test_file.py", "-o", "kafka_apply=topics.toml").stdout
+    assert "1 failed, 1 passed" in said and "no client of the test" in said, said
