@@ -1,6 +1,6 @@
 """`quorate cluster recover` on the volume of a broker, as if the others were lost.
 
-It works on a snapshot, so the run goes on. One partition may have a flipped bit. The command is
+It works on a snapshot, so the run goes on. Some partitions get flipped bits. The command is
 killed at any disk call, and repeated. Then the broker must serve all that the first preview showed.
 Sometimes a second broker has survived. It follows in the same way, and must then join.
 """
@@ -45,9 +45,8 @@ async def rehearse(context: SimulatedContext, random: Random, findings: Findings
         alone.brokers[each.node].take_over(each, each.disk.copy(Random(random.random())))
     broker, survivors = alone.brokers[original.node], [alone.brokers[each.node] for each in others]
     held = [each for each in original.broker.manager.replicas.values() if each.end_offset]
-    if local := [each for each in held if not each.config.remote_storage_enable]:
-        rotten = random.choice(local)
-        for _ in range(random.randrange(3)):
+    for rotten in [each for each in held if not each.config.remote_storage_enable]:
+        for _ in range(random.choice((0, 0, 1, 3))):
             alone.damage(broker.node, rotten.topic, rotten.partition, random)
     try:
         first = _plan(broker, survivors, random)
