@@ -35,6 +35,11 @@ class Awaited:
         is_known = self.has_writes or (self._expects is not UNDECLARED and self._expects.writes)
         return bool(self._expects.written(f, value)) or not is_known
 
+    def may_be_last(self, f: str, value: Any) -> bool:
+        """A client stops after a write, but not after one that only prepares the others."""
+        is_setup = f in self._expects.setup and self._expects is not UNDECLARED
+        return self.is_write(f, value) and not is_setup
+
     def note(self, op: Op, wanted: Invocation, *, is_healed: bool) -> None:
         """Process the completion of an operation."""
         expects, keys = self._expects, self._expects.written(*wanted)
@@ -128,7 +133,7 @@ class Worker:
             wanted = self._next()
             if (
                 await self._do(wanted)
-                and context.awaited.is_write(*wanted)
+                and context.awaited.may_be_last(*wanted)
                 and context.awaited.is_over()
             ):
                 return True
