@@ -4,6 +4,7 @@ injection."""
 from __future__ import annotations
 
 from collections.abc import Coroutine, Iterable
+from contextlib import suppress
 from copy import copy
 from itertools import count
 from random import Random
@@ -159,15 +160,18 @@ class SimCluster:
     # --- faults
 
     def damage(self, node: int, topic: str, partition: int, random: Random) -> bool:
-        """Flip a bit in a file of a partition's replica; False if all its files are empty."""
+        """Flip a bit in a file of a partition's replica; False if none is within reach."""
         disk = self.brokers[node].disk
         sizes = {}
-        for name in disk.listdir("partitions"):
-            if name.endswith(f"-{topic}-{partition}"):
-                paths = [f"partitions/{name}/{file}" for file in disk.listdir(f"partitions/{name}")]
-                sizes = {
-                    path: disk.size(path) for path in paths if path.endswith((".log", ".raft"))
-                }
+        with suppress(NotADirectoryError, PermissionError):
+            for name in disk.listdir("partitions"):
+                if name.endswith(f"-{topic}-{partition}"):
+                    paths = [
+                        f"partitions/{name}/{file}" for file in disk.listdir(f"partitions/{name}")
+                    ]
+                    sizes = {
+                        path: disk.size(path) for path in paths if path.endswith((".log", ".raft"))
+                    }
         path = random.choice([path for path, size in sizes.items() if size] or [""])
         if not path:
             return False

@@ -15,7 +15,7 @@ from cli.kafka.reassignments import moving
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.mistakes import until
 from jepsen.simulated.operator import LEADER_RATE, RATES
-from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.swarm.findings import STUCK_MOVE, Findings
 from metadata.cluster.image import MetadataImage
 from partitions.client import ClientError, configs
 from partitions.copy.model import CopyError
@@ -81,6 +81,25 @@ async def move(context: SimulatedContext, random: Random) -> None:
         await attempt(SimCommand(cluster), work)
         await context.pause(random.uniform(0, 0.4))
     await throttle(None)
+
+
+async def end_moves(cluster: SimCluster, findings: Findings) -> None:
+    """Wait for the moves, and cancel those that stand because their new replica is damaged."""
+
+    def under_way() -> list[tuple[str, int]]:
+        return [
+            (name, number)
+            for node, name, number in sorted(cluster.damaged)
+            if (topic := newest_image(cluster).topic(name)) is not None
+            and any(each.node == node for each in topic.partitions[number].adding)
+        ]
+
+    await cluster.sleep(US)
+    await until(cluster, lambda: not under_way(), SETTLE_US // 2)
+    for name, number in under_way():
+        if cluster.offline(name, number):
+            findings.add(STUCK_MOVE, f"{name}-{number}")
+            await cluster.client().reassign(name, number, None)
 
 
 async def refill(cluster: SimCluster, topic: str, random: Random, findings: Findings) -> None:

@@ -7,14 +7,16 @@ from typing import Final
 
 from jepsen.checkers.verdict import Verdict
 
+STUCK_MOVE: Final = "move-to-damaged-replica-stands"
 KNOWN: Final = {
+    STUCK_MOVE: "a move never ends if its new replica is damaged before it votes",
     "full-disks-are-healthy": "health does not ask whether the disks have room",
     "killed-refill-drops-replica": "only the process of `refill` knows that a replica is to return",
     "refused-record-vanishes": "a room acknowledges what its target refuses, and does not keep it",
     "promotion-leaves-out-topic": "`promote` succeeds without a topic that the target had before",
     "promotion-rewinds-group": "`promote` overwrites what a group has committed on the target",
 }
-"""These are counted, and leave a run valid. For each, a test with a draw of its own is expected to
+"""These are counted, and leave a run valid. For each, a test of its own is expected to
 fail. Once it passes, the row has to go."""
 EXPECTED: Final = "expected failures"
 CHECKED: Final = "checks of the swarm"

@@ -13,6 +13,7 @@ from jepsen.simulated import background_tasks, delays, operator, store, tiering
 from jepsen.simulated.client import TOPIC
 from jepsen.simulated.context import CLIENT_POOLS, ClientPool, SimulatedContext
 from jepsen.simulated.draw import FEATURES, STORM_S, UNSYNCED_BYTES, Draw
+from jepsen.simulated.mistakes import until
 from jepsen.simulated.plan import Plan
 from jepsen.simulated.run import LIMIT_US, REPLICAS, Run
 from jepsen.simulated.swarm import commands, lone_faults, recovering
@@ -120,8 +121,14 @@ class SwarmRun(Run):
             yield recovering.rehearse(context, random("recovery"), self._findings)
         if self._copying is not None:
             yield self._copying.follow()
+        if context.has_planned("rot"):
+            yield self._end_moves()
         if self._draw.level < LEVEL_MAX:
             yield self._raise_level()
+
+    async def _end_moves(self) -> None:
+        await until(self.cluster, lambda: self.context.healed, LIMIT_US)
+        await commands.end_moves(self.cluster, self._findings)
 
     async def _raise_level(self) -> None:
         """It is refused while a broker is missing."""

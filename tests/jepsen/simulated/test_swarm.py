@@ -18,14 +18,18 @@ from jepsen.simulated import draw as tables
 from jepsen.simulated.draw import Draw, draw
 from jepsen.simulated.faults import FAULTS
 from jepsen.simulated.schedule import Step
-from jepsen.simulated.swarm.findings import CHECKED, EXPECTED, KNOWN
+from jepsen.simulated.swarm.commands import end_moves
+from jepsen.simulated.swarm.findings import CHECKED, EXPECTED, KNOWN, STUCK_MOVE, Findings
 from jepsen.simulated.swarm.ledgers import ROOM_CONFIGS
 from jepsen.simulated.swarm.watches import check_rest
 from jepsen.simulated.sweep import sweep, sweep_for
+from jepsen.workers import Awaited
+from jepsen.workloads.offsets import Offsets
 from metadata.settings.delays import DELAY_TARGET
 from metadata.settings.effective import TopicConfig
 from metadata.settings.topics import IMPORT_SOURCE
 from partitions.testing import SimCluster, Violation
+from partitions.testing.copies import settle
 
 NOT_DRAWN = {
     "brokers set it": "compaction.requested.ms delay.target.id errors.deadletterqueue.group.enable",
@@ -62,6 +66,14 @@ def test_every_workload_fault_and_pair_of_features_is_drawn():
     for one, feature in tables.FEATURES.items():
         for other, theirs in tables.FEATURES.items():
             assert ((one, other) in pairs) != (other in feature.excludes or one in theirs.excludes)
+
+
+def test_clients_that_have_only_joined_by_the_heal_go_on_until_they_write():
+    awaited = Awaited(Offsets.expects)
+    assert (awaited.may_be_last("join", None), awaited.may_be_last("commit", [0, 1])) == (
+        False,
+        True,
+    )
 
 
 def test_a_file_that_grows_at_rest_is_found():
@@ -134,7 +146,7 @@ STILL_THERE = pytest.mark.xfail(strict=True, raises=Violation, reason="see `find
 @pytest.mark.sim
 @pytest.mark.guard
 @pytest.mark.parametrize(
-    "name", [pytest.param(n, marks=STILL_THERE if n in KNOWN else ()) for n in SHOWN_BY | KNOWN]
+    "name", [pytest.param(n, marks=STILL_THERE if n in KNOWN else ()) for n in SHOWN_BY]
 )
 def test_a_fault_that_the_swarm_has_shown_is_gone(name):
     for seed in (1, 3, 5):
@@ -142,6 +154,29 @@ def test_a_fault_that_the_swarm_has_shown_is_gone(name):
         assert verdict.valid, verdict.anomalies
         if name in verdict.figures[EXPECTED]:
             raise Violation(name, verdict.figures[EXPECTED][name])
+
+
+def test_every_known_fault_has_a_test():
+    assert KNOWN.keys() <= {*SHOWN_BY, STUCK_MOVE}
+
+
+@pytest.mark.xfail(STUCK_MOVE in KNOWN, **STILL_THERE.kwargs)
+def test_a_move_ends_although_its_new_replica_is_damaged():
+    cluster, findings = SimCluster(1), Findings()
+    cluster.start()
+    cluster.run(cluster.client().create_topic("t", 1, 2))
+    cluster.run(settle(cluster, "t", 1))
+    (node,) = cluster.brokers.keys() - cluster.replicas("t", 0)
+    manager = cluster.brokers[node].broker.manager
+    cluster.spawn(cluster.client().reassign("t", 0, [1, 2, 3]))
+    assert cluster.reactor.run_until(lambda: any(manager.running()), limit_us=20_000_000)
+    cluster.replicas("t", 0)[node].group_handle.take_offline("it is damaged")
+    cluster.damaged.add((node, "t", 0))
+    cluster.run(end_moves(cluster, findings))
+    cluster.run(settle(cluster, "t", 1))
+    verdict = findings.verdict()
+    if STUCK_MOVE in verdict.figures[EXPECTED] | verdict.anomalies:
+        raise Violation(STUCK_MOVE, "it had to be cancelled")
 
 
 KILLS = tuple(Step(at_s, "kill:one learner", 1.5) for at_s in (1, 3))
