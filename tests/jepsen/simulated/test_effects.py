@@ -26,7 +26,7 @@ def test_a_fault_has_an_effect(name, monkeypatch):
 
 
 def test_no_fault_has_an_effect_on_dead_brokers(monkeypatch):
-    monkeypatch.setattr(system, "_start", lambda broker: None)  # only the last heal starts them
+    monkeypatch.setattr(system, "try_start", lambda broker: None)  # only the last heal starts them
     names = sorted(FAULTS.keys() - {"kill", "rot"})
     steps = [Step(1.5, name + ":one" * ("one" in FAULTS[name].variants), 0.01) for name in names]
     found = effects(monkeypatch, [Step(0.1, "kill:all", 2), *steps])

@@ -60,8 +60,9 @@ def test_a_broker_that_ends_itself_fails_the_run(monkeypatch: pytest.MonkeyPatch
         return 0
 
     monkeypatch.setattr(PreferredLeaders, "check", fail)
-    anomalies = simulate(Plan("queue", "operator", 4)).verdict.anomalies
-    assert "has ended itself" in str(anomalies), anomalies
+    # The operators of a seed may switch this duty off.
+    found = (simulate(Plan("queue", "operator", seed)).verdict.anomalies for seed in range(TRIES))
+    assert any("has ended itself" in str(anomalies) for anomalies in found)
 
 
 @pytest.mark.parametrize(("replicas", "expected"), [(2, False), (3, True)])
