@@ -131,9 +131,6 @@ class DeadLetterWriter:
                 self._failed(led, error)
             except ReadFailed as failure:
                 self._failed(led, read_error(failure))
-            except Exception:
-                self._release(led)  # The task begins again, and waits for a new turn.
-                raise
             self._release(led)
             await sleep(self._reactor, backoff.next())
             if led.rests:

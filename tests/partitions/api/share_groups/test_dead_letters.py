@@ -9,7 +9,7 @@ from structlog.testing import capture_logs
 
 from metadata.settings import BrokerLayers, topic_config
 from partitions.api.share_groups.dead_letters import TIMEOUT_US
-from partitions.coordinators.groups.share import dead_letter_batch, dead_letters
+from partitions.coordinators.groups.share import dead_letter_batch
 from partitions.coordinators.groups.share.dead_letters import AGAIN_MAX_US, PATIENCE_US, REPEAT_US
 from partitions.coordinators.groups.share.share_partition import (
     AcknowledgeType,
@@ -21,7 +21,6 @@ from partitions.coordinators.groups.share.share_partition import (
 from partitions.coordinators.groups.share.state_records import ShareKey
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import Record, iter_records
-from raftlog.boundary import PAUSE_US, watching
 from tests.partitions.api.fakes import FakeReplica, FakeServices
 from tests.partitions.api.groupkit import go_on
 from tests.partitions.api.share_groups.kit import GROUP, Member, error_of, sharing
@@ -353,19 +352,3 @@ def test_a_write_to_this_broker_has_a_time_limit_too(monkeypatch: pytest.MonkeyP
     reject(services, 0, 0)
     services.reactor.advance(TIMEOUT_US + 1)
     assert services.dead_letters.failures == 1
-
-
-def test_an_unexpected_exception_frees_the_turn_to_write(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(dead_letters, "WRITES_MAX", 1)
-    services, _, letters = burying()
-    member = Member(services, "a", 1)
-    member.fetch()
-    with monkeypatch.context() as broken, watching(expected="duty dead letters") as contained:
-        broken.setattr(dead_letters, "build_letters", lambda *_, **__: 1 / 0)
-        member.acknowledge(0, 0, REJECT)
-        go_on(services)
-        go_on(services)
-    assert (len(contained), found(letters)) == (1, [])
-    services.reactor.advance(PAUSE_US + 1)
-    go_on(services)
-    assert len(found(letters)) == 1
