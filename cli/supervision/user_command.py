@@ -19,16 +19,13 @@ from math import inf
 from typing import Any, Final
 
 from cli.supervision.terminal import TerminalLoan
-from cli.terminal.output import note
 from jepsen.hosts.process_reaper import Reaper
-from jepsen.hosts.process_tree import AttachedTree, ProcessTree, marking
+from jepsen.hosts.process_tree import ProcessTree, marking
 from raftlog import system
 
 TERMINATE_AT: Final = 0.2
 KILL_AT: Final = 0.05
 """The parts of a lock's time that are left when its command gets SIGTERM and SIGKILL."""
-LINGER_S: Final = 2.0
-"""What a command leaves behind gets this long to finish, or to become a daemon."""
 LOOK_S: Final = 0.025
 FEW_THREADS: Final = 64
 """With more commands than this at once, each looks less often, and waits without a descriptor."""
@@ -67,7 +64,7 @@ def on_ending_signals(callback: Callable[[int], None]) -> Iterator[None]:
 
 class UserCommand:
     """One thread calls `is_over` or `wait`, which send the signals. What a command leaves running
-    when it exits by itself is ended too, except daemons: its job may be to start a service."""
+    when it exits by itself is left alone: its job may be to start a service."""
 
     def __init__(
         self,
@@ -86,47 +83,34 @@ class UserCommand:
         self._should_stop = should_stop
         self._grace_s = grace_s
         self._is_urgent = is_urgent
-        self._name = command[0]
-        self._kill_at_s = self._exited_s = inf
-        self._told: ProcessTree | None = None
+        self._kill_at_s = inf
+        self._was_told = False
         mark = mark or _new_mark()
         with marking(mark):
             self.process: subprocess.Popen[bytes] = subprocess.Popen(command, **options)
         self._tree = ProcessTree(self.process.pid, mark)
         self._tree.include(self.process.pid)
-        self._attached = AttachedTree(self.process.pid, mark)
         has_group = options.get("process_group") == 0
         self._poll = TerminalLoan(self.process).poll if has_group else self.process.poll
         self.has_lost_lock = False
 
     def is_over(self) -> bool:
-        """Whether it has exited, with its children."""
+        """Whether it has exited; if it has to stop, with all its children."""
         code, now_s = self._poll(), time.monotonic()
         should_stop = self._should_stop() or (code or 0) < 0 or self.has_lost_lock
-        tree = self._tree if should_stop or code is None else self._attached
-        if code is not None:
-            self._exited_s = min(self._exited_s, now_s)
-            if tree.state() == "down":
-                return True
+        if code is not None and (not should_stop or self._tree.state() == "down"):
+            return True
         left = self._lock_left()
         self.has_lost_lock |= left <= TERMINATE_AT
         if left <= KILL_AT or now_s >= self._kill_at_s:
-            tree.kill()
+            self._tree.kill()
             return self._poll() is not None
-        if should_stop or self.has_lost_lock:
-            self._terminate(self._tree)
-        elif not self._told and now_s >= self._exited_s + LINGER_S:
-            self._terminate(tree)
-            with suppress(OSError):
-                note(f"quorate: ending what {self._name} left running; use `wait`, or `setsid`")
-        if self._told and (code is not None or self.has_lost_lock or self._is_urgent()):
+        if not self._was_told and (should_stop or self.has_lost_lock):
+            self._was_told = True
+            self._tree.terminate()
+        if self._was_told and (code is not None or self.has_lost_lock or self._is_urgent()):
             self._kill_at_s = min(self._kill_at_s, now_s + self._grace_s)
         return False
-
-    def _terminate(self, tree: ProcessTree) -> None:
-        if self._told is not tree:
-            self._told = tree
-            tree.terminate()
 
     def wait(self) -> int:
         """Its exit code, or the negative number of a signal."""

@@ -148,11 +148,8 @@ class ProcessTree:
         """Send SIGSTOP, also to processes that are forked meanwhile, and wait for its effect."""
         self._stop()
 
-    def _stop_group(self) -> None:
-        _send([-self._root], signal.SIGSTOP)
-
     def _stop(self) -> list[int]:
-        self._stop_group()
+        _send([-self._root], signal.SIGSTOP)
         told: set[int] = set()
         deadline = time.monotonic() + SIGNAL_S
         while True:
@@ -188,38 +185,6 @@ class ProcessTree:
             _send(reversed(members), signal.SIGKILL)
             time.sleep(POLL_S)
             members = list(self._members())
-
-
-class AttachedTree(ProcessTree):
-    """Without the processes that are meant to stay: daemons, and what `nohup` has started."""
-
-    def _members(self) -> dict[int, str]:
-        if sys.platform == "linux":  # Usually there are none, and this look opens no files.
-            pids = map(int, filter(str.isdecimal, os.listdir("/proc")))
-            if not any(map(self._may_be_own, pids)):
-                return {}
-        return {pid: state for pid, state in super()._members().items() if _is_attached(pid)}
-
-    def _may_be_own(self, pid: int) -> bool:
-        if sys.platform == "linux":
-            with suppress(OSError):
-                mark = resource.prlimit(pid, _RLIMIT_LOCKS)[0]
-                return mark == int(self._mark) or os.getpgid(pid) == self._root
-        return False
-
-    def _stop_group(self) -> None:
-        """Some processes of the group may be meant to stay."""
-
-
-def _is_attached(pid: int) -> bool:
-    fields = _read(f"/proc/{pid}/stat").rpartition(")")[2].split()
-    ignores_hangup = fields and int(fields[30]) & 1
-    if ignores_hangup and signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:
-        return False
-    try:
-        return os.getsid(pid) == os.getsid(0)
-    except OSError:
-        return False
 
 
 if __name__ == "__main__":

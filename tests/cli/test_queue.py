@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import os
+import signal
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event, Thread
 from types import SimpleNamespace
@@ -199,11 +201,11 @@ def test_a_large_message_arrives_whole() -> None:
     assert runner.run(message(value=bytes(5_000_000))) == ACCEPT
 
 
-def test_a_child_that_keeps_the_input_open_is_not_waited_for(capsys) -> None:
-    script = "exec 3<&0; sleep 1000 &"
-    runner = CommandRunner(["sh", "-c", script], lambda: DELIVERIES)
+def test_a_child_that_keeps_the_input_open_is_not_waited_for(tmp_path) -> None:
+    script = 'exec 3<&0; sleep 1000 & echo $! > "$0"'
+    runner = CommandRunner(["sh", "-c", script, str(tmp_path / "pid")], lambda: DELIVERIES)
     assert runner.run(message(value=bytes(5_000_000))) == ACCEPT
-    assert "ending what sh left running" in capsys.readouterr().err
+    os.kill(int((tmp_path / "pid").read_text()), signal.SIGKILL)
 
 
 def test_an_unknown_command_is_a_usage_error(quorate: Runner) -> None:

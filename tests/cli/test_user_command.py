@@ -114,12 +114,8 @@ def test_a_worker_ends_the_command_of_a_lost_message(broker, capsys):
     assert "so its command was ended" in capsys.readouterr().err
 
 
-@pytest.mark.parametrize("start", ["", "timeout 100", "trap '' TERM;", "setsid", "nohup"])
-def test_only_daemons_outlast_a_command_that_exits(start, monkeypatch, request):
-    monkeypatch.setattr("cli.supervision.user_command.LINGER_S", 0)
-    before = signal.signal(signal.SIGHUP, signal.SIG_DFL)
-    request.addfinalizer(lambda: signal.signal(signal.SIGHUP, before))
-    words = ["sh", "-c", f"{start} sh -c 'echo $$; exec sleep 100' & exit 3"]
+def test_a_service_outlasts_the_command_that_has_started_it():
+    words = ["sh", "-c", "sh -c 'echo $$; exec sleep 100' & exit 3"]
     command = UserCommand(words, lambda: 1, lambda: False, 0.05, stdout=subprocess.PIPE)
     with command.process.stdout as output:
         child = int(output.readline())
@@ -127,7 +123,7 @@ def test_only_daemons_outlast_a_command_that_exits(start, monkeypatch, request):
         os.set_blocking(output.fileno(), False)
         if stays := output.read() is None:
             os.kill(child, signal.SIGKILL)
-    assert stays == (start in ("setsid", "nohup"))
+    assert stays
 
 
 @pytest.mark.parametrize("urgent", [False, True])
