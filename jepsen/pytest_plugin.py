@@ -7,6 +7,7 @@ packages until a test asks for the fixture.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from importlib import import_module
 from typing import TYPE_CHECKING
 
 import pytest
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
 def metadata_store(tmp_path_factory: pytest.TempPathFactory) -> Iterator[StoreCluster]:
     """A new store of three members at `addresses`, which can `expire` a lease, `cut_off` a member,
     `cut_off_clients` and `change_leader`."""
+    import_module("quorate.suite")  # Its error names a module of the project that hides ours.
     from jepsen.live.fixture_store import store_cluster
 
     with store_cluster(tmp_path_factory.mktemp("metadata_store")) as cluster:

@@ -121,12 +121,14 @@ def kafka(request: pytest.FixtureRequest) -> Iterator[Kafka]:
     before = broker.topics()
     # Brokers validate records only against `_schemas`, where the session has the file's schemas.
     shares_schemas = request.config.getini("kafka_apply") and "_schemas" in before
-    with nullcontext() if shares_schemas else broker.own_schema_registry():
-        _apply(request.config, broker)
-        yield broker
-    if is_marked or _faults(request.config).shared_size:
-        broker.heal()
-    broker.delete_topics(broker.topics() - before)
+    try:
+        with nullcontext() if shares_schemas else broker.own_schema_registry():
+            _apply(request.config, broker)
+            yield broker
+    finally:
+        if is_marked or _faults(request.config).shared_size:
+            broker.heal()
+        broker.delete_topics(broker.topics() - before)
 
 
 def _faults(config: pytest.Config) -> Faults:

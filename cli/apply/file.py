@@ -68,14 +68,15 @@ def read_declarations(path: Path) -> Declarations:
         groups.append(DeclaredSettings(table.place, name, settings, queues.of_workers(name)))
         own = _topic(name, table)
         if PREFIX + name not in root.table("topics").values:
-            size = {key: x for key, x in own.config.items() if key == "max.message.bytes"}
-            topics.append(replace(own, name=PREFIX + name, config=size, partitions=1))
+            topics.append(replace(own, name=PREFIX + name, config=_size_limit(own), partitions=1))
         topics.append(replace(own, partitions=max(1, own.partitions)))
     letters = {PREFIX + each.name for each in groups}
     topics = [
         replace(x, defaults=queues.OF_DEAD_LETTERS) if x.name in letters else x for x in topics
     ]
-    topics += [_room(*each) for each in root.entries("rooms")]
+    sizes = {each.name: _size_limit(each) for each in topics}
+    rooms = [_room(*each) for each in root.entries("rooms")]
+    topics += [replace(x, config={**sizes.get(x.target, {}), **x.config}) for x in rooms]
     _check_names(topics, root)
     schemas = {name: _schema(name, table, path.parent) for name, table in root.entries("schemas")}
     found = Declarations(
@@ -209,6 +210,11 @@ def _topic(name: str, table: _Table) -> DeclaredTopic:
         partitions=table.count("partitions", PARTITIONS_PER_REQUEST_MAX),
         replication_factor=table.count("replication_factor", REPLICATION_FACTOR_MAX),
     )
+
+
+def _size_limit(topic: DeclaredTopic) -> dict[str, str]:
+    """A topic's dead letters and rooms take records of the same size."""
+    return {key: value for key, value in topic.config.items() if key == "max.message.bytes"}
 
 
 def _room(name: str, table: _Table) -> DeclaredTopic:

@@ -38,9 +38,8 @@ class SchemaComparison:
         """A subject's level is set before its schema is registered."""
         for subject, schema in self._declared.items():
             with at(schema.place):
-                before = self._client.level(subject)
-                level = schema.compatibility or before
-                if level != before:
+                level = schema.compatibility or self._client.level(subject)
+                if schema.compatibility and level != (before := self._client.own_level(subject)):
                     row = Difference("schema", subject, "set", "compatibility", before, level)
                     yield Step(schema.place, [row], partial(self._client.set_level, subject, level))
                 versions = self._live_versions(subject)

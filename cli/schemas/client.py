@@ -202,6 +202,13 @@ class RegistryClient:
                 return self.level(None)
             raise
 
+    def own_level(self, subject: str) -> str | None:
+        """The level that is set for this very subject."""
+        try:
+            return self.ask(dict[str, Any], path_of("config", subject)).get("compatibilityLevel")
+        except NotFound:
+            return None
+
     def set_level(self, subject: str | None, level: str) -> None:
         """For a subject, or for all."""
         path = path_of("config", subject) if subject else "/config"

@@ -139,3 +139,9 @@ def test_a_change_that_does_not_show_is_no_success(apply, monkeypatch):
     monkeypatch.setattr(topics, "grow", accept)
     result = apply("[topics.t]\npartitions = 3", "--wait", "1")
     assert result.code == ExitCode.TIMED_OUT and "topics.t still differs" in result.err
+
+
+def test_a_room_follows_the_size_limit_of_its_target(apply):
+    changes(apply(FILE))
+    larger = changes(apply(FILE.replace("= 2", "= 2\nconfig.max.message.bytes = 5000000")))
+    assert [(x[0], x[3]) for x in larger] == [("orders", "5000000"), ("delay.orders", "5000000")]

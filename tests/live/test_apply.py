@@ -65,6 +65,8 @@ def test_dev_is_ready_with_the_file_and_schemas_are_checked_before_any_change(fi
             *(("place", "set"), ("place", "register")),
             *(("orders-value", "set"), ("orders-value", "register")),
         ]
+        file.write_text('[schemas.pinned]\nfile = "place.avsc"\ncompatibility = "BACKWARD"')
+        assert [row["change"] for row in json.loads(apply().out)] == ["set", "register"]
 
 
 def test_a_container_is_ready_only_when_the_file_is_applied(file, tmp_path):

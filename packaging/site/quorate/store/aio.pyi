@@ -1,0 +1,1 @@
+from metadata.aio import *  # noqa: F403

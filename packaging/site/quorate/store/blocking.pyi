@@ -1,0 +1,1 @@
+from metadata.blocking import *  # noqa: F403
