@@ -12,7 +12,7 @@ from typing import Final
 from jepsen.checkers.availability import SECOND, STUCK_S
 from jepsen.checkers.expectations import UNDECLARED, Expects
 from jepsen.checkers.verdict import Verdict
-from jepsen.histories.operation import HEAL, INVOKE, NEMESIS, OK, RUN, Op
+from jepsen.histories.operation import HEAL, INVOKE, NEMESIS, OK, RUN, Op, named
 
 CUT: Final = "the end of the run is missing"
 TIERING: Final = "tiering"
@@ -45,6 +45,8 @@ class Coverage:
         """When each need was last met."""
         self._written = 0
         """The time of the last successful write."""
+        self._first_write: Op | None = None
+        """The first successful write since the last line of the nemesis."""
         self._is_ours = self._has_ended = False
         self._is_back = True
         """An operation has succeeded since the last fault."""
@@ -82,6 +84,7 @@ class Coverage:
         self._counts["reads"] += reads
         if writes:
             self._written = op.time
+            self._first_write = self._first_write or op
             self._readers.clear()
             self._was_read = False
         elif reads and op.process in self._readers:
@@ -95,11 +98,23 @@ class Coverage:
             self._is_ours, self._has_ended = True, op.value is not None
         else:
             self.faults.append(op)
+            self._first_write = None
             self._is_back &= op.f == HEAL
 
     def figures(self) -> dict[str, int]:
         """The number of successful operations."""
         return dict(self._counts)
+
+    def stuck(self) -> Iterator[str]:
+        """The needs that were met before the last heal, and never again while writes went on."""
+        first, is_cut = self._first_write, self._is_ours and not self._has_ended
+        if first is None or is_cut or not self.faults:
+            return
+        heal, seconds = self.faults[-1], (self._written - first.time) / SECOND
+        if heal.f == HEAL and heal.value is not None and seconds >= STUCK_S:
+            for text, met in self._met.items():
+                if met < heal.time:
+                    yield f"{text} in the {seconds:.0f} s of writes since {named(first)}"
 
     def gaps(self, *, needs_both: bool, reads_last: bool) -> Iterator[str]:
         """What is missing for a valid verdict.

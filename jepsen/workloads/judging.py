@@ -59,6 +59,9 @@ def judge(
     verdict = merged([promises, recovery.verdict(), crashes.judge(coverage.faults)])
     requests.add_to(verdict)
     refusals.add_to(verdict)
+    if recovers and (stuck := list(coverage.stuck())):
+        verdict.valid = False
+        verdict.anomalies.setdefault("stuck", stuck)
     checks = getattr(workload, "checks", None)
     said = {"checked": checks or f"the rules of {type(workload).__name__}"}
     verdict.figures = said | {"succeeded": coverage.figures()} | verdict.figures

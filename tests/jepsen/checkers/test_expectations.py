@@ -141,3 +141,25 @@ def test_a_need_must_be_met_again_after_the_heal(last, valid):
     workload = own(Expects(writes=["order"], needs={"nothing was listed": lambda op: op.value}))
     parts = call(1, "ok", "list 1"), KILL, HEAL, call(39, "ok", last), call(40, "ok", "order")
     assert judged(workload, *parts).valid is valid
+
+
+GOT = call(1, "ok", "list 1")
+
+
+@pytest.mark.parametrize(
+    ("before", "first_write", "valid"),
+    [
+        pytest.param([GOT, KILL, HEAL], 7, False, id="never again"),
+        pytest.param([GOT, KILL, HEAL, call(30, "ok", "list 1")], 31, True, id="late"),
+        pytest.param([GOT, KILL, HEAL, call(7, "ok", "list 1")], 8, None, id="rare"),
+        pytest.param([GOT, KILL, HEAL], 30, None, id="little to deliver"),
+        pytest.param([GOT, KILL], 7, None, id="not healed"),
+        pytest.param([GOT], 7, None, id="no fault"),
+        pytest.param([KILL, HEAL], 7, None, id="never"),
+        pytest.param(["0 nemesis info run", GOT, KILL, HEAL], 7, None, id="still running"),
+    ],
+)
+def test_a_delivery_that_a_fault_has_ended_for_good_is_stuck(before, first_write, valid):
+    workload = own(Expects(writes=["order"], needs={"nothing was listed": lambda op: op.value}))
+    verdict = judged(workload, *before, *(call(at, "ok", "order") for at in range(first_write, 40)))
+    assert (verdict.valid, "stuck" in verdict.anomalies) == (valid, valid is False)
