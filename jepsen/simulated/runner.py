@@ -6,6 +6,7 @@ import traceback
 from collections.abc import Sequence
 from dataclasses import dataclass
 from hashlib import sha256
+from pathlib import Path
 
 from jepsen.checkers.coverage import TIERING, doubt_tiering
 from jepsen.checkers.verdict import Verdict, merged
@@ -72,4 +73,6 @@ def simulate(plan: Plan) -> Outcome:
 
 def _when(error: Exception, history: Sequence[Op]) -> str:
     last = next((op for op in reversed(history) if op.process != NEMESIS), None)
-    return f"{error}\n{f'after {named(last)}' if last else 'before the first operation'}"
+    frame = traceback.extract_tb(error.__traceback__)[-1]
+    said = str(error) or f"{Path(frame.filename).name}:{frame.lineno} in {frame.name}"
+    return f"{said}\n{f'after {named(last)}' if last else 'before the first operation'}"

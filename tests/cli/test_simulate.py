@@ -10,6 +10,7 @@ from typing import NoReturn
 
 import pytest
 
+from jepsen.checkers.coverage import Coverage
 from partitions.storage import OutOfOrderSequence
 from partitions.storage.states.producers import ProducerTable
 from tests.cli.conftest import Runner
@@ -54,3 +55,12 @@ def test_a_single_run_is_kept(quorate: Runner) -> None:
 def test_bad_arguments(quorate: Runner, arguments: list[str]) -> None:
     result = quorate("jepsen", "simulate", *arguments)
     assert (result.code, arguments[-1].split(",")[-1] in result.err) == (254, True)
+
+
+def test_an_unknown_run_says_what_is_missing(
+    quorate: Runner, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Coverage, "gaps", lambda *_, **__: ["no read succeeded"])
+    result = quorate("jepsen", "simulate", "--nemesis", "none", "--seed", "3")
+    assert (result.code, "unknown: no read succeeded" in result.err) == (2, True)
+    assert "faults are enough" not in result.err

@@ -187,8 +187,10 @@ def _explain(outcome: Outcome, *, shrink_it: bool) -> None:
 
     for line in told(outcome.verdict.anomalies, examples_max=1):
         note(f"  {line}")
+    if outcome.verdict.valid is None:
+        note(f"  unknown: {'; '.join(outcome.verdict.doubts())}")
     note(f"  again: {outcome.plan.command()}")
-    if shrink_it and outcome.plan.only is None:
+    if shrink_it and outcome.verdict.anomalies and outcome.plan.only is None:
         shorter = shrink(outcome)
         faults = describe_faults(shorter)
         note(f"  {len(faults)} of {len(describe_faults(outcome))} faults are enough:")

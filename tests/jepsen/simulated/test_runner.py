@@ -74,3 +74,12 @@ def test_an_exception_has_the_moment_of_the_last_operation(monkeypatch) -> None:
         "AssertionError": ["two leaders\nafter process 3's send at 0.000005 s"]
     }
     assert_linked(outcome.verdict, outcome.history)
+
+
+def test_an_exception_without_a_text_has_its_place(monkeypatch) -> None:
+    def run(self: Run) -> None:
+        raise AssertionError
+
+    monkeypatch.setattr(Run, "run", run)
+    (said,) = run_seed("queue", "quiet", 1).verdict.anomalies["AssertionError"]
+    assert said.startswith(f"test_runner.py:{run.__code__.co_firstlineno + 1} in run\n")
