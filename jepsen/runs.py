@@ -34,7 +34,7 @@ from jepsen.systems.processes import Processes
 from jepsen.systems.quorate import Quorate
 from jepsen.systems.quorate_nodes import QuorateNodes
 from jepsen.systems.system import NODES, System
-from jepsen.user_errors import check_system, explained
+from jepsen.user_errors import check_system, explained, new_workload
 from jepsen.workloads import WORKLOADS, judging
 from jepsen.workloads.workload import Workload
 from metadata.input.files import REPORT as REPORT_KIND
@@ -100,10 +100,14 @@ def node_count(adapter: type[System], asked: int | None) -> int:
 def promised_model(adapter: type[System], workload: str) -> str | None:
     """The consistency model that the system promises for a workload. Raises Unsuitable."""
     promised = getattr(adapter, "promised_model", lambda kind: None)
-    model: str | None = promised(WORKLOADS[workload]().client)
+    model: str | None = promised(_kind_needed_by(workload))
     if model is not None and model not in MODELS:
         raise Unsuitable(f"The system promises {model!r}, which is not one of {', '.join(MODELS)}.")
     return model
+
+
+def _kind_needed_by(workload: str) -> str:
+    return new_workload(workload, WORKLOADS[workload]).client
 
 
 def _kinds_of(system: str) -> frozenset[str]:
@@ -122,7 +126,7 @@ def workloads_of(system: str) -> list[str]:
 
 def new_directory(store: Path, options: RunOptions) -> Path:
     """Create the directory of a new run, and link `latest` to it. Raises Unsuitable."""
-    if WORKLOADS[options.workload]().client not in _kinds_of(options.system):
+    if _kind_needed_by(options.workload) not in _kinds_of(options.system):
         raise Unsuitable(_mismatch(options.system, options.workload))
     if options.mutants and not issubclass(SYSTEMS[options.system], QuorateNodes):
         raise Unsuitable(f"{options.system} cannot have mutants: it does not run quorate")

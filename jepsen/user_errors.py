@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from traceback import extract_tb, format_exception
@@ -14,6 +14,7 @@ import msgspec
 from jepsen.checkers.answers import shown
 from jepsen.clients.client import Unsuitable
 from jepsen.workloads.results import Result
+from jepsen.workloads.workload import Workload
 
 TRACEBACK: Final = "error.txt"
 """The file in a run's directory that has the traceback."""
@@ -27,6 +28,20 @@ def check_system(name: str, system: type) -> None:
     ]:
         said = "An adapter is usually a subclass of jepsen.adapter.Processes"
         raise Unsuitable(f"{name} lacks {', '.join(lacking)}. {said}: see docs/jepsen/adapters.md")
+
+
+def new_workload(name: str, create: Callable[[], Workload]) -> Workload:
+    """Create a workload. Raise Unsuitable unless it has all that a run needs."""
+    try:
+        workload = create()
+    except Unsuitable:
+        raise
+    except Exception as error:
+        raise Unsuitable(f"{name} cannot be created: {type(error).__name__}: {error}") from error
+    needed = "client", "next", "last", "ended", "judge"
+    if lacking := [each for each in needed if getattr(workload, each, None) is None]:
+        raise Unsuitable(f"{name} lacks {', '.join(lacking)}: see docs/jepsen/own-service.md")
+    return workload
 
 
 def check_client(client: object) -> None:

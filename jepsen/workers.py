@@ -7,8 +7,9 @@ from collections.abc import Callable, Hashable
 from random import Random
 from typing import Any, Final
 
+from jepsen.checkers.answers import shown
 from jepsen.checkers.expectations import UNDECLARED, Expects, expects_of
-from jepsen.clients.client import AsyncClient, Failed, Unknown
+from jepsen.clients.client import AsyncClient, Failed, Unknown, Unsuitable
 from jepsen.histories.operation import FAIL, INFO, INVOKE, NEMESIS, OK, Op
 from jepsen.workloads.workload import Invocation, Workload
 
@@ -144,7 +145,8 @@ class Worker:
         """Read all data after the heal. At the time limit, the next read never completes."""
         context = self._context
         give_up_ns = context.now_ns() + LAST_S * 1e9
-        while (wanted := context.workload.last(self._process)) is not None:
+        while (returned := context.workload.last(self._process)) is not None:
+            wanted = _invocation("last", returned)
             if context.now_ns() >= give_up_ns:
                 context.record(INVOKE, self._process, wanted)
                 return
@@ -152,7 +154,7 @@ class Worker:
                 await context.pause(RETRY_S)
 
     def _next(self) -> Invocation:
-        return self._context.workload.next(self._process, self._random)
+        return _invocation("next", self._context.workload.next(self._process, self._random))
 
     async def _do(self, wanted: Invocation) -> bool:
         """Execute an operation and record it. Returns True if it succeeded."""
@@ -179,3 +181,12 @@ class Worker:
     async def aclose(self) -> None:
         """Close the client."""
         await self._client.close()
+
+
+def _invocation(method: str, returned: Any) -> Invocation:
+    """The operation that a method of a workload has returned. Raises Unsuitable."""
+    match returned:
+        case f, value:
+            return f, value
+    said = "which is not a pair of a name and a value, such as ('read', None)"
+    raise Unsuitable(f"the workload's {method}() returned {shown(returned)}, {said}")

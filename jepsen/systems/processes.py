@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import signal
 import time
-from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property, partial
 from pathlib import Path
@@ -125,7 +125,7 @@ class Processes:
         if node in self._running:  # its first process has ended, but children may be left
             self._running[node].kill()
         environment = self.clocks.environment(node)
-        self._running[node] = self.host_of(node).launch(self.command(node), environment)
+        self._running[node] = self.host_of(node).launch(_words(self.command(node)), environment)
         self.links.started(node, self._running[node].pid)
 
     @property
@@ -296,3 +296,11 @@ class Processes:
             self._reaper.close()
             for host in self.__hosts.values():
                 host.close()
+
+
+def _words(command: object) -> list[str]:
+    """What an adapter's `command` has returned. Raises Unsuitable."""
+    if isinstance(command, str) or not isinstance(command, Iterable):
+        what = "None" if command is None else f"a {type(command).__name__}"
+        raise Unsuitable(f"the adapter's command() returned {what}, not a list of strings")
+    return [str(word) if isinstance(word, int | float) else word for word in command]

@@ -12,6 +12,7 @@ from jepsen.checkers.coverage import Coverage
 from jepsen.checkers.expectations import expects_of
 from jepsen.checkers.refusals import Refusals
 from jepsen.checkers.verdict import Verdict, merged
+from jepsen.clients.client import Unsuitable
 from jepsen.garbage_collection import gc_disabled
 from jepsen.histories.operation import Op
 from jepsen.workloads.results import results_of
@@ -55,6 +56,8 @@ def judge(
         if not requests.count:
             raise
         promises = Verdict(None)
+    if not hasattr(promises, "valid"):
+        raise Unsuitable(f"the workload's judge() returned {promises!r:.80}, not a Verdict")
     shared.finish()
     verdict = merged([promises, recovery.verdict(), crashes.judge(coverage.faults)])
     requests.add_to(verdict)

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from jepsen import runs
+from jepsen.adapter import Expects
 from jepsen.clients.client import Unknown, Unsuitable
 from jepsen.live.runner import Plan
 from jepsen.systems import SYSTEMS
@@ -97,7 +98,7 @@ def test_the_time_for_a_start_is_an_option(tmp_path, monkeypatch) -> None:
         kinds = frozenset(["register"])
 
         def command(self, node):
-            return ["sleep", "600"]
+            return ["sleep", 600]  # A number is a word too.
 
         def start(self):
             self.heal()
@@ -130,3 +131,37 @@ def test_a_file_is_not_taken_for_a_module(tmp_path, monkeypatch) -> None:
     Path("shop.py").touch()
     with pytest.raises(Unsuitable, match="as in shop:Shop"):
         SYSTEMS["shop.py:Shop"]
+
+
+@pytest.mark.parametrize(
+    ("methods", "said"),
+    [
+        ({"next": lambda *_: "read"}, r"next\(\) returned .read., which is not a pair"),
+        ({"next": lambda *_: None}, r"next\(\) returned \w+, which is not a pair"),
+        ({"last": lambda *_: []}, r"last\(\) returned \[\], which is not a pair"),
+        ({"judge": lambda *_: True}, r"judge\(\) returned True, not a Verdict"),
+        ({"last": None, "ended": None}, "mine lacks last, ended"),
+        ({"__init__": lambda self, size: None}, "mine cannot be created: TypeError: .*size"),
+    ],
+)
+def test_a_mistake_of_a_workload_is_a_sentence(methods, said, tmp_path, monkeypatch) -> None:
+    monkeypatch.setitem(SYSTEMS, "memory", MemorySystem)
+    monkeypatch.setitem(WORKLOADS, "mine", type("Mine", (WORKLOADS["register"],), methods))
+    options = runs.RunOptions("memory", "mine", Plan([], 0.01, seed=1))
+    with pytest.raises(Unsuitable, match=said):
+        runs.make(options, runs.new_directory(tmp_path, options), lambda progress: None)
+
+
+@pytest.mark.parametrize("needs", [[bool], {"nothing was listed": True}])
+def test_needs_are_tests_by_their_texts(needs) -> None:
+    with pytest.raises(TypeError, match="`needs` is a dict"):
+        Expects(needs=needs)
+
+
+@pytest.mark.parametrize("command", ["sleep 600", None])
+def test_a_command_is_a_list_of_texts(command, tmp_path, monkeypatch) -> None:
+    parts = {"kinds": "set", "command": lambda *_: command, "start": Processes.heal, "client": None}
+    monkeypatch.setitem(SYSTEMS, "mine", type("Mine", (Processes,), parts))
+    options = runs.RunOptions("mine", "set", Plan([], 1, 1), nodes=1)
+    with pytest.raises(Unsuitable, match="not a list of strings"):
+        runs.make(options, runs.new_directory(tmp_path, options), lambda progress: None)
