@@ -147,8 +147,10 @@ def _make_directory(fs: FileSystem, directory: str) -> None:
 
 
 def _make_room(fs: FileSystem, directory: str, listing: Listing, result: Scan) -> None:
-    """Remove the spares if the copy may not fit otherwise. The parts that it replaces are removed
-    afterwards, so there is room for new ones."""
+    """Remove unfinished copies, and the spares if this one may not fit otherwise. The parts that it
+    replaces are removed afterwards, so there is room for new ones."""
+    for name in listing.unfinished:
+        fs.unlink(f"{directory}/{name}")
     if listing.spares and fs.free_bytes() < (len(result.parts) + 1) * listing.spares[0][1]:
         while listing.spares:
             fs.unlink(f"{directory}/{listing.spares.pop()[0]}")

@@ -59,6 +59,8 @@ class Listing:
     """Files that never became a part, or were replaced by one."""
     next_number: int = 1
     next_sequence: int = 1
+    unfinished: list[str] = field(default_factory=list)
+    """The void files without a header. The others are needed until their copy is durable."""
 
 
 @dataclass(slots=True)
@@ -113,6 +115,7 @@ def list_files(fs: FileSystem, directory: str) -> Listing:
         header = _read_header(fs, f"{directory}/{name}")
         if header is None:
             listing.void.append(name)
+            listing.unfinished.append(name)
         elif header.sequence == 0:
             listing.spares.append((name, header.size))
         else:

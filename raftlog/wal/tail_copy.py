@@ -15,6 +15,7 @@ from raftlog.wal.format import (
 )
 from raftlog.wal.references import Payloads
 from raftlog.wal.scan import Round, chunks, rounds_of
+from raftlog.wal.spare_files import NO_SPACE
 from raftlog.wal.state import Part
 
 
@@ -33,6 +34,22 @@ def copy_tail(
     """
     file = fs.open(f"{directory}/{name}", create=True)
     copy = Part(name, file, header.sequence, header.epoch, header.first_round)
+    try:
+        _copy_parts(tail, payloads, copy)
+    except OSError as error:
+        if error.errno in NO_SPACE:
+            file.close()
+            fs.unlink(f"{directory}/{name}")
+        raise
+    file.sync()
+    fs.sync_directory(directory)
+    file.pwrite([encode_part_header(header._replace(size=copy.end))], 0)
+    file.sync()
+    copy.capacity = copy.end
+    return copy
+
+
+def _copy_parts(tail: list[Part], payloads: Payloads, copy: Part) -> None:
     for part in tail:
         for found in rounds_of(part):
             restored = payloads.restore(part, found)
@@ -41,12 +58,6 @@ def copy_tail(
             _copy_round(found, table, body, copy)
         copy.entries.update(part.entries)
         copy.last_round = part.last_round
-    file.sync()
-    fs.sync_directory(directory)
-    file.pwrite([encode_part_header(header._replace(size=copy.end))], 0)
-    file.sync()
-    copy.capacity = copy.end
-    return copy
 
 
 def _copy_round(found: Round, table: bytes, payloads: Iterable[bytes], copy: Part) -> None:

@@ -713,6 +713,24 @@ class Wal:
         """Is half of the reserve used?"""
         return 2 * self.bytes_for_entries < self._ceiling() - self.bound_bytes
 
+    def bytes_beside_copy(self) -> int:
+        """The room for entries that leaves a start enough of the disk for its copy of the log.
+
+        A byte may be written to the log and to its group's file, and be copied twice: a start that
+        is killed leaves a copy, which the next one copies. It only limits writers while recycling
+        will shorten the copy; the rest has to fit into the application's reserve.
+        """
+        parts = self._contents.parts
+        referring = [part.sequence for part in parts if part.referenced_bytes]
+        if not referring or referring[0] not in self.surplus_parts():
+            return self.bound_bytes
+        copied = [part for part in parts if part.sequence >= referring[0]]
+        size = sum([part.end + part.referenced_bytes for part in copied])
+        try:
+            return (self._fs.free_bytes() - self._part_bytes - 2 * size) // 4
+        except OSError:
+            return self.bound_bytes
+
     def may_grow(self) -> bool:
         """Has the disk so much space that files which only save work will not be missed?"""
         try:

@@ -198,10 +198,11 @@ class WriteBack:
         earned = (synced - self._checked_synced) // CLIENTS_SHARE
         credit = min(self._credit + earned - self._of_clients, self.limit_bytes // 16)
         self._credit = credit if self.unsynced_bytes >= self.limit_bytes else 0
-        if wal.is_long:
+        in_log, on_disk = wal.bytes_for_entries, wal.bytes_beside_copy()
+        if wal.is_long or on_disk < in_log:
             elapsed = (now_us - self._checked_us) / max(1, self._horizon_us())
             written = self._written - self._checked_written
-            self._room.update(written, self._of_clients, wal.bytes_for_entries, elapsed)
+            self._room.update(written, self._of_clients, min(in_log, on_disk), elapsed)
         else:
             self._room.relax()
         self.backlog.is_full = self._room.holds_clients and wal.is_full
