@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -63,3 +65,19 @@ def test_the_port_stays_open_until_it_is_protected_or_the_level_rises(
         broker.quorate("cluster", "upgrade", *([] if upgraded else ["--dry-run"]))
     del broker.settings[setting]
     check_refused(broker)
+
+
+@pytest.mark.live
+def test_a_refused_start_does_not_record_the_protection(tmp_path: Path) -> None:
+    unpack("a653724", tmp_path)
+    broker = Broker(tmp_path / "broker", 1)
+    broker.settings["peer.secret"] = "a-secret-that-is-long-enough"
+    (broker.data / "wal").rename(tmp_path / "wal")
+    settings = [f"--set={name}={value}" for name, value in broker.settings.items()]
+    program = Path(sys.executable).with_name("quorate")
+    ended = subprocess.run(
+        [program, "broker", "start", *settings], capture_output=True, timeout=60, check=False
+    )
+    assert ended.returncode and b"mounted?" in ended.stderr
+    (tmp_path / "wal").rename(broker.data / "wal")
+    assert may_stay_open(str(broker.data))

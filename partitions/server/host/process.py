@@ -113,7 +113,6 @@ def run_broker(settings: BrokerSettings) -> None:
         fs = ReserveFileSystem(
             root, descriptors.reserve, sync=not settings.switch("unsafe.no.fsync")
         )
-        _note_peer_protection(settings, fs)
         process = _Process(settings, fs, descriptors, files)
         try:
             trio.run(process.run)
@@ -176,6 +175,7 @@ class _Process:
         sync = not settings.switch("unsafe.no.fsync")
         compactor = CompactionProcesses(reactor, str(self._fs.root), sync=sync)
         broker = self._make_broker(self._addresses(sockets), reactor, mesh, compactor)
+        _note_peer_protection(settings, self._fs)
         limits, room = self._request_limits()
         descriptors, boundary = self._descriptors, broker.engine.boundary
         connections = Connections(broker.engine.reactor, _connection_limits(broker, descriptors))
