@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable
 from copy import deepcopy
 from random import Random
@@ -30,7 +31,10 @@ def twin(disk, seed=0):
 
 def interrupt_everywhere(recovery, again=None):
     """Raise Violation if a result lacks a record of the uninterrupted one. Each repetition is
-    interrupted at all places, or on average at `again` drawn ones. Returns the records."""
+    interrupted at all places, or on average at `again` drawn ones unless ALL_PAIRS=1 is in the
+    environment. Returns the records."""
+    if again and os.environ.get("ALL_PAIRS") == "1":
+        again = None
     calls, wanted = _completed(recovery, recovery.disk, ())
     assert calls and wanted
 

@@ -34,6 +34,7 @@ from raftlog.types import (
     LogPosition,
     ReplicaId,
 )
+from raftlog.wal.synced_rounds import MARK_SUFFIX
 from raftlog.wal.wal import PART_BYTES, RecoveredGroup, Wal
 
 WAL_DIRECTORY = "wal"
@@ -137,7 +138,7 @@ def examine(
     """
     properties = read_properties(fs)
     overlay = OverlayFileSystem(fs)
-    if not overlay.exists(WAL_DIRECTORY):
+    if not overlay.exists(WAL_DIRECTORY) and not overlay.exists(WAL_DIRECTORY + MARK_SUFFIX):
         return Directory(properties, ())
     found = opened(overlay, properties, part_bytes, None, Random(0))
     for group in verified:

@@ -74,8 +74,14 @@ def follow(
     }
     audit.record(fs, wall_ms, "following a forced recovery begins", facts)
     replace_properties(fs, wanted.properties)
-    if wanted.retired:
+    # An interrupted run may have dropped the group, not yet durably, and left its files.
+    metadata = STATE_DIRECTORIES[METADATA_GROUP]
+    removes_metadata = METADATA_GROUP in leader.forced and fs.exists(metadata)
+    if wanted.retired or removes_metadata:
         _retire(fs, wanted, leader, part_bytes, random)
+    if removes_metadata:
+        fs.rmtree(metadata)
+    fs.sync_directory("")
     audit.record(fs, wall_ms, "following a forced recovery is durable", facts)
 
 
@@ -91,7 +97,3 @@ def _retire(
             found.wal.stage_offline(copy.group, reason, replace=True)
     found.write()
     found.close(clean=True)
-    for copy in wanted.retired:
-        if copy.group in STATE_DIRECTORIES and fs.exists(STATE_DIRECTORIES[copy.group]):
-            fs.rmtree(STATE_DIRECTORIES[copy.group])
-            fs.sync_directory("")

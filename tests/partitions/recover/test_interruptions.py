@@ -17,7 +17,7 @@ from partitions.recover.store import saved_parts
 from partitions.testing import Violation
 from partitions.testing.logs import quiet_logs
 from raftlog.disk.properties import FILE_NAME, replace_properties
-from raftlog.errors import Misconfigured
+from raftlog.errors import Cause, Misconfigured, cause_of
 from raftlog.testing.disk import VirtualDisk
 from tests.interruptions import Recovery, interrupt_everywhere
 from tests.partitions.recover.kit import DIGITS, PART_BYTES, force, look, named, plan_of, read_from
@@ -71,6 +71,33 @@ def a_forced_recovery(**log):
     return Recovery(stopped(nodes=2, **log), run, served)
 
 
+def a_following(**log):
+    """The retired replica keeps its records: it would serve them if it were allowed to return."""
+
+    def run(disk):
+        plan = recover.plan_follow(look(disk), report)
+        recover.follow(disk, plan, report, 0, part_bytes=PART_BYTES, random=Random(disk.calls))
+
+    def records(disk):
+        here = look(disk)
+        assert here.properties.recovery == report.properties.recovery
+        assert [cause_of(copy.offline) for copy in here.copies] == [Cause.RETIRED]
+        assert not disk.exists("metadata")
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr("raftlog.engine.returning.is_final", lambda reason: False)
+            return served(disk)
+
+    disk = stopped(nodes=2, **log)
+    here = look(disk)
+    (other,) = set(here.properties.founders) - {here.properties.replica}
+    theirs = here.properties._replace(node_id=other.node, directory_id=other.directory)
+    kept = [here.properties.replica]
+    forced = recover.plan(theirs, here.copies, kept, accept_worse=False, digits=DIGITS)
+    groups = tuple(copy.group for copy in forced.copies)
+    report = recover.Report(forced.properties, here.copies, groups)
+    return Recovery(disk, run, records)
+
+
 def a_restore():
     def run(disk):
         if not disk.exists(FILE_NAME):
@@ -91,7 +118,9 @@ AGAIN = [pytest.param(0.25, marks=pytest.mark.guard), pytest.param(5, marks=pyte
 @pytest.mark.parametrize("again", AGAIN)
 @pytest.mark.parametrize("recycled", [False, True], ids=["fresh", "recycled"])
 @pytest.mark.parametrize("references", [False, True], ids=["entries", "references"])
-@pytest.mark.parametrize("kind", [a_start, a_return, a_migration, a_salvage, a_forced_recovery])
+@pytest.mark.parametrize(
+    "kind", [a_start, a_return, a_migration, a_salvage, a_forced_recovery, a_following]
+)
 def test_no_record_is_lost(kind, references, recycled, again):
     records = interrupt_everywhere(kind(references=references, recycled=recycled), again)
     assert len(records) == COUNT - (kind is a_salvage)

@@ -10,7 +10,7 @@ from partitions import recover
 from partitions.recover import Forced, Report
 from partitions.testing.broker import SimBroker
 from raftlog.disk.properties import read_properties
-from raftlog.errors import Misconfigured
+from raftlog.errors import CorruptLog, Misconfigured
 from raftlog.testing.disk import VirtualDisk
 from raftlog.types import METADATA_GROUP, Configuration
 from tests.partitions.recover.kit import (
@@ -20,6 +20,7 @@ from tests.partitions.recover.kit import (
     OTHER,
     PART_BYTES,
     TOPIC,
+    content,
     disks,
     force,
     look,
@@ -123,6 +124,16 @@ def test_a_survivor_goes_along() -> None:
         for copy in after.copies:
             assert f"node {AHEAD} continued without it" in copy.offline
         assert not found[BEHIND].exists("metadata")
+
+
+def test_a_survivor_whose_log_is_not_mounted_cannot_follow() -> None:
+    found = disks(5)
+    _, report = forced_on(found[AHEAD], found[BEHIND])
+    found[BEHIND].rmtree("wal")
+    before = content(found[BEHIND])
+    with pytest.raises(CorruptLog, match="Is its disk mounted"):
+        follow(found[BEHIND], report)
+    assert content(found[BEHIND]) == before
 
 
 def test_survivors_serve_together_afterwards() -> None:
