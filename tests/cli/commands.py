@@ -12,6 +12,7 @@ import click
 from cli.main import cli
 
 ARGUMENTS = {
+    "apply": ("/dev/null",),
     "backup create": ("backups",),
     "backup restore": ("backups",),
     "debug bundle": (),

@@ -32,6 +32,13 @@ class Nothing(Memory):
         pass
 
 
+class TellingSystem(MemorySystem):
+    """Shows the effect of its faults, which clients notice only if they hit all nodes."""
+
+    def process_state(self, node: int) -> str:
+        return "down" if node in self.down else "running"
+
+
 class LosingSystem(MemorySystem):
     state = Nothing
 
@@ -81,7 +88,7 @@ def run(quorate: Runner, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Run
 @pytest.mark.parametrize(
     ("system", "code", "said"),
     [
-        (MemorySystem, 0, "valid"),
+        (TellingSystem, 0, "valid"),
         (LosingSystem, 1, "INVALID"),
         (RefusingSystem, 2, "unknown"),
         (MissingSystem, 255, "quorate: it is not installed"),

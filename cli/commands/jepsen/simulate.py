@@ -16,7 +16,7 @@ import click
 
 from cli.commands.jepsen.suite import CODES, choice, mutant_option, store_option, tell_no_effect
 from cli.input.param_type import ParamType
-from cli.shared_options import output_option
+from cli.shared_options import Number, output_option
 from cli.terminal.output import emit_rows, note
 
 if TYPE_CHECKING:
@@ -90,7 +90,7 @@ class Faults(ParamType[tuple[str, ...]]):
 )
 @click.option(
     "--minutes",
-    type=click.FloatRange(0, min_open=True),
+    type=Number(0, min_open=True),
     help="Instead of --seeds: take one seed after the other for so long.",
 )
 @click.option("--seed", type=int, help="The first seed. [default: random, and printed]")

@@ -16,8 +16,8 @@ from cli.kafka import clients
 from tests.cli.commands import ALL, OF_CLUSTERS, OF_REGISTRIES, OF_STORES, Command
 
 TLS_HANDSHAKE = b"\x16"
-NEED_MORE = ("backup restore", "mirror run")
-"""These connect only once they have a backup or a source. They share their options with others."""
+NEED_MORE = ("backup restore", "container apply", "mirror run")
+"""These connect only once they have a backup, a file or a source. Others have the same options."""
 of_clusters = pytest.mark.parametrize(
     "command", [x for x in OF_CLUSTERS if x.name not in NEED_MORE], ids=lambda each: each.name
 )
