@@ -14,6 +14,8 @@ from tests.raftlog.sim.mutants.hosts import answers_clients_before_commit
 from tests.raftlog.sim.mutants.seen import SEEN
 
 SEEDS = range(1, 121)
+SEEDED = [mutant for mutant in MUTANTS.values() if not mutant.scripted]
+"""`test_schedules.py` plays the script of each other one, with the mutant and without."""
 
 
 def first_failure(mutant: Mutant) -> Failure | None:
@@ -24,7 +26,7 @@ def first_failure(mutant: Mutant) -> Failure | None:
     return None
 
 
-@pytest.mark.parametrize("mutant", MUTANTS.values(), ids=lambda mutant: mutant.name)
+@pytest.mark.parametrize("mutant", SEEDED, ids=lambda mutant: mutant.name)
 def test_mutant_is_caught(mutant: Mutant, monkeypatch: pytest.MonkeyPatch) -> None:
     mutant.patch(monkeypatch)
     failure = first_failure(mutant)
@@ -36,8 +38,8 @@ def test_every_fault_of_the_suite_that_concerns_raft_has_a_mutant() -> None:
     assert {mutant.fault for mutant in MUTANTS.values()} == {0, *range(1, 10), 16, 17, 18}
 
 
-def test_seeds_are_of_mutants_that_exist() -> None:
-    assert SEEN.keys() <= MUTANTS.keys()
+def test_seeds_are_of_mutants_that_need_one() -> None:
+    assert SEEN.keys() <= {mutant.name for mutant in SEEDED}
 
 
 def test_a_failure_tells_how_to_see_it_again(

@@ -25,10 +25,11 @@ from raftlog.testing.shrinking.shrink import transcript
 from raftlog.testing.simulation.cluster import SimCluster
 from raftlog.testing.simulation.options import Options
 from tests.raftlog.sim.mutants import MUTANTS
+from tests.raftlog.sim.mutants.table import SCHEDULES
 from tests.soak import first
 
-KEPT = sorted((Path(__file__).parent / "schedules").glob("*.txt"))
-"""What failures have shrunk to; those named after a mutant were made with it, and tell what it
+KEPT = sorted(SCHEDULES.glob("*.txt"))
+"""Shrunk failures and scripts; those named after a mutant were made with it, and tell what it
 does: QUORATE_REWRITE=1 rewrites that, read the difference before you keep it."""
 
 RECORDED = (1, 2, 5, 7, 11, 14, 44)

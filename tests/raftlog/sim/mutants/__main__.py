@@ -29,7 +29,8 @@ def main(arguments: list[str] | None = None) -> int:
     names = given.names or list(MUTANTS)
     if given.seen:
         for name in names:
-            print(f'    "{name}": {soonest(name)},', flush=True)
+            if not MUTANTS[name].scripted:
+                print(f'    "{name}": {soonest(name)},', flush=True)
         return 0
     jobs = [(name, given.seeds) for name in names]
     print(

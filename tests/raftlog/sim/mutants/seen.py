@@ -2,6 +2,7 @@
 
 Whatever changes what seeds draw makes others the best. The tests still pass then, minutes later:
 `python -m tests.raftlog.sim.mutants --seen` looks for new ones and prints this table.
+A mutant that few seeds show gets a script in `../schedules` instead.
 """
 
 from __future__ import annotations
@@ -10,8 +11,6 @@ SEEN = {
     "believes_a_disk_that_does_not_sync": 3,
     "tries_a_failed_sync_again": 2,
     "records_checkpoints_before_the_files_are_synced": 6,
-    "recover_without_checksums": 8,
-    "vote_for_shorter_logs": 9,
     "two_leaders_fit_in_a_term": 6,
     "recycles_parts_too_early": 6,
     "installs_a_snapshot_over_newer_entries": 7,
@@ -19,21 +18,14 @@ SEEN = {
     "counts_its_lease_from_the_answer": 13,
     "keeps_its_lease_while_it_hands_over": 5,
     "count_itself_before_sync": 2,
-    "commit_old_terms_by_counting": 2,
     "cut_to_commit_for_a_new_leader": 2,
     "keep_what_conflicts": 9,
     "commits_an_unverified_tail": 9,
     "never_asks_again": 10,
-    "believes_completions_of_what_was_cut": 118,
     "append_while_a_snapshot_is_installed": 5,
-    "elected_by_the_new_voters_alone": 2,
-    "leaves_the_joint_configuration_too_early": 2,
     "read_without_a_quorum": 5,
     "believes_old_acks": 4,
-    "counts_learners_as_voters": 2,
     "counts_votes_of_other_terms": 4,
-    "tells_commits_only_once": 2,
+    "tells_commits_only_once": 4,
     "takes_all_clocks_for_equal": 5,
-    "keeps_configurations_that_were_cut": 6,
-    "tells_commits_beyond_what_matches": 9,
 }

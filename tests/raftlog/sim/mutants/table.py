@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import Any
 
 from pytest import MonkeyPatch
@@ -12,6 +13,8 @@ from jepsen.mutants.table import unasserted
 from raftlog.testing.network import LinkQuality
 from raftlog.testing.simulation.options import Options
 from tests.raftlog.sim.mutants.seen import SEEN
+
+SCHEDULES = Path(__file__).parent.parent / "schedules"
 
 STALE_READS: dict[str, Any] = {
     "faults": ("pause", "isolate_leader"),
@@ -99,6 +102,11 @@ class Mutant:
     def seen(self) -> int:
         """A seed that has shown it, to be tried first."""
         return SEEN.get(self.name, 1)
+
+    @property
+    def scripted(self) -> bool:
+        """Whether a schedule of its name shows it, so that the tests need no seed."""
+        return (SCHEDULES / f"{self.name}.txt").exists()
 
     def options(self, seed: int) -> Options:
         """What `seed` draws, in the mutant's circumstances."""
