@@ -213,7 +213,7 @@ def test_a_fault_without_an_effect_is_reported_everywhere(
         assert "writes while no node should run" in Path(path).read_text(encoding="utf-8")
 
 
-class TunedSystem(MemorySystem):
+class TunedSystem(TellingSystem):
     kinds = frozenset(["append", "bank"])
     level = Option("serializable")
     token = Option("", secret=True)

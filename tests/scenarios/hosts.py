@@ -82,12 +82,12 @@ def lets_checkpoints_vouch_for_what_was_cut(patch: MonkeyPatch) -> None:
 def cuts_at_any_damage(patch: MonkeyPatch) -> None:
     """Corrupt data ends the log like a torn write, even if it was durable."""
     patch.setattr(recovery, "_refuse_proof", lambda rest, position, number, directory: None)
-    patch.setattr(opening, "_refuse_lost", lambda directory, witness, result: None)
+    patch.setattr(opening, "_refuse_lost", lambda fs, directory, synced, result: None)
 
 
 def starts_as_new_without_its_log(patch: MonkeyPatch) -> None:
     """Nothing records that a write-ahead log existed."""
-    patch.setattr(opening, "_refuse_lost", lambda directory, witness, result: None)
+    patch.setattr(opening, "_refuse_lost", lambda fs, directory, synced, result: None)
 
 
 def reports_rounds_before_they_are_durable(patch: MonkeyPatch) -> None:
