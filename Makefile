@@ -7,7 +7,7 @@ BIN    := $(VENV)/bin
 COMPILE = $(BIN)/python packaging/compiler/build.py --install-mypy
 # An editable installation compiles nothing. Without the variable, pip would fetch the compiler for it.
 INSTALL = QUORATE_COMPILED=0 $(BIN)/python -m pip install --quiet --disable-pip-version-check --editable
-SWARM   = -m cli.main jepsen simulate --scenario swarm --minutes $(or $(MINUTES),10) $(if $(SEED),--seed $(SEED))
+SWARM   = -m cli.main jepsen simulate --scenario swarm --time-limit $(or $(MINUTES),10)m $(if $(SEED),--seed $(SEED))
 
 .PHONY: quorum compiled compiled-test test guards verify fix unit sim mutants brokers-sim swarm live soak fuzz rolling matrix groups-soak interop jepsen bench endurance clean
 .DELETE_ON_ERROR:

@@ -27,6 +27,8 @@ MARK: Final = '{ ulimit -S -w "$mark" || ulimit -S -x "$mark"; } 2>/dev/null'
 """Marks a shell, and all that it starts. dash and bash have different letters."""
 SIGNAL_S: Final = 5.0
 """How long to wait for the effect of a signal."""
+BRIEF_STOP_S: Final = 0.5
+"""Processes of other users never stop, and must not delay a SIGTERM for long."""
 POLL_S: Final = 0.005
 _STILL: Final = frozenset("TtDZ")
 """Stopped; waiting in the kernel, which a process with a pending SIGSTOP does not leave; ending."""
@@ -148,10 +150,10 @@ class ProcessTree:
         """Send SIGSTOP, also to processes that are forked meanwhile, and wait for its effect."""
         self._stop()
 
-    def _stop(self) -> list[int]:
+    def _stop(self, patience_s: float = SIGNAL_S) -> list[int]:
         _send([-self._root], signal.SIGSTOP)
         told: set[int] = set()
-        deadline = time.monotonic() + SIGNAL_S
+        deadline = time.monotonic() + patience_s
         while True:
             members = self._members()
             moving = [
@@ -170,11 +172,11 @@ class ProcessTree:
         _send(reversed(self._members()), signal.SIGCONT)
 
     def terminate(self) -> None:
-        """Send SIGTERM, and SIGCONT so that stopped processes get it."""
-        members = self._members()
+        """Send SIGTERM. All are stopped meanwhile, or a child that is just forked would miss it."""
+        members = self._stop(BRIEF_STOP_S)
         self.include(*members)
         _send(members, signal.SIGTERM)
-        _send(members, signal.SIGCONT)
+        _send(reversed(members), signal.SIGCONT)
 
     def kill(self) -> None:
         """Send SIGKILL, and wait for its effect. All are stopped first, so that none forks, or sees

@@ -163,3 +163,11 @@ def test_the_commands_of_a_worker_take_turns_at_the_terminal():
             wait_for(lambda: os.tcgetpgrp(ours) != worker.pid, PATIENCE_S, "the third question")
             terminal.write(b"\x03")
             assert worker.communicate(timeout=PATIENCE_S)[0] == "-2 [1] True\n"
+
+
+def test_a_child_that_is_just_forked_gets_sigterm_too():
+    words = ["sh", "-c", "echo; for n in $(seq 200); do sleep 1000 & done; wait"]
+    command = UserCommand(words, lambda: 1, lambda: True, 1000, stdout=subprocess.PIPE)
+    with command.process.stdout as output:
+        assert output.readline()
+        wait_for(command.is_over, PATIENCE_S, "the end of all children, without SIGKILL")

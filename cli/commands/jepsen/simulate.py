@@ -16,7 +16,8 @@ import click
 
 from cli.commands.jepsen.suite import CODES, choice, mutant_option, store_option, tell_no_effect
 from cli.input.param_type import ParamType
-from cli.shared_options import Number, output_option
+from cli.input.values import Seconds
+from cli.shared_options import output_option
 from cli.terminal.output import emit_rows, note
 
 if TYPE_CHECKING:
@@ -89,8 +90,9 @@ class Faults(ParamType[tuple[str, ...]]):
     "--seeds", type=click.IntRange(1), default=1, show_default=True, help="Number of seeds."
 )
 @click.option(
-    "--minutes",
-    type=Number(0, min_open=True),
+    "--time-limit",
+    "time_limit_s",
+    type=Seconds(0, min_open=True),
     help="Instead of --seeds: take one seed after the other for so long.",
 )
 @click.option("--seed", type=int, help="The first seed. [default: random, and printed]")
@@ -108,7 +110,7 @@ def simulate(
     scenarios: tuple[str, ...],
     nemesis: tuple[str, ...] | None,
     seeds: int,
-    minutes: float | None,
+    time_limit_s: float | None,
     seed: int | None,
     only: tuple[int, ...] | None,
     mutants: tuple[str, ...],
@@ -126,24 +128,24 @@ def simulate(
 
     if scenarios and nemesis is not None:
         raise click.UsageError("Scenarios have their own faults: use --scenario or --nemesis.")
-    if minutes is not None and seeds > 1:
-        raise click.UsageError("Use --seeds or --minutes.")
+    if time_limit_s is not None and seeds > 1:
+        raise click.UsageError("Use --seeds or --time-limit.")
     seed = random.getrandbits(32) if seed is None else seed
     faults = [nemesis] if nemesis is not None else scenarios or SCENARIOS
     plans = (
         Plan(each, name, number, only, mutants)
-        for number in (range(seed, seed + seeds) if minutes is None else itertools.count(seed))
+        for number in (range(seed, seed + seeds) if time_limit_s is None else itertools.count(seed))
         for name in faults
         for each in ([workload] if workload else default_workloads(name, number))
     )
     processes = processes or os.cpu_count() or 1
-    if minutes is None:
+    if time_limit_s is None:
         listed = list(plans)
         note(f"runs: {len(listed)}, first seed: {seed}")
         found = list(_watched(sweep(listed, processes), len(listed), store))
     else:
-        note(f"minutes: {minutes:g}, first seed: {seed}")
-        found = list(_watched(sweep_for(plans, processes, 60 * minutes), None, store))
+        note(f"seconds: {time_limit_s:g}, first seed: {seed}")
+        found = list(_watched(sweep_for(plans, processes, time_limit_s), None, store))
     _tell_known(found)
     emit_rows(output, _rows(found), COLUMNS)
     click.get_current_context().exit(CODES[worst(outcome.verdict for outcome in found)])

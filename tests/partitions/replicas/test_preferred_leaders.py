@@ -200,7 +200,8 @@ def test_brokers_that_start_one_after_the_other_hold_one_election_for_each_parti
         cluster.brokers[2].start()
         cluster.brokers[3].start()
         await cluster.sleep(4_000_000)
-        assert led() == [many // 3] * 3
+        # Groups that already campaign when the peers connect may be won by any replica.
+        assert sum(led()) == many and min(led()) >= (many - HOPELESS_MAX) // 3
         elections = sum(each.broker.engine.links.elections for each in cluster.running())
         assert elections <= many + 5
 
