@@ -303,8 +303,9 @@ class Mesh:
     async def _dial(self, node: int, scope: trio.CancelScope) -> None:
         with scope:
             async with trio.open_nursery() as nursery:
+                dialled: set[int] = set()
                 for lane in (CONTROL, BULK):
-                    nursery.start_soon(self._keep_connected, node, lane)
+                    nursery.start_soon(self._keep_connected, node, lane, dialled)
 
     async def _find_peers(self) -> None:
         """Find a node of `bootstrap` whenever no other is connected: the known ones may all have
@@ -379,7 +380,8 @@ class Mesh:
         else:
             await self._serve(met.sock, met.theirs)
 
-    async def _keep_connected(self, node: int, lane: int) -> None:
+    async def _keep_connected(self, node: int, lane: int, dialled: set[int]) -> None:
+        """`dialled` has the lanes that this node has opened. It completes a link that it began."""
         backoff, patience = Backoff(DIAL_BACKOFF_MIN_S, DIAL_BACKOFF_MAX_S), Patience()
         while True:
             link = self._links.get(node)
@@ -387,13 +389,15 @@ class Mesh:
                 await link.down.wait()
             if not dials(self._me.replica.node, node, self._voters):
                 await trio.sleep(OTHER_DIALS_WITHIN_S)
-                if node in self._links:
+                if node in self._links and (not dialled or self._links[node].up):
                     continue
             began, address = trio.current_time(), self._dialling[node]
             met = await self._meet(node, lane, address, patience.factor)
             if met is not None and isinstance(met.theirs, Hello):
                 patience.succeeded()
+                dialled.add(lane)
                 await self._serve(met.sock, met.theirs)
+                dialled.remove(lane)
                 began = trio.current_time()
                 backoff.reset()
             else:

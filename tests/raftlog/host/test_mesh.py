@@ -426,7 +426,25 @@ async def test_a_node_whose_peers_have_all_moved_asks_its_bootstrap_servers(
         former.bind(("127.0.0.1", 0))
         two.mesh.set_peers({1: PeerAddress(*former.getsockname())})
         async with running(one, two):
-            await until(lambda: one.events.up == [2] and two.events.up == [1])
+            # The next question to the bootstrap server may replace a connection that is just made.
+            await until(lambda: (one.mesh.connected(), two.mesh.connected()) == ([2], [1]))
+
+
+async def test_a_node_that_is_not_dialled_completes_its_own_half_link(monkeypatch):
+    monkeypatch.setattr(mesh_module, "OTHER_DIALS_WITHIN_S", 0.01)
+    one, two = Peer(hello(1)), Peer(hello(2))
+    two.mesh.set_peers({1: PeerAddress("127.0.0.1", one.port)})
+    meet, failing = two.mesh._meet, [mesh_module.BULK]
+
+    async def fail_once(node, lane, *more):
+        if lane not in failing:
+            return await meet(node, lane, *more)
+        failing.clear()
+        return await until(lambda: node in two.mesh._links)
+
+    monkeypatch.setattr(two.mesh, "_meet", fail_once)
+    async with running(one, two):
+        await until(lambda: one.events.up == [2] and two.events.up == [1])
 
 
 async def test_a_second_process_with_the_same_id_is_refused() -> None:
