@@ -15,17 +15,33 @@ import pytest
 from raftlog.engine.pacing.log_reads import CoreReader
 from raftlog.errors import ReadFailed, WouldBlock
 from raftlog.testing.__main__ import main
+from raftlog.testing.shrinking.player import Player
+from raftlog.testing.shrinking.schedule import parse
 from raftlog.testing.simulation.cluster import SimCluster
 from raftlog.testing.simulation.options import Options
 from raftlog.testing.simulation.probes import missing
 from raftlog.testing.simulation.runner import Failure, Summary, run_many, run_seed
+from tests.raftlog.sim.mutants import MUTANTS
+from tests.raftlog.sim.mutants.table import SCHEDULES
 from tests.soak import first
 
 ROOT = Path(__file__).resolve().parents[3]
-ROLLS_BACK, FOLLOWS_A_LEASE, FILLS_A_DISK = 149, 150, 184
-"""With these seeds, a configuration is rolled back, a leader is elected right after a lease, and a
-disk is full when the log needs a new part. The others do not reach that. If a change ends this,
-`missing` names the path, and `make sim` finds another seed."""
+FOLLOWS_A_LEASE, FILLS_A_DISK = 150, 184
+"""With these seeds, a leader is elected right after a lease, and a disk is full when the log needs
+a new part. If a change ends this, `missing` names the path, and `make sim` finds another seed."""
+
+
+def rare_paths():
+    """A script rolls a configuration back, and slow followers get snapshots that they have."""
+    schedule = parse((SCHEDULES / "keeps_configurations_that_were_cut.txt").read_text())
+    player = Player(schedule.options)
+    assert not player.play(schedule.events).invariant
+    probes = player.probes.copy()
+    for seed in range(1, 5):
+        outcome = run_seed(MUTANTS["installs_a_snapshot_over_newer_entries"].options(seed))
+        assert not isinstance(outcome, Failure), outcome.report
+        probes += outcome.probes
+    return probes
 
 
 def show(summary: Summary) -> None:
@@ -37,13 +53,13 @@ def show(summary: Summary) -> None:
 @pytest.mark.guard
 def test_a_hundred_seeds_hold_every_invariant_and_reach_every_path() -> None:
     processes = os.cpu_count() or 1
-    seeds = [*range(1, 100), ROLLS_BACK, FOLLOWS_A_LEASE]
+    seeds = [*range(1, 100), FOLLOWS_A_LEASE]
     summary = run_many(seeds, seconds=5, processes=processes, on_progress=show)
     summary = run_many([FILLS_A_DISK], seconds=10, summary=summary)
     print("\n".join(summary.lines()))
     for failure in summary.failures:
         pytest.fail(failure.report, pytrace=False)
-    assert missing(summary.probes) == []
+    assert missing(summary.probes + rare_paths()) == []
 
 
 def test_a_few_seeds_hold_every_invariant() -> None:
