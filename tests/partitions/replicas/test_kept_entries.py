@@ -84,7 +84,7 @@ def test_the_page_cache_is_not_trusted_after_a_failed_sync():
 def test_entries_of_several_parts_survive_the_recovery_that_joins_these():
     node = Node(part_bytes=4000).warm_up()
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(type(node.wal), "retirable", lambda *a, **k: iter(()))
+        patch.setattr(type(node.wal), "surplus_parts", lambda wal: [])
         node.write(LARGE * 3, LARGE * 3, LARGE * 3)
         node.one.overwrite(2, LARGE * 3)
         node.run()
