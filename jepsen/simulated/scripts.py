@@ -73,7 +73,8 @@ class _Partition:
 
         def is_added() -> bool:
             return any(
-                each.group_handle.node.configuration.learners for each in self.replicas.values()
+                each.is_leader and each.group_handle.node.configuration.learners
+                for each in self.replicas.values()
             )
 
         await self.write()
