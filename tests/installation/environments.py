@@ -70,7 +70,7 @@ def git_url(folder):
     (repository / "PKG-INFO").unlink()
     for words in (["init"], ["add", "."], ["commit", "-m", "test"]):
         run("git", "-c", "user.name=t", "-c", "user.email=t@t", *words, cwd=repository)
-    return f"git+file://{repository}"
+    return f"git+file://localhost{repository}"  # Older pips want a host after a name.
 
 
 def use(programs, project):

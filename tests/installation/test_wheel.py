@@ -198,3 +198,7 @@ except ImportError as error:
     said = run(installed / "bin/python", "-c", program, cwd=project.write(tmp_path, OURS))
     assert said.startswith(f"{__version__} kafka_broker")
     assert f"your {tmp_path}/metadata/__init__.py hides: rename" in said
+
+
+def test_import_quorate_works_in_the_root_of_a_checkout(installed):
+    run(installed / "bin/python", "-c", "from quorate.store import blocking", cwd=ROOT)

@@ -38,7 +38,9 @@ def _hiding(package: str) -> str | None:
         sys.path.append(ROOT)
         return None
     path = spec.origin or next(iter(spec.submodule_search_locations or ()), package)
-    is_ours = os.path.realpath(os.path.dirname(path)) == os.path.realpath(f"{ROOT}/{package}")
+    # A program in the root of a checkout finds that copy of our packages, and not ROOT.
+    root = path.removesuffix(os.path.join(package, "__init__.py"))
+    is_ours = os.path.isfile(os.path.join(root, "raftlog", "launcher", "run.py"))
     return None if is_ours else path
 
 
