@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -170,20 +171,30 @@ def _show_changes(shown: list[str], done: Document) -> None:
 @output_option
 @pair_options
 def status(output: str, pair: Pair) -> None:
-    """Show how far each mirrored partition is behind its source.
+    """Show how far each mirrored partition is behind its source, and what else differs.
 
     SOURCE and COPY are the next offsets. Without --from, only this cluster is asked. Exits with 1
-    if a topic is stopped, and says why.
+    if a topic is stopped, and with 7 if a topic, group, rule, quota or user is missing or differs.
+    Lag alone is no failure: `quorate mirror promote --dry-run` asks for equality.
     """
     from cli.copying import mirrors, running
 
-    found = running.run(partial(mirrors.partitions, pair))
-    emit_rows(output, [each._asdict() for each in found], COLUMNS)
-    stopped = {each.topic: each.reason for each in found if each.reason}
-    for topic, reason in stopped.items():
-        note(f"quorate: {topic}: {reason}")
-    if stopped:
+    found, differences = running.run(partial(mirrors.compare, pair))
+    emit_rows(output, [each._asdict() for each in found.partitions], COLUMNS)
+    _tell(found.comparison.notices, output)
+    _tell(list(dict.fromkeys(differences + found.comparison.differences)), output)
+    if stopped := {each.topic for each in found.partitions if each.reason}:
         raise Failed(f"{len(stopped)} topic(s) are stopped", "delete a copy to begin it again")
+    if differences:
+        raise Differs("this cluster differs from its source", "is `quorate mirror run` running?")
+
+
+def _tell(sentences: Sequence[str], output: str) -> None:
+    shown = sentences if output == "json" else sentences[:SHOWN_MAX]
+    for text in shown:
+        note(f"quorate: {text}")
+    if more := len(sentences) - len(shown):
+        note(f"quorate: and {more} more, which --output json shows")
 
 
 @mirror.command(epilog="Example: quorate mirror promote --from kafka1:9092")
@@ -201,7 +212,7 @@ def promote(force: bool, dry_run: bool, wait_s: float, output: str, pair: Pair) 
 
     Stop the source's producers and consumers first. It waits until the source stands still, without
     open transactions and members of groups. Then it compares the ends and last records of all
-    partitions, and the offsets of all groups.
+    partitions, and all topics, groups, rules, quotas and users of the source.
 
     Exits with 0 if they are equal and open. Exits with 1 if a topic is stopped or a dry run finds a
     difference, and with 4 if the source is still in use or differs after --wait; nothing is opened
@@ -213,15 +224,16 @@ def promote(force: bool, dry_run: bool, wait_s: float, output: str, pair: Pair) 
         raise Invalid("give the source's address with --from", "if it is lost, use --force")
     done = running.run(partial(mirrors.promote, pair, wait_s=wait_s, force=force, dry_run=dry_run))
     rows = [
-        each._asdict() | ({"state": "open"} if done.is_open else {}) for each in done.partitions
+        each._asdict()
+        | ({"state": "open"} if done.is_open and not (each.reason and each.end is None) else {})
+        for each in done.partitions
     ]
     if output == "json":
         emit_json({**done._asdict(), "partitions": rows, "dry_run": dry_run})
     else:
         emit_rows(output, rows, COLUMNS)
-    more = len(done.obstacles) - SHOWN_MAX
-    for text in [*done.notices, *done.obstacles[:SHOWN_MAX], *[f"and {more} more"] * (more > 0)]:
-        note(f"quorate: {text}")
+    _tell(done.notices, output)
+    _tell(done.obstacles, output)
     if not done.obstacles:
         return
     if done.is_open:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from fnmatch import fnmatchcase
 from typing import Any
 
 import msgspec
@@ -17,11 +16,13 @@ from cli.kafka.connecting import failure
 from cli.target import Target
 from metadata.input.dates import iso
 from partitions.client import Address, Client, ClientError, imports
+from partitions.copy.cluster.target import RECHECK_S
+from partitions.copy.comparison import Verdict
 from partitions.copy.copier import Round
 from partitions.copy.mirror.following import Mirror, NothingToMirror
-from partitions.copy.mirror.promotion import Outcome, Promotion
-from partitions.copy.mirror.status import Partition, status
-from partitions.copy.model import SCHEMAS, CopyError
+from partitions.copy.mirror.promotion import QUIET_S, Outcome, Promotion
+from partitions.copy.mirror.status import Status, status
+from partitions.copy.model import CopyError, Selection
 
 Document = dict[str, Any]
 
@@ -36,17 +37,10 @@ class Pair:
     """Patterns as in a shell; none is all."""
     excluded: Collection[str] = ()
 
-    def wanted(self, name: str) -> bool:
-        """Is this topic chosen?"""
-        is_named = not self.topics or any(fnmatchcase(name, each) for each in self.topics)
-        return is_named and not self._is_excluded(name)
-
-    def wanted_with_schemas(self, name: str) -> bool:
-        """Records need their schemas, so these come with any topic."""
-        return self.wanted(name) or (name == SCHEMAS and not self._is_excluded(name))
-
-    def _is_excluded(self, name: str) -> bool:
-        return any(fnmatchcase(name, each) for each in self.excluded)
+    @property
+    def wanted(self) -> Selection:
+        """Says whether a topic is chosen."""
+        return Selection(self.topics, self.excluded)
 
     @contextmanager
     def clients(self) -> Iterator[tuple[Client | None, Client]]:
@@ -90,31 +84,26 @@ async def follow(
         mirror = Mirror(
             source,
             target,
-            wanted=pair.wanted_with_schemas,
+            wanted=pair.wanted,
             replication_factor=replication_factor,
             acting=acting,
             bytes_per_second=bytes_per_second,
         )
-        told: list[str] = []
+        told: dict[str, float] = {}
 
         def tell(done: Round | ClientError | CopyError) -> None:
-            """What lasts is said once."""
+            """What lasts is said once, also if only the checks of the target find it."""
             notices = [f"trying again: {done}"]
             if isinstance(done, Round):
                 on_round(_document(done))
-                notices = [*done.survey.omitted, *mirror.target.differences, *map(str, done.faults)]
-                if not done.is_finished:
-                    notices.append(
-                        f"nothing is copied without its schemas; --exclude {SCHEMAS} does that"
-                    )
-                if not done.survey.topics:
-                    notices.append(
-                        "the source has no such topics yet, or none that this user may see"
-                    )
+                notices = [*_notices(done), *mirror.target.differences]
                 mirror.target.differences.clear()
-            for text in [each for each in notices if each not in told]:
+            now_s = trio.current_time()
+            for text in [each for each in dict.fromkeys(notices) if each not in told]:
                 on_notice(text)
-            told[:] = notices
+            told.update(dict.fromkeys(notices, now_s))
+            for text in [each for each, seen_s in told.items() if seen_s < now_s - 3 * RECHECK_S]:
+                del told[text]
 
         async def copy() -> None:
             try:
@@ -137,6 +126,15 @@ async def follow(
             )
 
 
+def _notices(done: Round) -> list[str]:
+    notices, registry = [*done.survey.omitted, *map(str, done.faults)], done.survey.registry
+    if not done.is_finished:
+        notices.append(f"nothing is copied without its schemas; --exclude {registry} does that")
+    if not done.survey.topics:
+        notices.append("the source has no such topics yet, or none that this user may see")
+    return notices
+
+
 def _document(done: Round) -> Document:
     return {
         "time": iso(done.survey.taken_ms),
@@ -144,13 +142,19 @@ def _document(done: Round) -> Document:
         "groups": len(done.survey.groups),
         "bytes": done.bytes,
         "faults": [msgspec.to_builtins(each) | {"message": str(each)} for each in done.faults],
+        "purges": done.notices,
     }
 
 
-async def partitions(pair: Pair) -> list[Partition]:
-    """The mirrored partitions, with their lag if the source is given."""
+async def compare(pair: Pair) -> tuple[Status, list[str]]:
+    """Return the status, and its differences other than lag. Those get a second look, because a
+    running mirror may be about to copy what is new."""
     with pair.clients() as (source, target):
-        return (await status(target, source, pair.wanted)).partitions
+        found = await status(target, source, pair.wanted)
+        if source is not None and found.comparison.texts(Verdict.DIFFERENT):
+            await trio.sleep(QUIET_S)
+            found = await status(target, source, pair.wanted)
+        return found, found.comparison.texts(Verdict.DIFFERENT)
 
 
 async def promote(pair: Pair, *, wait_s: float, force: bool, dry_run: bool) -> Outcome:

@@ -7,9 +7,11 @@ from dataclasses import dataclass, field
 from itertools import islice
 from typing import Any, Final, NamedTuple, TypeVar
 
+from msgspec.structs import replace
+
 from partitions.client import ClientError, Network
 from partitions.copy.model import (
-    SCHEMAS,
+    UNREADABLE,
     Cause,
     Chunk,
     CopyError,
@@ -18,6 +20,7 @@ from partitions.copy.model import (
     Place,
     Position,
     Source,
+    Span,
     Survey,
     Target,
     Topic,
@@ -50,6 +53,13 @@ class Round(NamedTuple):
     bytes: int
     is_finished: bool
     """The target has the groups' offsets and all else. Not so after a fault of the schemas."""
+    purges: tuple[Fault, ...] = ()
+    """They are no faults, because no group needs these records."""
+
+    @property
+    def notices(self) -> list[str]:
+        """A sentence for each purge."""
+        return [f"{each.topic}-{each.partition}: {each.text}" for each in self.purges]
 
 
 @dataclass
@@ -62,6 +72,7 @@ class CopyProgress:
     failed_rounds: int = 0
     faults: int = 0
     stopped_topics: int = 0
+    refused_changes: int = 0
     current_ms: int | None = None
     """The target has all that the source had at this time."""
     left: dict[tuple[str, int], int] = field(default_factory=dict)
@@ -106,6 +117,11 @@ class Copier:
         self._pace = Pace(network, bytes_per_second)
         self._read_bytes = min(READ_BYTES, bytes_per_second or READ_BYTES)
         self._faults: list[Fault] = []
+        self._purges: dict[Place, Fault] = {}
+        self._later_spans: dict[Place, Span] = {}
+        """The partitions whose start has moved since the survey, without a fault."""
+        self._held_back: Survey | None = None
+        """The oldest survey of which open transactions may still hold back records."""
 
     async def follow(
         self, interval_s: float, on_round: Callable[[Round | ClientError | CopyError], None]
@@ -128,11 +144,24 @@ class Copier:
         except (ClientError, CopyError):
             self.progress.failed_rounds += 1
             raise
-        self._faults = []
+        self._faults, self._purges = [], {}
         self.progress.rounds += 1
-        if done.is_finished and all(fault.is_copied_anew for fault in done.faults):
-            self.progress.current_ms = done.survey.taken_ms
+        lasting = [f for f in done.faults if not f.is_copied_anew and f.kind is not Kind.DELETED]
+        if done.is_finished and not lasting:
+            self._advance_time(done.survey)
         return done
+
+    def _advance_time(self, latest: Survey) -> None:
+        """A survey counts as copied once the transactions that were open then are copied too."""
+        for survey in filter(None, (self._held_back, latest)):
+            if any(
+                (position := self.positions.get(Place(topic.id, number))) and position.offset < end
+                for topic in survey.topics
+                for number, end in topic.watermarks.items()
+            ):
+                self._held_back = survey
+                return
+            self.progress.current_ms, self._held_back = survey.taken_ms, None
 
     async def _round(self) -> Round:
         before = self.progress.bytes
@@ -148,36 +177,65 @@ class Copier:
         }
         self.positions = {p: at for p, at in self.positions.items() if p.topic_id in ids}
         self._faults += self.stopped.values()
-        self.progress.left = {}
+        self.progress.left, self._later_spans = {}, {}
         refused = await self._target.begin(survey, self.positions)
         for topic in survey.topics:
             cause = refused.get(topic.id)
             if cause and cause.kind is not Kind.PROMOTED and topic.id not in self.stopped:
                 self._report(topic, None, cause)
-        hidden = await self._report_hidden(survey)
+        unlisted = await self._report_unlisted(survey)
         topics = [t for t in survey.topics if t.id not in self.stopped and t.id not in refused]
         tasks = {place: task for topic in topics for place, task in self._tasks(topic, survey)}
-        await self._copy({p: t for p, t in tasks.items() if t.topic.name == SCHEMAS}, survey)
-        has_schemas = all(f.is_copied_anew for f in self._faults if f.topic == SCHEMAS)
+        registry = survey.registry
+        await self._copy({p: t for p, t in tasks.items() if t.topic.name == registry}, survey)
+        has_schemas = all(
+            f.is_copied_anew or f.kind is Kind.DELETED for f in self._faults if f.topic == registry
+        )
         if has_schemas:
-            await self._copy({p: t for p, t in tasks.items() if t.topic.name != SCHEMAS}, survey)
-            await self._target.finish(survey, self.positions, self._faults)
+            await self._copy({p: t for p, t in tasks.items() if t.topic.name != registry}, survey)
+            survey = self._with_later_spans(survey)
+            await self._target.finish(self._with_safe_rooms(survey), self.positions, self._faults)
         self.progress.stopped_topics = len(self.stopped)
         if not self._target.keeps_generations:
-            self.progress.stopped_topics += hidden
-        return Round(survey, self._faults, self.progress.bytes - before, has_schemas)
+            self.progress.stopped_topics += unlisted
+        copied, purges = self.progress.bytes - before, tuple(self._purges.values())
+        return Round(survey, self._faults, copied, has_schemas, purges)
 
-    async def _report_hidden(self, survey: Survey) -> int:
-        """A topic that the source no longer lists need not be deleted. Returns how many are not."""
-        unlisted = {*await self._target.held()} - {topic.name for topic in survey.topics}
-        names = await self._source.hidden(unlisted)
-        text = "this user may no longer describe it, so its copy stays as it was"
-        self._faults += [
-            Fault(kind=Kind.HIDDEN, topic=name, partition=None, start=0, end=-1, text=text)
-            for name in names
+    def _with_later_spans(self, survey: Survey) -> Survey:
+        topics = [
+            replace(topic, partitions=[self._later_spans.get(p, span) for p, span in topic.spans()])
+            for topic in survey.topics
         ]
-        self.progress.faults += len(names)
-        return len(names)
+        return replace(survey, topics=topics)
+
+    def _with_safe_rooms(self, survey: Survey) -> Survey:
+        """A record only counts as delivered if the copy of the room's target has it."""
+        lacking = {fault.topic for fault in self._faults if not fault.is_copied_anew}
+        topics = [
+            replace(topic, rooms=[None] * len(topic.rooms))
+            if lacking & {topic.name, topic.room_target}
+            else topic
+            for topic in survey.topics
+        ]
+        return replace(survey, topics=topics)
+
+    async def _report_unlisted(self, survey: Survey) -> int:
+        """Report the topics that cannot be read, or no longer, and return their number."""
+        listed = {*[topic.name for topic in survey.topics], *survey.left_out, *survey.unreadable}
+        unlisted = {*await self._target.held()} - listed
+        causes = {}
+        if not self._target.keeps_generations:
+            text = "the source has no such topic any more; delete the copy, or --exclude it"
+            causes = dict.fromkeys(sorted(unlisted), (Kind.DELETED, text))
+        text = "this user may no longer describe it, so its copy stays as it was"
+        causes |= dict.fromkeys(await self._source.hidden(unlisted), (Kind.HIDDEN, text))
+        causes |= dict.fromkeys(survey.unreadable, (Kind.HIDDEN, UNREADABLE))
+        self._faults += [
+            Fault(kind=kind, topic=name, partition=None, start=0, end=-1, text=text)
+            for name, (kind, text) in causes.items()
+        ]
+        self.progress.faults += len(causes)
+        return len(causes)
 
     def _tasks(self, topic: Topic, survey: Survey) -> list[tuple[Place, _Task]]:
         tasks = []
@@ -295,11 +353,21 @@ class Copier:
                 )
                 return read
             read = cause
-        if read.kind is Kind.OVERTAKEN:
+        if read.kind in (Kind.OVERTAKEN, Kind.PURGED):
             task.start, task.end = read.end, max(task.end, read.end)
+            if task.is_new or read.kind is Kind.PURGED:
+                self._later_spans[place] = Span(task.start, task.end)
         now_ms = self._network.wall_ms()
         generation = task.reading.generation
-        if not (task.is_new and read.kind is Kind.OVERTAKEN):
+        if read.kind is Kind.PURGED:
+            self._purges[place] = Fault(
+                topic=task.topic.name,
+                partition=place.partition,
+                is_copied_anew=True,
+                **read._asdict(),
+            )
+            task.is_new = True
+        elif not (task.is_new and read.kind is Kind.OVERTAKEN):
             is_cured = self._target.keeps_generations and read.kind in _CURED_BY_A_NEW_COPY
             is_cured = is_cured and task.anew < ANEW_MAX
             self._report(task.topic, place.partition, read, is_copied_anew=is_cured)
@@ -321,7 +389,7 @@ class Copier:
             return None
         text = (
             f"{offsets_text(chunk.start, chunk.end)} may have lost tombstones: they are compacted, "
-            f"and the copy is {behind_ms} ms behind, with delete.retention.ms={kept_ms}"
+            f"and the copy is further behind than delete.retention.ms={kept_ms}"
         )
         return Cause(Kind.TOMBSTONES, chunk.start, chunk.end, text)
 

@@ -44,6 +44,12 @@ SECTION: Final = Section(
             (),
             "Topics that a mirror does not continue.",
         ),
+        Metric(
+            "quorate_copy_refused_changes",
+            Kind.GAUGE,
+            (),
+            "Changes of groups, settings, rules, quotas or users that a mirror's target refuses.",
+        ),
     ),
 )
 
@@ -61,6 +67,7 @@ def exposition(progress: CopyProgress, now_ms: int) -> bytes:
         "failed_rounds_total": [((), progress.failed_rounds)],
         "faults_total": [((), progress.faults)],
         "stopped_topics": [((), progress.stopped_topics)],
+        "refused_changes": [((), progress.refused_changes)],
     }
     return "".join(
         f"{line}\n"

@@ -4,14 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from enum import StrEnum
+from fnmatch import fnmatchcase
 from typing import Final, NamedTuple, Protocol, TypeVar
 
 from msgspec import Struct
 
+from metadata.settings.delays import DELAY_TARGET
+
 T = TypeVar("T")
 
 SCHEMAS: Final = "_schemas"
-"""The topic of the schema registry."""
+"""The usual name of the schema registry's topic. `Survey.registry` has the actual one."""
+JOURNAL: Final = "__mirror_journal"
+"""In this topic of their target, mirrors record what they have made. It is never copied."""
+UNREADABLE: Final = "it is not copied, because this user lacks DESCRIBE_CONFIGS on it"
 DELIVERY_COUNTS: Final = "delivery counts are not kept: the waiting messages of queues begin at 0"
 
 
@@ -39,6 +45,35 @@ class Damaged(CopyError):
     """An object of a backup is missing, or is not as it was written."""
 
 
+class Selection(Struct, frozen=True):
+    """Chooses topics by patterns as in a shell. Without `topics`, all are chosen."""
+
+    topics: Collection[str] = ()
+    excluded: Collection[str] = ()
+
+    def __call__(self, name: str) -> bool:
+        """Is this topic chosen?"""
+        is_named = not self.topics or any(fnmatchcase(name, each) for each in self.topics)
+        return is_named and not self.excludes(name)
+
+    def excludes(self, name: str) -> bool:
+        """Only this leaves out the registry's topic, because records need their schemas."""
+        return any(fnmatchcase(name, each) for each in self.excluded)
+
+
+class Subject(StrEnum):
+    """The kinds of things that a cluster has. Schemas are the records of a topic."""
+
+    TOPIC = "topics"
+    PARTITION = "partitions"
+    GROUP = "groups"
+    GROUP_SETTING = "group_settings"
+    SETTING = "settings"
+    RULE = "rules"
+    QUOTA = "quotas"
+    USER = "users"
+
+
 class Place(NamedTuple):
     """A partition of the source."""
 
@@ -51,6 +86,15 @@ class Span(Struct, frozen=True):
 
     start: int
     end: int
+
+
+class RoomState(Struct, frozen=True):
+    """Says which records in a partition of a waiting room are delivered or cancelled."""
+
+    data: bytes
+    """Only brokers read this. It is empty if no record is to count as done."""
+    may_repeat: bool = False
+    """The room was delivering, so its target may have records that do not count as delivered."""
 
 
 class Topic(Struct, frozen=True, kw_only=True):
@@ -66,6 +110,23 @@ class Topic(Struct, frozen=True, kw_only=True):
     """The values of all others, which the topic has from the brokers."""
     partitions: list[Span | None]
     """None: its leader has not answered."""
+    watermarks: dict[int, int] = {}
+    """The high watermarks of the partitions in which an open transaction holds back records."""
+    rooms: list[RoomState | None] = []
+    """A waiting room has a state for each partition, which is None if it is not known this time.
+    The list is empty if the source is of a release that does not export them."""
+    is_bound: bool = True
+    """If not, this room delivers nothing, because the topic of its target's name is another one."""
+
+    @property
+    def may_repeat(self) -> bool:
+        """Was this room delivering while it was surveyed?"""
+        return any(state and state.may_repeat for state in self.rooms)
+
+    @property
+    def room_target(self) -> str:
+        """The topic into which this one delivers. It is empty unless this is a waiting room."""
+        return self.settings.get(DELAY_TARGET, "")
 
     @property
     def effective(self) -> dict[str, str]:
@@ -161,6 +222,16 @@ class Survey(Struct, frozen=True, kw_only=True):
     users: list[User] = []
     omitted: list[str] = []
     """A sentence for each thing that the source has, and that is not here."""
+    denied: list[str] = []
+    """Those of the `omitted` without which a copy is not complete. The others are notices."""
+    unseen: list[Subject] = []
+    """Of these the source may have more than is here, so what is absent need not be deleted."""
+    left_out: list[str] = []
+    """The topics that were not chosen."""
+    unreadable: list[str] = []
+    """The chosen topics whose settings this user may not read."""
+    registry: str = SCHEMAS
+    """The name of the schema registry's topic, which need not exist."""
 
 
 class Position(NamedTuple):
@@ -212,6 +283,9 @@ class Kind(StrEnum):
     DAMAGED = "damaged"
     UNAVAILABLE = "unavailable"
     HIDDEN = "hidden"
+    DELETED = "deleted"
+    PURGED = "purged"
+    """The source has deleted records that all its groups were past, so the copy goes on."""
     PROMOTED = "promoted"
     """The copy has ended as it should, so this never becomes a `Fault`."""
 

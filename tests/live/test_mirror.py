@@ -25,7 +25,7 @@ def test_a_killed_mirror_goes_on_and_a_group_continues_after_the_promotion(
     run += ["--topic", "mirror*", "--exclude", "_schemas"]
 
     def copied():
-        rows = json.loads(quorate.succeeds("mirror", "status", *source, "-o", "json"))
+        rows = json.loads(quorate("mirror", "status", *source, "-o", "json").out)
         return [(row["end"], row["lag"]) for row in rows]
 
     common_quorate.succeeds("topic", "create", TOPIC, "-p", "1", "-r", "3")

@@ -13,8 +13,6 @@ KNOWN: Final = {
     "full-disks-are-healthy": "health does not ask whether the disks have room",
     "killed-refill-drops-replica": "only the process of `refill` knows that a replica is to return",
     "refused-record-vanishes": "a room acknowledges what its target refuses, and does not keep it",
-    "promotion-leaves-out-topic": "`promote` succeeds without a topic that the target had before",
-    "promotion-rewinds-group": "`promote` overwrites what a group has committed on the target",
 }
 """These are counted, and leave a run valid. For each, a test of its own is expected to
 fail. Once it passes, the row has to go."""

@@ -77,6 +77,7 @@ class Coordinator(PartitionCoordinator):
         memory: MemberMemory,
         later: Callable[[Callable[[], None]], None],
         name_of: TopicName,
+        is_being_filled: Callable[[str], bool],
     ) -> None:
         self._committed = CommittedGroups()
         super().__init__(replica, reactor, records, self._committed.apply, later)
@@ -90,6 +91,7 @@ class Coordinator(PartitionCoordinator):
         """Its classic groups without committed records: only they can stay so."""
         self._restored: list[Group] = []
         """They enter the table when all are loaded."""
+        self._is_being_filled = is_being_filled
         self._memory = memory
         self._held: dict[Group, int] = {}
         """The part of each group in `_memory`."""
@@ -388,6 +390,8 @@ class Coordinator(PartitionCoordinator):
         left_ms = -1
         if committed.members is not None and not (group and group.machine.size):
             left_ms = decode_group(committed.members).since_ms
+        # The members of a mirrored group are in another cluster.
+        in_use |= {*filter(self._is_being_filled, {topic for topic, _ in committed.offsets})}
         places = expired(committed, in_use, left_ms, now_ms, retention_ms)
         if places:
             # refused deletions are repeated at the next check

@@ -8,6 +8,7 @@ from typing import Any
 
 from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.rpc import Answer, OnAnswer, Rpc
+from metadata.settings.kinds import FILLING, state_of
 from partitions.coordinators.groups.coordinator import Coordinator, MemberMemory
 from partitions.coordinators.groups.kinds import Share
 from partitions.coordinators.groups.settings import CoordinatorSettings
@@ -65,6 +66,7 @@ class GroupCoordinators(Coordinators[Coordinator]):
             self.held,
             self._slices.later,
             self._name_of,
+            self._is_being_filled,
         )
         coordinator.on_loaded = partial(self._loaded, coordinator)
         return coordinator
@@ -72,6 +74,9 @@ class GroupCoordinators(Coordinators[Coordinator]):
     def _name_of(self, topic_id: bytes) -> str | None:
         topic = self._image().topics.get(topic_id)
         return None if topic is None else topic.name
+
+    def _is_being_filled(self, topic: str) -> bool:
+        return state_of(self._image().topic_config(topic)) is FILLING
 
     def _loaded(self, coordinator: Coordinator) -> None:
         """Loaded offsets may belong to topics that were deleted while there was no coordinator.

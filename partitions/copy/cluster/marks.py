@@ -11,11 +11,13 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from partitions.client import Client, imports
-from partitions.copy.cluster.survey import Entries, latest_metadata
+from partitions.client.configs import ResourceType
+from partitions.copy.cluster.survey import Entries, described, latest_metadata
 
 _REASON_CHARACTERS_MAX: Final = 800
 _HEX_DIGITS: Final = frozenset("0123456789abcdef")
 _STOPPED: Final = " stopped: "
+_OVERTAKEN: Final = " before they were copied"
 _RESTORE: Final = " restore of "
 _UNTIL: Final = " until "
 _ALL_RECORDS: Final = " with all records"
@@ -39,6 +41,11 @@ class CopyMark(NamedTuple):
     """A mirror has None."""
     stopped: str | None = None
     """Says why a mirror is not continued, and is None while it is."""
+
+    @property
+    def is_overtaken(self) -> bool:
+        """Was the mirror stopped because the source deleted records that were not copied yet?"""
+        return (self.stopped or "").endswith(_OVERTAKEN)
 
 
 def encode(mark: CopyMark) -> str:
@@ -77,5 +84,6 @@ def text_in(entries: Entries) -> str:
 async def mirrored(client: Client) -> dict[str, CopyMark]:
     """Return the marks of a cluster's mirrored topics, by name."""
     names = [topic.name for topic in (await latest_metadata(client)).topics if topic.name]
-    marks = {name: decode(text) for name, text in (await imports.sources(client, names)).items()}
+    settings = await client.retrying(lambda: described(client, ResourceType.TOPIC, names))
+    marks = {name: decode(text_in(entries)) for name, entries in settings.items()}
     return {name: mark for name, mark in sorted(marks.items()) if mark and mark.restore is None}

@@ -15,7 +15,7 @@ from msgspec import MsgspecError
 from msgspec.structs import replace
 
 from partitions.client import Client
-from partitions.copy.model import SCHEMAS, Refused, Unavailable
+from partitions.copy.model import Refused, Unavailable
 from partitions.errors import KafkaError
 from partitions.records import Record, iter_records, split_batches
 from partitions.registry import names, records, review, topic, writer
@@ -226,20 +226,22 @@ def _lacking(
             differs(f"the registry keeps {present[subject]} for {subject or 'all subjects'}")
 
 
-async def read_registry(client: Client) -> State:
+async def read_registry(client: Client, name: str = topic.DEFAULT) -> State:
     """The state of a cluster's registry, whose topic exists."""
     try:
-        return await review.read(client, SCHEMAS, client.timeout_s)
+        return await review.read(client, name, client.timeout_s)
     except Refusal as error:
         raise Unavailable(str(error)) from error
 
 
-async def add(client: Client, additions: Additions, differs: Callable[[str], None]) -> None:
+async def add(
+    client: Client, additions: Additions, differs: Callable[[str], None], name: str = topic.DEFAULT
+) -> None:
     """Write what the registry lacks; its topic is created if need be. Raises CopyError."""
     own = Client(client.network, client.routes.in_turn(), retry=writer.RETRY)
     try:
         with closing(own):
-            reader = Reader(client, SCHEMAS, nullcontext(), await topic.prepare(client, SCHEMAS))
+            reader = Reader(client, name, nullcontext(), await topic.prepare(client, name))
             writing = writer.Writer(own, reader, nullcontext())
             before: list[Record] = []
             while written := await writing.write(partial(_change, additions, differs)):

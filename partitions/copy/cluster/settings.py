@@ -51,12 +51,13 @@ def of_topic(topic: Topic, defaults: Mapping[str, str]) -> dict[str, str]:
     differing = {
         name: value
         for name, value in topic.inherited.items()
-        if name in TOPIC_CONFIGS and not _is_same(name, value, defaults.get(name))
+        if name in TOPIC_CONFIGS and not is_same(name, value, defaults.get(name))
     }
     return differing | topic.settings
 
 
-def _is_same(name: str, value: str, default: str | None) -> bool:
+def is_same(name: str, value: str, default: str | None) -> bool:
+    """Does a value of a topic's setting mean the same as this default, or the built-in one?"""
     known = TOPIC_CONFIGS[name]
     default = known.default if default is None else default
     try:

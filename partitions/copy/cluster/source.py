@@ -17,7 +17,9 @@ from partitions.client import (
     records,
 )
 from partitions.copy.batches import chunk_of, fingerprint, whole
-from partitions.copy.cluster.survey import hidden, survey
+from partitions.copy.cluster.registry_topic import RegistryFinder
+from partitions.copy.cluster.survey import HIDDEN_GROUPS, group_positions, hidden, survey
+from partitions.copy.comparison import is_purge, overtaken_text, purge_text
 from partitions.copy.model import (
     Cause,
     Chunk,
@@ -55,10 +57,15 @@ class ClusterSource:
         self._wanted = wanted
         self._users = users
         self._topics: dict[str, Topic] = {}
+        self._finder = RegistryFinder(client)
+        self._sees_all_groups = False
 
     async def survey(self) -> Survey:
         """See `Source`."""
-        found = await survey(self._client, self._wanted, with_users=self._users)
+        found = await survey(
+            self._client, self._wanted, with_users=self._users, finder=self._finder
+        )
+        self._sees_all_groups = HIDDEN_GROUPS not in found.omitted
         self._topics = {topic.id: topic for topic in found.topics}
         return found
 
@@ -89,6 +96,26 @@ class ClusterSource:
                 start = want.position.offset
                 text = f"{offsets_text(start, want.end)} cannot be read: {error}"
                 found[places[partition]] = Cause(kind, start, want.end, text)
+        return found | await self._purges(found)
+
+    async def _purges(self, read: Mapping[Place, Chunk | Cause]) -> dict[Place, Cause]:
+        """Find the deletions that no group suffers from. The survey's offsets are too old for that,
+        because an application commits just before it purges."""
+        overtaken = {
+            place: cause
+            for place, cause in read.items()
+            if isinstance(cause, Cause) and cause.kind is Kind.OVERTAKEN
+        }
+        if not overtaken or not self._sees_all_groups:
+            return {}
+        groups, found = await group_positions(self._client), {}
+        for place, (_, start, end, _) in overtaken.items():
+            partition = TopicPartition(self._topics[place.topic_id].name, place.partition)
+            readers = [
+                own[partition].offset for own in groups.positions.values() if partition in own
+            ]
+            if is_purge(readers, end) and not groups.denied:
+                found[place] = Cause(Kind.PURGED, start, end, purge_text(start, end))
         return found
 
     async def _fetch(
@@ -151,8 +178,7 @@ class ClusterSource:
         """None if the partition has the offset after all."""
         start = await self._offset(partition, offsets.EARLIEST)
         if offset < start:
-            text = f"the source has deleted {offsets_text(offset, start)} before they were copied"
-            return Cause(Kind.OVERTAKEN, offset, start, text)
+            return Cause(Kind.OVERTAKEN, offset, start, overtaken_text(offset, start))
         end = await self._offset(partition, offsets.LATEST)
         return _truncated(end, offset) if offset > end else None
 

@@ -1,62 +1,61 @@
-"""Writes groups, settings, access rules, quotas and users to a cluster."""
+"""Writes settings, access rules, quotas and users to a cluster."""
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Mapping
+from functools import partial
 from typing import Final, TypeVar
 
 from msgspec.structs import astuple
 
-from metadata.settings import broker_definition
+from metadata.settings import ConfigDef, broker_definition
 from metadata.settings.table import group_definition
 from partitions import wire
 from partitions.client import (
-    ALL_ERRORS,
     CONTROLLER,
     Client,
     ClientError,
-    Coordinator,
-    TopicPartition,
     configs,
-    offsets,
-    results,
     users,
 )
 from partitions.client.configs import ResourceType
-from partitions.client.groups import progress, resets
-from partitions.client.groups.descriptions import Kind
+from partitions.copy import entries
 from partitions.copy.cluster import settings, survey
-from partitions.copy.model import Committed, Group, Quota, Rule, Survey, User, pages
+from partitions.copy.cluster.journal import INHERITED, Journal
+from partitions.copy.entries import Entry
+from partitions.copy.model import Quota, Rule, Subject, Survey, User, pages
 from partitions.errors import ErrorCode
 
-K = TypeVar("K")
-V = TypeVar("V")
-Offsets = Mapping[TopicPartition, Committed]
+T = TypeVar("T")
+Setting = Entry[tuple[str, str]]
 
-_HAS_MEMBERS: Final = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.NON_EMPTY_GROUP)
+HAS_MEMBERS: Final = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.NON_EMPTY_GROUP)
 
 
 class StateWriter:
-    """Adds what the cluster lacks. What it has with another value is kept and named, unless this
-    `follows` its source."""
+    """Adds what the cluster lacks. What it has with another value is kept and named. Only what a
+    journal shows to be a mirror's work is changed or removed as in the source."""
 
     def __init__(
         self,
         client: Client,
+        journal: Journal | None,
         *,
-        follows: bool,
         acting: Collection[str],
         differs: Callable[[str], None],
     ) -> None:
         """`differs` gets a sentence for each thing that is not as in the source."""
+        self.differs = differs
+        self.refusals = 0
+        """So many changes were refused, other than those of groups that are in use here."""
         self._client = client
-        self._follows = follows
+        self._journal = journal
         self._acting = acting
-        self._differs = differs
-        self._committed: dict[str, Offsets] = {}
-        self._rules: list[Rule] = []
-        self._quotas: list[Quota] = []
-        self._users: list[User] = []
+        self._written: dict[Subject, Mapping[str, Entry[object]]] = {}
+
+    def forget(self) -> None:
+        """Look at the cluster again the next time, even if the source has not changed."""
+        self._written = {}
 
     async def attempt(self, what: str, work: Awaitable[None]) -> None:
         """A refusal by the cluster is a difference. Other errors are raised."""
@@ -65,151 +64,167 @@ class StateWriter:
         except ClientError as error:
             if error.retriable or error.unknown:
                 raise
-            why = "it has members here" if error.code in _HAS_MEMBERS else error.reason
-            self._differs(f"{what}: not copied: {why} [{error.code.name}]")
+            self.refusals += error.code not in HAS_MEMBERS
+            why = "it has members here" if error.code in HAS_MEMBERS else error.reason
+            self.differs(f"{what}: not copied: {why} [{error.code.name}]")
 
-    def _missing(
-        self, wanted: Mapping[K, V], present: Mapping[K, object], what: Callable[[K], str]
-    ) -> dict[K, V]:
+    async def _reconcile(
+        self,
+        source: Survey,
+        subject: Subject,
+        wanted: Mapping[str, Entry[T]],
+        read: Callable[[], Awaitable[Mapping[str, Entry[T]]]],
+        write: Callable[[list[Entry[T]], list[Entry[T]]], Awaitable[None]],
+    ) -> None:
+        """`read` returns what the cluster has. `write` gets the entries to set and to remove."""
+        is_unseen = subject in source.unseen and not wanted
+        if is_unseen or self._written.get(subject) == wanted:
+            return
+        made = self._journal.section(subject) if self._journal else {}
+        present = await read() if wanted or made else {}
+        equal = {k: [e.value] for k, e in wanted.items() if k in present and present[k] == e}
+        if self._journal and subject in self._journal.section(INHERITED):
+            await self._record(subject, equal)
+            await self._record(INHERITED, {subject: None})
+        foreign = entries.foreign(present, made)
         changes = {}
-        for key, value in wanted.items():
-            if key not in present or (self._follows and present[key] != value):
-                changes[key] = value
-            elif present[key] != value:
-                self._differs(f"{what(key)} stays {present[key]}; the source has {value}")
-        return changes
+        for key, entry in wanted.items():
+            if key not in equal and entry.name in foreign:
+                self.differs(entries.kept_text(foreign[entry.name], entry))
+            elif key not in equal:
+                changes[key] = entry
+        # A setting that an earlier run was asked to copy is not wanted, but still in the source.
+        in_source = entries.of_survey(source)[subject]
+        revoked = [key for key in made if key not in in_source]
+        removals = [present[k] for k in revoked if k in present and present[k].value in made[k]]
+        claims = {key: [present.get(key, new).value, new.value] for key, new in changes.items()}
+        await self._record(subject, claims)
+        refusals = self.refusals
+        await write(list(changes.values()), removals)
+        if self._journal and claims:  # a copier with an older survey may have dropped them
+            await self._journal.catch_up()
+        if self.refusals == refusals:
+            await self._record(subject, claims | dict.fromkeys(revoked))
+            self._written[subject] = wanted
+
+    async def _record(self, section: str, changes: Mapping[str, list[str] | None]) -> None:
+        if self._journal is not None:
+            await self._journal.record(section, changes)
 
     # --- settings
 
-    async def cluster_settings(self, given: Mapping[str, str], *, has_others: bool) -> None:
+    async def cluster_settings(self, source: Survey, *, has_others: bool) -> None:
         """`has_others`: the cluster has topics of its own, which new defaults would change."""
-        if not given:
-            return
-        wanted = settings.accepted(
-            given, broker_definition, self._acting, lambda text: self._differs(f"cluster: {text}")
+
+        async def read() -> dict[str, Setting]:
+            found = await survey.cluster_settings(self._client)
+            return entries.of_settings({"": {key: value or "" for key, value in found.items()}})
+
+        wanted = entries.of_settings(
+            {"": self._accepted("cluster", source.settings, broker_definition)}
         )
-        present = await survey.cluster_settings(self._client)
-        for key, value in self._missing(wanted, present, lambda key: f"cluster: {key}").items():
-            if has_others and key not in self._acting:
-                self._differs(f"cluster: {key}={value} is left out, because there are other topics")
-            else:
-                change = configs.alter(self._client, ResourceType.BROKER, {"": {key: value}})
-                await self.attempt(f"cluster: {key}", change)
+        if has_others and wanted:
+            present = await read()
+            for key, entry in list(wanted.items()):
+                if key not in present and entry.thing[1] not in self._acting:
+                    self.differs(
+                        f"{entry.name}={entry.value} is left out, because there are other topics"
+                    )
+                    del wanted[key]
+        write = partial(self._write_settings, ResourceType.BROKER)
+        await self._reconcile(source, Subject.SETTING, wanted, read, write)
 
-    async def group_settings(self, groups: Collection[Group]) -> None:
-        """The settings of these groups."""
-        having = [group for group in groups if group.settings]
-        present = await survey.group_settings(self._client) if having else {}
-        for group in having:
-            await self._of_group(group, present.get(group.name, {}))
+    async def group_settings(self, source: Survey) -> None:
+        """Write the settings of the source's groups."""
 
-    async def _of_group(self, group: Group, present: Mapping[str, str]) -> None:
-        what = f"group {group.name}"
-        wanted = settings.accepted(
-            group.settings, group_definition, self._acting, lambda t: self._differs(f"{what}: {t}")
-        )
-        if changes := self._missing(wanted, present, lambda key: f"{what}: {key}"):
-            change = configs.alter(self._client, ResourceType.GROUP, {group.name: changes})
-            await self.attempt(f"the settings of {what}", change)
+        async def read() -> dict[str, Setting]:
+            return entries.of_settings(await survey.group_settings(self._client))
 
-    # --- offsets
-
-    async def offsets(self, groups: list[tuple[Group, Offsets]]) -> None:
-        """Commit these offsets of groups."""
-        self._committed = {g.name: self._committed.get(g.name, {}) for g, _ in groups}
-        changed = [(group, own) for group, own in groups if own != self._committed[group.name]]
-        for some in pages(changed):
-            works = {
-                group.name: self.attempt(
-                    f"the offsets of group {group.name}", self._commit(group, own)
-                )
-                for group, own in some
-            }
-            results(await self._client.gather(works))
-
-    async def _commit(self, group: Group, wanted: Offsets) -> None:
-        kind = Kind.SHARE if group.is_share else Kind.CLASSIC
-        known = await progress.positions(self._client, group.name, kind)
-        changes = self._missing(
-            {place: each.offset for place, each in wanted.items()},
-            {place: each.offset for place, each in known.items()},
-            lambda place: f"group {group.name}: the offset in {place.topic}-{place.partition}",
+        accepted = {
+            group.name: self._accepted(f"group {group.name}", group.settings, group_definition)
+            for group in source.groups
+        }
+        write = partial(self._write_settings, ResourceType.GROUP)
+        await self._reconcile(
+            source, Subject.GROUP_SETTING, entries.of_settings(accepted), read, write
         )
 
-        async def attempt() -> None:
-            if group.is_share:
-                found = await resets.set_offsets(self._client, group.name, kind, changes)
-                codes = list(found.values())
-            else:
-                codes = await self._commit_with_metadata(group.name, changes, wanted)
-            for code in filter(None, codes):
-                # The coordinator's broker may not know a new topic yet.
-                is_late = code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-                raise ClientError.of(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS if is_late else code)
-
-        if changes:
-            await self._client.retrying(attempt, idempotent=True)
-        self._committed[group.name] = wanted
-
-    async def _commit_with_metadata(
-        self, group: str, changes: Mapping[TopicPartition, int], wanted: Offsets
-    ) -> list[int]:
-        request = offsets.commit_request(group, changes)
-        for topic in request.topics:
-            for part in topic.partitions:
-                place = TopicPartition(topic.name, part.partition_index)
-                part.committed_leader_epoch = -1
-                part.committed_metadata = wanted[place].metadata or ""
-        response = await self._client.request(
-            Coordinator(group), request, version=range(2, 10), accept=ALL_ERRORS, idempotent=True
+    def _accepted(
+        self, what: str, given: Mapping[str, str], definition: Callable[[str], ConfigDef]
+    ) -> dict[str, str]:
+        return settings.accepted(
+            given, definition, self._acting, lambda text: self.differs(f"{what}: {text}")
         )
-        return [part.error_code for topic in response.topics for part in topic.partitions]
+
+    async def _write_settings(
+        self, kind: ResourceType, changes: list[Setting], removals: list[Setting]
+    ) -> None:
+        """A group's settings depend on each other. Those of the cluster are tried one by one."""
+        values = {each.thing: each.value for each in changes} | dict.fromkeys(
+            [each.thing for each in removals]
+        )
+        requests: dict[tuple[str, str], dict[str, str | None]] = {}
+        for (group, key), value in values.items():
+            what = f"the settings of group {group}" if group else f"cluster: {key}"
+            requests.setdefault((what, group), {})[key] = value
+        for (what, group), own in requests.items():
+            await self.attempt(what, configs.alter(self._client, kind, {group: own}))
 
     # --- security
 
     async def security(self, source: Survey) -> None:
-        """Users, quotas and rules. What an earlier survey had, and this one lacks, is removed."""
-        if source.users and source.users != self._users:
-            await self.attempt("the users", self._add_users(source.users))
-        if source.quotas != self._quotas:
-            await self.attempt("the quotas", self._set_quotas(source.quotas, source.omitted))
-        if source.rules != self._rules:
-            await self.attempt("the access rules", self._set_rules(source.rules, source.omitted))
+        """Write the source's users, quotas and rules."""
+        client = self._client
 
-    async def _add_users(self, wanted: list[User]) -> None:
-        present = {User(*each) for each in await users.export_credentials(self._client)}
-        names = set() if self._follows else {each.user for each in present - {*wanted}}
-        lacking = [each for each in wanted if each not in present]
-        for name in sorted(names & {each.user for each in lacking}):
-            self._differs(f"user {name} exists, and keeps the password that it has here")
-        for some in pages([each for each in lacking if each.user not in names]):
-            await users.import_credentials(
-                self._client, [users.Credential(*astuple(each)) for each in some]
+        async def read_users() -> dict[str, Entry[User]]:
+            return entries.of_users(
+                [User(*each) for each in await users.export_credentials(client)]
             )
-        self._users = wanted
 
-    async def _set_quotas(self, quotas: list[Quota], omitted: list[str]) -> None:
-        wanted = {(each.entity, each.name): each.value for each in quotas}
-        present = {(q.entity, q.name): q.value for q in await survey.quotas(self._client)}
-        changes: dict[tuple[tuple[tuple[str, str | None], ...], str], float | None] = {
-            (q.entity, q.name): None
-            for q in self._quotas
-            if (q.entity, q.name) not in wanted and survey.NO_QUOTAS not in omitted
-        }
-        changes |= self._missing(wanted, present, lambda key: f"quota {key[1]} of {dict(key[0])}")
+        async def read_quotas() -> dict[str, Entry[Quota]]:
+            return entries.of_quotas(await survey.quotas(client))
+
+        async def read_rules() -> dict[str, Entry[Rule]]:
+            return entries.of_rules(await survey.rules(client))
+
+        logins = entries.of_users(source.users)
+        work = self._reconcile(source, Subject.USER, logins, read_users, self._write_users)
+        await self.attempt("the users", work)
+        quotas = entries.of_quotas(source.quotas)
+        work = self._reconcile(source, Subject.QUOTA, quotas, read_quotas, self._write_quotas)
+        await self.attempt("the quotas", work)
+        rules = entries.of_rules(source.rules)
+        work = self._reconcile(source, Subject.RULE, rules, read_rules, self._write_rules)
+        await self.attempt("the access rules", work)
+
+    async def _write_users(self, changes: list[Entry[User]], removals: list[Entry[User]]) -> None:
+        credentials = [users.Credential(*astuple(each.thing)) for each in changes]
+        await users.import_credentials(self._client, credentials)
+        schema = wire.alter_user_scram_credentials
+        for _, _, user in removals:  # a request may name a user only once
+            deletion = schema.ScramCredentialDeletion(name=user.user, mechanism=user.mechanism)
+            request = schema.AlterUserScramCredentialsRequest(deletions=[deletion])
+            await self._client.request(
+                CONTROLLER, request, accept=[ErrorCode.RESOURCE_NOT_FOUND], idempotent=True
+            )
+
+    async def _write_quotas(
+        self, changes: list[Entry[Quota]], removals: list[Entry[Quota]]
+    ) -> None:
         schema = wire.alter_client_quotas
-        for (entity, name), value in changes.items():
-            entry = schema.RequestEntryData(
-                entity=[schema.EntityData(entity_type=k, entity_name=n) for k, n in entity],
-                ops=[schema.OpData(key=name, value=value or 0.0, remove=value is None)],
-            )
-            request = schema.AlterClientQuotasRequest(entries=[entry])
-            await self._client.request(CONTROLLER, request, idempotent=True)
-        self._quotas = quotas
+        for removes, quotas in (False, changes), (True, removals):
+            for _, _, quota in quotas:
+                entry = schema.RequestEntryData(
+                    entity=[
+                        schema.EntityData(entity_type=k, entity_name=n) for k, n in quota.entity
+                    ],
+                    ops=[schema.OpData(key=quota.name, value=quota.value, remove=removes)],
+                )
+                request = schema.AlterClientQuotasRequest(entries=[entry])
+                await self._client.request(CONTROLLER, request, idempotent=True)
 
-    async def _set_rules(self, wanted: list[Rule], omitted: list[str]) -> None:
-        present = set(await survey.rules(self._client))
-        for some in pages([rule for rule in wanted if rule not in present]):
+    async def _write_rules(self, changes: list[Entry[Rule]], removals: list[Entry[Rule]]) -> None:
+        for some in pages([each.thing for each in changes]):
             creations = [
                 wire.create_acls.AclCreation(
                     resource_type=rule.resource_type,
@@ -224,8 +239,7 @@ class StateWriter:
             ]
             creation = wire.create_acls.CreateAclsRequest(creations=creations)
             await self._client.request(CONTROLLER, creation, idempotent=True)
-        gone = [] if survey.NO_RULES in omitted else sorted({*self._rules} - {*wanted})
-        for some in pages(gone):
+        for some in pages([each.thing for each in removals]):
             filters = [
                 wire.delete_acls.DeleteAclsFilter(
                     resource_type_filter=rule.resource_type,
@@ -240,4 +254,3 @@ class StateWriter:
             ]
             deletion = wire.delete_acls.DeleteAclsRequest(filters=filters)
             await self._client.request(CONTROLLER, deletion, idempotent=True)
-        self._rules = wanted

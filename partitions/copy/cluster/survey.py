@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from hashlib import sha256
-from typing import Final, TypeVar
+from typing import Final, NamedTuple, TypeVar
+
+from msgspec.structs import replace
 
 from metadata.settings import ConfigSource
 from metadata.settings.kinds import Copy, kind_of
@@ -25,13 +27,16 @@ from partitions.client import (
 from partitions.client import users as credentials
 from partitions.client.configs import ResourceType
 from partitions.client.groups import descriptions, progress
+from partitions.copy.cluster.registry_topic import RegistryFinder
 from partitions.copy.model import (
-    SCHEMAS,
+    JOURNAL,
     Committed,
     Group,
     Quota,
     Rule,
+    Selection,
     Span,
+    Subject,
     Survey,
     Topic,
     User,
@@ -45,12 +50,15 @@ Listed = wire.metadata.MetadataResponseTopic
 Entries = Mapping[str, wire.describe_configs.DescribeConfigsResourceResult]
 
 NO_RULES: Final = "this user may not read the access rules"
-NO_QUOTAS: Final = "this user may not read the quotas"
+HIDDEN_GROUPS: Final = (
+    "groups may be hidden from this user, and their offsets are not copied: it needs DESCRIBE on "
+    "all groups"
+)
 HIDDEN_TOPICS: Final = (
     "topics may be hidden from this user, and those are not copied: a super user sees them all"
 )
 """As `Survey.omitted` has them."""
-_ANY_TOPIC: Final = "quorate-copy-any-topic"
+_ANY_NAME: Final = "quorate-copy-any-name"
 """A name that no rule is meant for."""
 _ANY_VALUE: Final = 1
 """In each field of a filter for access rules."""
@@ -66,41 +74,93 @@ def id_of(topic: Listed) -> str:
     return sha256((topic.name or "").encode()).hexdigest()[:32]
 
 
-async def survey(client: Client, wanted: Callable[[str], bool], *, with_users: bool) -> Survey:
-    """The cluster now. The order of the questions is a rule of the package."""
-    omitted: list[str] = []
-    before, positions = await client.retrying(lambda: _groups(client, omitted))
-    queued = {p for (_, is_share), own in positions.items() if is_share for p in own}
-    watermarks = await _high_watermarks(client, [p for p in sorted(queued) if wanted(p.topic)])
-    listed = _topics_of(before, lambda name: name != SCHEMAS and wanted(name))
+async def survey(
+    client: Client,
+    wanted: Callable[[str], bool],
+    *,
+    with_users: bool,
+    finder: RegistryFinder | None = None,
+) -> Survey:
+    """The cluster now. The order of the questions is a rule of the package. A caller that surveys
+    again and again keeps one `finder`."""
+    before, positions, denied = await group_positions(client)
+    registry = await (finder or RegistryFinder(client)).name(before)
+
+    def is_chosen(name: str) -> bool:
+        if name == registry and isinstance(wanted, Selection):
+            return not wanted.excludes(name)
+        return wanted(name)
+
+    listed = _topics_of(before, lambda name: name != registry and is_chosen(name))
+    entries = await _topic_settings(client, listed)
     taken_ms = client.network.wall_ms()
+    watermarks = await _high_watermarks(client, _partitions_of(listed))
     spans = await _spans(client, listed)
     after = await latest_metadata(client)
-    schemas = _topics_of(after, lambda name: name == SCHEMAS and wanted(name))
+    schemas = _topics_of(after, lambda name: name == registry and is_chosen(name))
     spans |= await _spans(client, schemas)
+    entries |= await _topic_settings(client, schemas)
     # Offsets are asked for by name, so they may be those of another topic if the id has changed.
     ids = {id_of(topic) for topic in after.topics}
     listed = schemas | {name: topic for name, topic in listed.items() if id_of(topic) in ids}
-    entries = await client.retrying(lambda: described(client, ResourceType.TOPIC, listed))
-    topics = [_topic(listed[name], entries[name], spans) for name in listed if entries.get(name)]
-    settings = await _optional(cluster_settings(client), "the cluster's settings", omitted) or {}
-    omitted += [f"the secret setting {k} cannot be read" for k, v in settings.items() if v is None]
-    users = await _optional(_users(client, omitted, with_users), "the users", omitted)
-    groups = await _with_settings(client, positions, watermarks, topics, omitted)
-    access_rules = await _optional(rules(client), "the access rules", omitted) or []
-    if NO_RULES in omitted or await _hide_topics(client, access_rules, wanted):
-        omitted.insert(0, HIDDEN_TOPICS)
-    return Survey(
+    topics = [_topic(listed[n], entries[n], spans, watermarks) for n in listed if entries.get(n)]
+    found = Survey(
         cluster_id=after.cluster_id or "unknown",
         taken_ms=taken_ms,
         topics=topics,
-        groups=groups,
-        rules=access_rules,
-        quotas=await _optional(quotas(client), "the quotas", omitted) or [],
+        groups=_groups_in(positions, watermarks, topics),
+        omitted=denied,
+        denied=denied,
+        left_out=list(_topics_of(after, lambda name: not is_chosen(name))),
+        unreadable=[name for name in listed if name not in entries],
+        registry=registry,
+    )
+    found = await with_entries(client, found, with_users=with_users)
+    return await _with_doubts(client, found, wanted, sees_groups=bool(positions))
+
+
+async def with_entries(client: Client, found: Survey, *, with_users: bool) -> Survey:
+    """Return the survey with the settings, rules, quotas and users that the cluster has now."""
+    omitted, unseen = list(found.omitted), []
+
+    async def read(subject: Subject, what: str, work: Awaitable[T]) -> T | None:
+        if (result := await _optional(work, what, omitted)) is None:
+            unseen.append(subject)
+        return result
+
+    settings = await read(Subject.SETTING, "the cluster's settings", cluster_settings(client)) or {}
+    omitted += [f"the secret setting {k} cannot be read" for k, v in settings.items() if v is None]
+    users = await read(Subject.USER, "the users", _users(client, omitted, with_users))
+    access_rules = await read(Subject.RULE, "the access rules", rules(client))
+    limits = await read(Subject.QUOTA, "the quotas", quotas(client))
+    of_groups = await read(Subject.GROUP_SETTING, "the settings of groups", group_settings(client))
+    groups = {each.name: replace(each, settings={}) for each in found.groups if each.offsets}
+    for name, own in (of_groups or {}).items():
+        groups[name] = replace(groups.get(name, Group(name)), settings=own)
+    return replace(
+        found,
+        groups=[groups[name] for name in sorted(groups)],
+        rules=access_rules or [],
+        quotas=limits or [],
         settings={key: value for key, value in settings.items() if value is not None},
         users=users or [],
         omitted=list(dict.fromkeys(omitted)),
+        unseen=unseen,
     )
+
+
+async def _with_doubts(
+    client: Client, found: Survey, wanted: Callable[[str], bool], *, sees_groups: bool
+) -> Survey:
+    """Say what brokers may have left out of their lists. They list all groups for a user who may
+    describe the cluster, which is also the right to read the rules."""
+    is_restricted = NO_RULES in found.omitted
+    if is_restricted or await _hide_topics(client, found.rules, wanted):
+        found = replace(found, omitted=[HIDDEN_TOPICS, *found.omitted])
+    if is_restricted and await _optional(progress.positions(client, _ANY_NAME), "", []) is None:
+        denied = found.denied if sees_groups else [*found.denied, HIDDEN_GROUPS]
+        found = replace(found, omitted=[*found.omitted, HIDDEN_GROUPS], denied=denied)
+    return found
 
 
 async def _optional(work: Awaitable[T], what: str, omitted: list[str]) -> T | None:
@@ -152,7 +212,7 @@ async def _hide_topics(client: Client, given: list[Rule], wanted: Callable[[str]
     """Brokers leave hidden topics out of their lists, but refuse them by name. So this asks for
     the names and prefixes of the rules, and for one that has no rule."""
     names = {rule.resource_name for rule in given if rule.resource_type == _TOPIC_RESOURCE}
-    return bool(given and await hidden(client, {_ANY_TOPIC, *filter(wanted, names - {"*"})}))
+    return bool(given and await hidden(client, {_ANY_NAME, *filter(wanted, names - {"*"})}))
 
 
 def _topics_of(
@@ -162,14 +222,19 @@ def _topics_of(
         topic.name: topic
         for topic in metadata.topics
         if topic.name
+        and topic.name != JOURNAL
         and not topic.is_internal
         and kind_of(topic.name, {}).copy is not Copy.LEFT_OUT
     }
     return {name: found[name] for name in sorted(found) if wanted(name)}
 
 
+def _partitions_of(topics: Mapping[str, Listed]) -> list[TopicPartition]:
+    return [TopicPartition(n, p.partition_index) for n, t in topics.items() for p in t.partitions]
+
+
 async def _spans(client: Client, topics: Mapping[str, Listed]) -> dict[TopicPartition, Span]:
-    places = [TopicPartition(n, p.partition_index) for n, t in topics.items() for p in t.partitions]
+    places = _partitions_of(topics)
     ends = await offsets.list_offsets(client, dict.fromkeys(places, offsets.LATEST), committed=True)
     known = {place: end.offset for place, end in ends.items() if not isinstance(end, ClientError)}
     starts = await offsets.list_offsets(client, dict.fromkeys(known, offsets.EARLIEST))
@@ -180,8 +245,14 @@ async def _spans(client: Client, topics: Mapping[str, Listed]) -> dict[TopicPart
     }
 
 
-def _topic(listed: Listed, entries: Entries, spans: Mapping[TopicPartition, Span]) -> Topic:
+def _topic(
+    listed: Listed,
+    entries: Entries,
+    spans: Mapping[TopicPartition, Span],
+    watermarks: Mapping[TopicPartition, int],
+) -> Topic:
     name, own = listed.name or "", values_of(entries, ConfigSource.DYNAMIC_TOPIC)
+    places = [TopicPartition(name, number) for number in range(len(listed.partitions))]
     return Topic(
         id=id_of(listed),
         name=name,
@@ -189,7 +260,12 @@ def _topic(listed: Listed, entries: Entries, spans: Mapping[TopicPartition, Span
         replication_factor=min([len(part.replica_nodes) for part in listed.partitions], default=1),
         settings=own,
         inherited={k: e.value for k, e in entries.items() if e.value is not None and k not in own},
-        partitions=[spans.get(TopicPartition(name, n)) for n in range(len(listed.partitions))],
+        partitions=[spans.get(place) for place in places],
+        watermarks={
+            place.partition: watermarks[place]
+            for place in places
+            if place in spans and watermarks.get(place, 0) > spans[place].end
+        },
     )
 
 
@@ -197,16 +273,31 @@ def _topic(listed: Listed, entries: Entries, spans: Mapping[TopicPartition, Span
 
 
 async def described(client: Client, kind: ResourceType, names: Iterable[str]) -> dict[str, Entries]:
-    """All settings of these resources. A topic that does not exist has none."""
+    """All settings of these resources. A topic that does not exist has none, and one whose settings
+    this user may not read is left out."""
     found: dict[str, Entries] = {}
-    accept = [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
+    denied = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+    accept, schema = [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, denied], wire.describe_configs
     for some in pages(names):
-        found |= await configs.describe(client, kind, some, accept=accept)
+        resources = [
+            schema.DescribeConfigsResource(
+                resource_type=kind, resource_name=name, configuration_keys=None
+            )
+            for name in some
+        ]
+        request = schema.DescribeConfigsRequest(resources=resources)
+        for result in (await client.request(ANY, request, accept=accept)).results:
+            if result.error_code != denied:
+                found[result.resource_name] = {each.name: each for each in result.configs}
     if kind is ResourceType.TOPIC and (unknown := [n for n in found if not found[n]]):
         if any(topic.name in unknown for topic in (await latest_metadata(client)).topics):
             client.routes.rotate()
             raise ClientError.of(ErrorCode.LEADER_NOT_AVAILABLE, f"{unknown[0]} is too new")
     return found
+
+
+async def _topic_settings(client: Client, topics: Mapping[str, Listed]) -> dict[str, Entries]:
+    return await client.retrying(lambda: described(client, ResourceType.TOPIC, topics))
 
 
 def values_of(entries: Entries, source: ConfigSource) -> dict[str, str]:
@@ -231,9 +322,22 @@ _Positions = dict[tuple[str, bool], dict[TopicPartition, progress.Position]]
 """By a group's name, and whether it is a share group."""
 
 
-async def _groups(
-    client: Client, omitted: list[str]
-) -> tuple[wire.metadata.MetadataResponse, _Positions]:
+class GroupPositions(NamedTuple):
+    """Where all groups of a cluster continue."""
+
+    metadata: wire.metadata.MetadataResponse
+    """It was read before the positions."""
+    positions: _Positions
+    denied: list[str]
+    """A sentence for each group that this user may not read."""
+
+
+async def group_positions(client: Client) -> GroupPositions:
+    """Read the offsets of all groups."""
+    return await client.retrying(lambda: _group_positions(client))
+
+
+async def _group_positions(client: Client) -> GroupPositions:
     """One attempt. A broker does not list the groups of a coordinator that is moving to it."""
     before = await latest_metadata(client)
     listed, failures = await descriptions.list_groups(client)
@@ -251,10 +355,11 @@ async def _groups(
         return progress.positions(client, group, kind)
 
     found: _Positions = {}
+    denied: list[str] = []
     for some in pages([(each.group, each.type == descriptions.Kind.SHARE) for each in listed]):
-        works = {key: _optional(ask(*key), f"the group {key[0]}", omitted) for key in some}
+        works = {key: _optional(ask(*key), f"the group {key[0]}", denied) for key in some}
         found |= {key: own for key, own in results(await client.gather(works)).items() if own}
-    return before, found
+    return GroupPositions(before, found, sorted(denied))
 
 
 def _coordinators(metadata: wire.metadata.MetadataResponse) -> list[tuple[int, int]]:
@@ -274,16 +379,10 @@ async def _high_watermarks(
     return {place: end.offset for place, end in ends.items() if not isinstance(end, ClientError)}
 
 
-async def _with_settings(
-    client: Client,
-    positions: _Positions,
-    watermarks: Mapping[TopicPartition, int],
-    topics: Sequence[Topic],
-    omitted: list[str],
+def _groups_in(
+    positions: _Positions, watermarks: Mapping[TopicPartition, int], topics: Sequence[Topic]
 ) -> list[Group]:
-    settings = await _optional(group_settings(client), "the settings of groups", omitted) or {}
-    by_name = {topic.name: topic for topic in topics}
-    groups = {name: Group(name, settings=own) for name, own in settings.items()}
+    by_name, groups = {topic.name: topic for topic in topics}, {}
     for (name, is_share), own in positions.items():
         committed = []
         for place, at in sorted(own.items()):
@@ -293,7 +392,7 @@ async def _with_settings(
                 done = _done(at, span, watermarks.get(place)) if is_share else 0
                 committed.append(Committed(topic.id, place.partition, at.offset, at.metadata, done))
         if committed:
-            groups[name] = Group(name, is_share, committed, settings.get(name, {}))
+            groups[name] = Group(name, is_share, committed)
     return [groups[name] for name in sorted(groups)]
 
 
@@ -364,7 +463,7 @@ async def user_names(client: Client) -> set[str]:
     return {each.user for each in (await client.request(ANY, request)).results}
 
 
-async def _users(client: Client, omitted: list[str], are_wanted: bool) -> list[User]:
+async def _users(client: Client, omitted: list[str], are_wanted: bool) -> list[User] | None:
     if not (count := len(await user_names(client))):
         return []
     why = "there is no passphrase to encrypt them"
@@ -377,4 +476,4 @@ async def _users(client: Client, omitted: list[str], are_wanted: bool) -> list[U
         is_denied = error.code in _DENIED
         why = "only a super user can export them" if is_denied else "the cluster cannot export them"
     omitted.append(f"the credentials of {count} user(s) are left out: {why}")
-    return []
+    return None

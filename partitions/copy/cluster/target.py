@@ -20,18 +20,18 @@ from partitions.client import (
     TopicPartition,
     configs,
     imports,
-    offsets,
-    records,
     results,
     topics,
 )
 from partitions.client.configs import ResourceType
-from partitions.copy.batches import fingerprint
 from partitions.copy.cluster import marks, settings, survey
+from partitions.copy.cluster.groups import GroupWriter, Offsets
+from partitions.copy.cluster.journal import Journal
 from partitions.copy.cluster.marks import CopyMark, RestoreScope
-from partitions.copy.cluster.state import Offsets, StateWriter
+from partitions.copy.cluster.state import StateWriter
+from partitions.copy.comparison import Comparison, compare
 from partitions.copy.model import (
-    SCHEMAS,
+    JOURNAL,
     Cause,
     Chunk,
     Fault,
@@ -46,10 +46,11 @@ from partitions.copy.model import (
 )
 from partitions.errors import ErrorCode
 from partitions.internal_topics import INTERNAL_TOPICS
-from partitions.records import split_batches
 from raftlog.thresholds import threshold
 
 CALL_BYTES = threshold(8 * 1024 * 1024, tiny=(2000,))
+RECHECK_S: Final = 10.0
+"""What a copier remembers of its target is checked again after this time."""
 _TOO_NEW: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
 
 
@@ -62,21 +63,22 @@ class ClusterTarget:
         self,
         client: Client,
         *,
-        follows: bool = False,
+        journal: Journal | None = None,
         replication_factor: int | None = None,
         acting: Collection[str] = (),
         restore: RestoreScope | None = None,
     ) -> None:
-        """`follows`: changes of the source replace what is here. `acting`: the settings to copy
+        """With a `journal`, what this has made follows the source. `acting`: the settings to copy
         although they act. `restore` goes into the marks, which tells copies of one topic apart."""
         self.differences: dict[str, None] = {}
         """A sentence for each thing that is not as in the source, in order."""
         self._client = client
-        self._follows = follows
         self._replication_factor = replication_factor
         self._acting = acting
         self._restore = restore
-        self._state = StateWriter(client, follows=follows, acting=acting, differs=self.differs)
+        self.state = StateWriter(client, journal, acting=acting, differs=self.differs)
+        self._groups = GroupWriter(client, self.state)
+        self._recheck_s = 0.0
         self._topics: dict[str, Topic] = {}
         """Those that are being filled, by the source's id."""
         self._ids: dict[str, bytes] = {}
@@ -95,6 +97,13 @@ class ClusterTarget:
         """End the filling of these topics: producers may write to them."""
         await imports.open_topics(self._client, list(names))
 
+    async def compare(self, source: Survey) -> Comparison:
+        """Read the cluster, and compare it with what it should have."""
+        names = {topic.name for topic in source.topics}
+        return compare(
+            source, await survey.survey(self._client, names.__contains__, with_users=True)
+        )
+
     # --- topics
 
     async def existing(self) -> dict[str, tuple[survey.Listed, survey.Entries]]:
@@ -103,10 +112,13 @@ class ClusterTarget:
         async def attempt() -> dict[str, tuple[survey.Listed, survey.Entries]]:
             metadata = await survey.latest_metadata(self._client)
             listed = {
-                t.name: t for t in metadata.topics if t.name and t.name not in INTERNAL_TOPICS
+                t.name: t
+                for t in metadata.topics
+                if t.name and t.name not in {*INTERNAL_TOPICS, JOURNAL}
             }
             entries = await survey.described(self._client, ResourceType.TOPIC, listed)
-            return {name: (listed[name], entries[name]) for name in listed if entries.get(name)}
+            deleted = {name for name, own in entries.items() if not own}
+            return {n: (listed[n], entries.get(n, {})) for n in listed if n not in deleted}
 
         return await self._client.retrying(attempt)
 
@@ -116,9 +128,6 @@ class ClusterTarget:
         mark = marks.decode(found)
         if mark == self.mark(source, topic):
             return None
-        if self._follows and mark and mark == CopyMark(source.cluster_id, mark.topic_id):
-            text = "the source's topic was deleted and made anew; delete the copy to begin again"
-            return Cause(Kind.RECREATED, 0, -1, text)
         text = (
             f"it is being filled from {found}" if found else "the target has a topic of this name"
         )
@@ -128,8 +137,8 @@ class ClusterTarget:
         """See `Target`."""
         await imports.require(self._client)
         present = await self.existing()
-        own = {SCHEMAS, *[topic.name for topic in source.topics]}
-        await self._state.cluster_settings(source.settings, has_others=bool(present.keys() - own))
+        own = {source.registry, *[topic.name for topic in source.topics]}
+        await self.state.cluster_settings(source, has_others=bool(present.keys() - own))
         defaults, brokers = await self.defaults()
         refused: dict[str, Cause] = {}
         absent = [topic for topic in source.topics if topic.name not in present]
@@ -148,6 +157,8 @@ class ClusterTarget:
                 refused[topic.id] = cause
             else:
                 await self._adopt(topic, *present[topic.name], defaults, positions)
+        if self._client.network.now_s() >= self._recheck_s:
+            await self._recheck(positions)
         await self._find(positions)
         return refused
 
@@ -241,8 +252,20 @@ class ClusterTarget:
         }
         if changes:
             change = configs.alter(self._client, ResourceType.TOPIC, {topic.name: changes})
-            await self._state.attempt(f"the settings of topic {topic.name}", change)
+            await self.state.attempt(f"the settings of topic {topic.name}", change)
         self._topics[topic.id] = topic
+
+    async def _recheck(self, positions: dict[Place, Position]) -> None:
+        """Others may have changed the target, and a forced recovery may have cost it records."""
+        self.state.forget()
+        self._groups.forget()
+        places = [p for t in self._topics.values() for p, _ in t.spans() if p in positions]
+        for some in pages(places, 1000):
+            ends = await self._append(dict.fromkeys(some, imports.Piece(0, b"", 0)))
+            for place, filled in ends.items():
+                if isinstance(filled, imports.Filled) and filled.end != positions[place].offset:
+                    del positions[place]
+        self._recheck_s = self._client.network.now_s() + RECHECK_S
 
     async def _find(self, positions: dict[Place, Position]) -> None:
         """Ask where the copies end that are not known."""
@@ -254,30 +277,7 @@ class ClusterTarget:
             positions |= results(await self._client.gather(works))
 
     async def _position(self, place: Place, filled: imports.Filled) -> Position:
-        """The source's epochs and times are not stored here, so the last records stand for them."""
-        position = Position(filled.log_start, filled.end, self._client.network.wall_ms())
-        if not self._follows or filled.end == filled.log_start:
-            return position
-        partition = self._partition(place)
-        if self._topics[place.topic_id].tombstones_ms is not None:
-            asked = {partition: offsets.MAX_TIMESTAMP}
-            latest = results(await offsets.list_offsets(self._client, asked))[partition]
-            if latest.timestamp < 0 and await self._has_only_gaps(partition, filled):
-                return position
-            return position._replace(since_ms=min(position.since_ms, latest.timestamp))
-        for offset in range(filled.end - 1, max(filled.log_start, filled.end - 2) - 1, -1):
-            fetched = await records.fetch(self._client, partition, offset, max_bytes=1)
-            for header, batch in split_batches(fetched.records or b"")[:1]:
-                if header.records_count:  # the last offset may be that of a marker
-                    return position._replace(last_batch=(header.base_offset, fingerprint(batch)))
-        return position
-
-    async def _has_only_gaps(self, partition: TopicPartition, filled: imports.Filled) -> bool:
-        """A copy without records has no key that a missed tombstone would have deleted."""
-        fetched = await records.fetch(self._client, partition, filled.log_start)
-        headers = [header for header, _ in split_batches(fetched.records or b"")]
-        is_whole = bool(headers) and headers[-1].next_offset >= filled.end
-        return is_whole and not any(header.records_count for header in headers)
+        return Position(filled.log_start, filled.end, self._client.network.wall_ms())
 
     # --- records
 
@@ -331,6 +331,7 @@ class ClusterTarget:
             for place, result in found.items():
                 if isinstance(result, ClientError):
                     failed[place] = _unwritten(chunks[place], result)
+                    self._recheck_s = 0.0
         return failed
 
     # --- all else
@@ -350,10 +351,10 @@ class ClusterTarget:
         }
         if trims:
             results(await self._append(trims))
-        await self._state.group_settings(source.groups)
+        await self.state.group_settings(source)
         offsets_by_group = [(group, self._offsets(group, positions)) for group in source.groups]
-        await self._state.offsets(offsets_by_group)
-        await self._state.security(source)
+        await self._groups.write(offsets_by_group)
+        await self.state.security(source)
 
     def _offsets(self, group: Group, positions: Mapping[Place, Position]) -> Offsets:
         """A group is never ahead of the records that are here."""
@@ -368,6 +369,5 @@ class ClusterTarget:
 
 
 def _unwritten(chunk: Chunk, error: ClientError) -> Cause:
-    kind = Kind.DAMAGED if error.code is ErrorCode.OFFSET_OUT_OF_RANGE else Kind.UNAVAILABLE
     text = f"the target does not take {offsets_text(chunk.start, chunk.end)}: {error}"
-    return Cause(kind, chunk.start, chunk.end, text)
+    return Cause(Kind.UNAVAILABLE, chunk.start, chunk.end, text)

@@ -1,5 +1,6 @@
 """A mirror: the copier from a live cluster to a cluster of quorate, whose topics wait to be opened.
 
 A mirror keeps no state outside the target. The mark of each topic names its source, and why its
-copy was stopped. `following` copies, `status` compares the ends, and `promotion` opens the topics.
+copy was stopped; `cluster.journal` has all else that mirrors have made there. `following` copies,
+`status` compares both clusters, and `promotion` opens the topics.
 """

@@ -3,17 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
+from typing import Final
 
-from partitions.client import Client, ClientError, configs, imports
+from msgspec import json
+
+from partitions.client import Client, ClientError, TopicPartition, configs, imports, offsets
 from partitions.client.configs import ResourceType
 from partitions.copy.cluster import marks, survey
+from partitions.copy.cluster.journal import COPIES, CURRENT, INHERITED, PURGED, SELECTIONS, Journal
 from partitions.copy.cluster.marks import CopyMark
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.copier import Copier, Round
-from partitions.copy.mirror import tails
+from partitions.copy.entries import of_survey
+from partitions.copy.mirror import resuming
+from partitions.copy.mirror.groups import GroupFollower
+from partitions.copy.mirror.status import is_promoted, is_purged
 from partitions.copy.model import (
-    SCHEMAS,
     Cause,
     Exists,
     Fault,
@@ -21,10 +27,14 @@ from partitions.copy.model import (
     Place,
     Position,
     Refused,
+    Selection,
     Survey,
     Topic,
 )
 from partitions.internal_topics import INTERNAL_TOPICS
+
+STALE_MS: Final = 5000
+"""After a longer round, rules and users are read again, so that no revoked one comes back."""
 
 
 class NothingToMirror(Exists):
@@ -41,8 +51,15 @@ class MirrorTarget(ClusterTarget):
         source: Client,
         replication_factor: int | None,
         acting: Collection[str],
+        wanted: Callable[[str], bool],
     ) -> None:
-        super().__init__(client, follows=True, replication_factor=replication_factor, acting=acting)
+        """If `wanted` is a Selection, it is recorded as what was asked for."""
+        self.journal = Journal(client)
+        super().__init__(
+            client, journal=self.journal, replication_factor=replication_factor, acting=acting
+        )
+        self._groups: GroupFollower = GroupFollower(client, self.state, source, self.journal)
+        self._wanted = wanted
         self._source = source
         self._held: set[str] = set()
         self._is_copy: dict[tuple[str, bytes], bool] = {}
@@ -54,6 +71,13 @@ class MirrorTarget(ClusterTarget):
         mark = marks.decode(marks.text_in(entries))
         if mark is not None and mark.stopped and mark[:2] == (source.cluster_id, topic.id):
             return Cause(Kind.DAMAGED, 0, -1, f"{mark.stopped}; delete the copy to begin again")
+        if (
+            mark
+            and mark.topic_id != topic.id
+            and mark == CopyMark(source.cluster_id, mark.topic_id)
+        ):
+            text = "the source's topic was deleted and made anew; delete the copy to begin again"
+            return Cause(Kind.RECREATED, 0, -1, text)
         return super().obstacle(source, topic, entries)
 
     async def begin(self, source: Survey, positions: dict[Place, Position]) -> dict[str, Cause]:
@@ -70,20 +94,24 @@ class MirrorTarget(ClusterTarget):
                 "the target has all these topics already, and they are open for producers"
             )
         copies = {name: marks.decode(text) for name, text in filled.items()}
-        # A rule that hides a topic in the source is copied, and may then hide it here too.
-        self._held = {
-            *await survey.hidden(self._client, self._held - present.keys()),
-            *[
-                name
-                for name, mark in copies.items()
-                if mark and mark.cluster_id == source.cluster_id
-            ],
+        own = {
+            n: mark for n, mark in copies.items() if mark and mark.cluster_id == source.cluster_id
         }
+        # A rule that hides a topic in the source is copied, and may then hide it here too.
+        self._held = {*await survey.hidden(self._client, self._held - present.keys()), *own}
+        await self._load_journal(source, has_copies=bool(own))
+        for topic in source.topics:
+            if (mark := own.get(topic.name)) and mark.is_overtaken and mark.topic_id == topic.id:
+                await self._go_on_if_purged(source, topic)
+        self.state.refusals = 0
         refused = await super().begin(source, positions)
+        await self.journal.record(COPIES, {id: [self._ids[id].hex()] for id in self._topics})
         self._held |= {topic.name for topic in self._topics.values()}
         for topic in source.topics:
             # An open registry gives out its own ids, so no records may follow it.
-            is_open = topic.name in present and topic.name not in filled and topic.name != SCHEMAS
+            is_open = (
+                topic.name in present and topic.name not in filled and topic.name != source.registry
+            )
             if (
                 is_open
                 and topic.id in refused
@@ -93,25 +121,83 @@ class MirrorTarget(ClusterTarget):
                 self.differs(f"topic {topic.name} is promoted, and no longer mirrored")
         return refused
 
+    async def _load_journal(self, source: Survey, *, has_copies: bool) -> None:
+        """A mirror of a release without journals took all that equals its source for its work."""
+        journal = self.journal
+        await journal.load(source.cluster_id)
+        if not journal.exists:
+            await journal.create((await self.defaults())[1])
+        if not journal.section(INHERITED):
+            subjects = of_survey(source) if has_copies else ()
+            await journal.record(INHERITED, {key: [] for key in (*subjects, "")})
+        if isinstance(selection := self._wanted, Selection):
+            key = json.encode(sorted(selection.topics)).decode()
+            await journal.record(SELECTIONS, {key: sorted(selection.excluded)})
+
+    async def _go_on_if_purged(self, source: Survey, topic: Topic) -> None:
+        """Earlier releases stopped at every purge, and groups may have moved on since a stop."""
+        spans = {TopicPartition(topic.name, place.partition): span for place, span in topic.spans()}
+        ends = await offsets.list_offsets(self._client, dict.fromkeys(spans, offsets.LATEST))
+        for place, span in spans.items():
+            if span is None or isinstance(end := ends[place], ClientError):
+                return
+            if end.offset < span.start and not is_purged(source, topic, place.partition):
+                return
+        change = {imports.SOURCE: marks.encode(self.mark(source, topic))}
+        await configs.alter(self._client, ResourceType.TOPIC, {topic.name: change})
+
+    async def _position(self, place: Place, filled: imports.Filled) -> Position:
+        """Timestamps of records are their producers' own. So the journal says how old the copy of a
+        compacted topic is, and where that leaves a doubt, the keys are compared."""
+        position = await super()._position(place, filled)
+        topic, partition = self._topics[place.topic_id], self._partition(place)
+        if topic.tombstones_ms is None:
+            return position._replace(
+                last_batch=await resuming.last_batch(self._client, partition, filled)
+            )
+        since_ms, end = map(int, self.journal.section(CURRENT).get(_key(place), ["0", "0"]))
+        if end <= filled.end and 0 <= position.since_ms - since_ms < topic.tombstones_ms / 2:
+            return position._replace(since_ms=since_ms)
+        span = topic.partitions[place.partition]
+        may_lack = span is None or (
+            filled.end < span.end
+            and await resuming.may_lack_tombstones(
+                self._source, self._client, partition, span, filled
+            )
+        )
+        return position._replace(since_ms=0) if may_lack else position
+
+    async def _record_times(self, positions: Mapping[Place, Position]) -> None:
+        known, times = self.journal.section(CURRENT), {}
+        for place, at in positions.items():
+            if (topic := self._topics.get(place.topic_id)) and topic.tombstones_ms:
+                recorded_ms = int(known.get(_key(place), ["0"])[0])
+                if abs(at.since_ms - recorded_ms) > topic.tombstones_ms / 10:
+                    times[_key(place)] = [str(at.since_ms), str(at.offset)]
+        await self.journal.record(CURRENT, times)
+
     async def _is_promoted(self, topic: Topic, here: survey.Listed) -> bool:
-        """A promotion leaves no mark. So this process must have filled the open topic, or that
-        must have the source's last records."""
-        if self._ids.get(topic.id) == here.topic_id:
-            return True
-        if None in topic.partitions or len(here.partitions) < len(topic.partitions):
-            return False
         key = topic.id, here.topic_id
         if key not in self._is_copy:
             try:
-                found = await tails.has_the_last_records(self._source, self._client, topic)
+                found = await is_promoted(
+                    self._source,
+                    self._client,
+                    self.journal,
+                    topic,
+                    here.topic_id.hex(),
+                    len(here.partitions),
+                )
             except ClientError:  # the other topics go on, and the next round asks again
                 return False
+            if None in topic.partitions:
+                return found
             self._is_copy[key] = found
         return self._is_copy[key]
 
     async def held(self) -> Collection[str]:
         """Return the names of the topics that the target mirrors from this source."""
-        return self._held
+        return [name for name in self._held if self._wanted(name)]
 
     async def finish(
         self, source: Survey, positions: Mapping[Place, Position], faults: list[Fault]
@@ -121,7 +207,12 @@ class MirrorTarget(ClusterTarget):
         filled = await imports.sources(self._client, [t.name for t in self._topics.values()])
         self._topics = {id: each for id, each in self._topics.items() if each.name in filled}
         if self._topics or not source.topics:
+            await self.journal.catch_up()
+            if self._client.network.wall_ms() - source.taken_ms > STALE_MS:
+                source = await survey.with_entries(self._source, source, with_users=True)
             await super().finish(source, positions, faults)
+            await self._groups.forget_deleted(source)
+            await self._record_times(positions)
 
     async def stop(self, source: Survey, topic_id: str, fault: Fault) -> None:
         """Write to a topic's mark why it is not continued."""
@@ -148,7 +239,11 @@ class Mirror(Copier):
         """`wanted` chooses topics by name. Settings that act, such as the URL of an object store,
         are only copied if `acting` names them."""
         self.target = MirrorTarget(
-            target, source=source, replication_factor=replication_factor, acting=acting
+            target,
+            source=source,
+            replication_factor=replication_factor,
+            acting=acting,
+            wanted=wanted,
         )
         super().__init__(
             ClusterSource(source, wanted=wanted, users=True),
@@ -168,7 +263,17 @@ class Mirror(Copier):
             if fault.partition is not None:
                 await self.target.stop(done.survey, topic_id, fault)
                 del self.stopped[topic_id]
+        self.progress.refused_changes = self.target.state.refusals
+        ids, journal = {topic.name: topic.id for topic in done.survey.topics}, self.target.journal
+        for purge, text in zip(done.purges, done.notices, strict=True):
+            if purge.topic in ids and ids[purge.topic] not in journal.section(PURGED):
+                await journal.record(PURGED, {ids[purge.topic]: [text]})
+                self.target.differs(f"{text}; further purges of this topic are not named")
         return done
+
+
+def _key(place: Place) -> str:
+    return f"{place.topic_id} {place.partition}"
 
 
 async def _is_one_cluster(source: Client, target: Client) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from typing import Final, NamedTuple
 
 from partitions.client import (
@@ -10,12 +10,13 @@ from partitions.client import (
     ClientError,
     TopicPartition,
     imports,
-    offsets,
     results,
 )
-from partitions.client.groups import descriptions, progress
+from partitions.client.groups import descriptions
 from partitions.copy.cluster import marks
-from partitions.copy.mirror import tails
+from partitions.copy.cluster.journal import PROMOTED, Journal
+from partitions.copy.cluster.marks import CopyMark
+from partitions.copy.mirror import groups, tails
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.status import Partition, State, Status, status
 from partitions.copy.model import DELIVERY_COUNTS, CopyError, Missing, Survey, pages
@@ -35,6 +36,8 @@ class Outcome(NamedTuple):
     is_open: bool = False
     notices: tuple[str, ...] = ()
     """What else is not as in the source, such as settings that were left out."""
+    compared: Mapping[str, Mapping[str, int]] | None = None
+    """The counts of the comparison, unless the source could not be asked."""
 
     @property
     def is_stopped(self) -> bool:
@@ -58,46 +61,72 @@ class Promotion:
     async def run(self, wait_s: float, *, force: bool = False, dry_run: bool = False) -> Outcome:
         """Open the topics once nothing stands against it, within `wait_s`; with `force`, after one
         attempt in any case. A `dry_run` only compares. Raises ClientError and CopyError."""
-        names = {name for name in await marks.mirrored(self._target) if self._wanted(name)}
+        mirrored = await marks.mirrored(self._target)
+        names = set(filter(self._wanted, mirrored))
         if not names:
             raise Missing("this cluster has no such mirrored topics: they may be promoted already")
         try:
-            outcome = await self._wait(names, 0 if force or dry_run else wait_s, dry_run)
+            outcome = await self._wait(mirrored, 0 if force or dry_run else wait_s, dry_run)
         except (ClientError, CopyError) as error:
             if not force:
                 raise
             outcome = await self._without_source(names, f"the source cannot be compared: {error}")
         if dry_run or (outcome.obstacles and not force):
             return outcome
-        await imports.open_topics(self._target, names)
+        # A running mirror may have brought further topics meanwhile, which were compared too.
+        compared = {each.topic for each in outcome.partitions}
+        mirrored = await marks.mirrored(self._target)
+        await self._open(
+            {n: mark for n, mark in mirrored.items() if n in compared}, outcome.partitions
+        )
         return outcome._replace(is_open=True)
 
-    async def _wait(self, names: Collection[str], wait_s: float, dry_run: bool) -> Outcome:
+    async def _open(self, copies: Mapping[str, CopyMark], partitions: list[Partition]) -> None:
+        ends: dict[str, list[str]] = {name: [] for name in copies}
+        for each in partitions:
+            ends.get(each.topic, []).append(str(-1 if each.end is None else each.end))
+        journal = Journal(self._target)
+        for cluster_id in sorted({mark.cluster_id for mark in copies.values()}):
+            await journal.load(cluster_id)
+            if journal.exists:
+                own = {m.topic_id: ends[n] for n, m in copies.items() if m.cluster_id == cluster_id}
+                await journal.record(PROMOTED, own)
+        await groups.renew(self._target, copies)
+        await imports.open_topics(self._target, copies)
+
+    async def _wait(
+        self, mirrored: Mapping[str, CopyMark], wait_s: float, dry_run: bool
+    ) -> Outcome:
         source = self._source
         if source is None:
             raise CopyError("its address is not given")
-        mirror = Mirror(source, self._target, wanted=names.__contains__)
         give_up_s = self._network.now_s() + wait_s
-        others = await self._others(source, names)
+        now = await status(self._target, source, self._wanted)
+        assert now.survey is not None
+        names = {
+            topic.name
+            for topic in now.survey.topics
+            if topic.name in mirrored
+            and mirrored[topic.name][:2] == (now.survey.cluster_id, topic.id)
+        }
+        mirror = Mirror(source, self._target, wanted=names.__contains__)
         while True:
-            before = await status(self._target, source, names.__contains__)
-            is_ours = any(each.state is not State.STOPPED for each in before.partitions)
-            done = await mirror.round() if is_ours and not dry_run else None
+            mirror.target.differences.clear()
+            if names and not dry_run:
+                await mirror.round()
             await self._network.sleep(QUIET_S)
-            now = await status(self._target, source, names.__contains__)
+            before, now = now, await status(self._target, source, self._wanted)
             obstacles = await self._obstacles(source, before, now)
-            notices = (*others, *(done.survey.omitted if done else ()), *mirror.target.differences)
-            outcome = Outcome(now.partitions, obstacles, notices=(*notices, *_of_queues(now)))
+            notices = [*now.comparison.notices, *mirror.target.differences, *_of_queues(now)]
+            outcome = Outcome(
+                now.partitions,
+                obstacles,
+                notices=tuple(dict.fromkeys(notices)),
+                compared=now.comparison.counts(),
+            )
             if not obstacles or outcome.is_stopped or self._network.now_s() >= give_up_s:
                 return outcome
             self.waits_for = obstacles[0]
-
-    async def _others(self, source: Client, names: Collection[str]) -> list[str]:
-        here = {topic.name for topic in (await self._target.metadata()).topics}
-        there = [t.name or "" for t in (await source.metadata()).topics if not t.is_internal]
-        lacking = sorted([name for name in there if name not in here and self._wanted(name)])
-        text = f"{len(lacking)} topic(s) of the source were never mirrored, such as"
-        return [f"{text} {lacking[0]}"] if lacking else []
 
     async def _without_source(self, names: Collection[str], why: str) -> Outcome:
         found = (await status(self._target, None, names.__contains__)).partitions
@@ -110,8 +139,8 @@ class Promotion:
             )
             for each in found
         ]
-        groups = "groups continue at their last mirrored offsets, and may read records again"
-        return Outcome(found, [why, *lost, groups])
+        repeats = "groups continue at their last mirrored offsets, and may read records again"
+        return Outcome(found, [why, *lost, repeats])
 
     # --- comparing
 
@@ -124,7 +153,7 @@ class Promotion:
             if (text := _unfinished(each, earlier.get(each[:2])))
         ]
         current = [each for each in now.partitions if each.state is State.CURRENT]
-        found += await _open_transactions(source, current)
+        found += now.comparison.differences
         found += await self._of_groups(source, now.survey)
         for some in pages(current, _AT_ONCE) if not found else ():
             works = {each: self._tail(source, now.survey, each) for each in some}
@@ -137,27 +166,8 @@ class Promotion:
         if failures:
             raise next(iter(failures.values()))
         active = {each.group for each in listed if each.state.lower() not in _WITHOUT_MEMBERS}
-        topics, found = {topic.id: topic for topic in there.topics}, []
-        for group in [each for each in there.groups if each.offsets]:
-            if group.name in active:
-                found.append(f"group {group.name} still has members in the source")
-                continue
-            kind = descriptions.Kind.SHARE if group.is_share else descriptions.Kind.CLASSIC
-            own = await progress.positions(self._target, group.name, kind)
-            for each in group.offsets:
-                topic = topics[each.topic_id]
-                place, span = (
-                    TopicPartition(topic.name, each.partition),
-                    topic.partitions[each.partition],
-                )
-                wanted = min(each.offset, span.end if span else each.offset)
-                if place not in own or own[place].offset != wanted:
-                    here = f"offset {own[place].offset}" if place in own else "no offset"
-                    found.append(
-                        f"group {group.name} has {here} in {topic.name}-{each.partition}, and "
-                        f"{each.offset} in the source; it must have no members here"
-                    )
-        return found
+        reading = [group.name for group in there.groups if group.offsets and group.name in active]
+        return [f"group {name} still has members in the source" for name in reading]
 
     async def _tail(self, source: Client, there: Survey, partition: Partition) -> str | None:
         """Equal ends do not show equal records: a source may have lost some, and got others."""
@@ -193,24 +203,13 @@ def _of_queues(now: Status) -> list[str]:
 
 
 def _unfinished(partition: Partition, earlier_end: int | None) -> str | None:
+    """Say what a comparison at one moment does not show."""
     if partition.state is State.STOPPED:
-        return partition.reason
+        return None
     if partition.state is State.UNKNOWN:
         return "a leader does not answer"
     if partition.source_end != earlier_end:
         return f"producers still write to the source; the copy ends at offset {partition.end}"
-    if partition.state is State.BEHIND:
-        return f"offsets from {partition.end} to {(partition.source_end or 0) - 1} are not copied"
-    return None
-
-
-async def _open_transactions(source: Client, partitions: list[Partition]) -> list[str]:
-    """Name the partitions in which an open transaction holds back records from the copy."""
-    stable = {TopicPartition(*each[:2]): each.source_end or 0 for each in partitions}
-    ends = results(await offsets.list_offsets(source, dict.fromkeys(stable, offsets.LATEST)))
-    return [
-        f"{place.topic}-{place.partition}: the source has an open transaction, or new records, "
-        f"from offset {stable[place]} on"
-        for place, end in sorted(ends.items())
-        if end.offset > stable[place]
-    ]
+    if partition.state is State.BEHIND and partition.end == partition.source_end:
+        return f"the source has an open transaction from offset {partition.end} on"
+    return "the copy is behind" if partition.state is State.BEHIND else None

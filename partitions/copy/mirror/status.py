@@ -2,15 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import suppress
 from enum import StrEnum
 from typing import NamedTuple
 
+from msgspec import json
+from msgspec.structs import replace
+
 from partitions.client import Client, ClientError, TopicPartition, offsets
-from partitions.copy.cluster import marks
+from partitions.copy.cluster import marks, registry_topic
+from partitions.copy.cluster.journal import COPIES, PROMOTED, PURGED, SELECTIONS, Journal
 from partitions.copy.cluster.marks import CopyMark
-from partitions.copy.cluster.survey import survey
-from partitions.copy.model import Span, Survey, Topic
+from partitions.copy.cluster.survey import HIDDEN_GROUPS, survey, user_names
+from partitions.copy.comparison import (
+    Comparison,
+    Finding,
+    Verdict,
+    compare,
+    is_purge,
+    overtaken_text,
+    purge_text,
+)
+from partitions.copy.mirror import tails
+from partitions.copy.model import Selection, Span, Subject, Survey, Topic, offsets_text
 
 
 class State(StrEnum):
@@ -34,7 +49,7 @@ class Partition(NamedTuple):
     source_end: int | None = None
     """The source's last stable offset."""
     lag: int | None = None
-    """The offsets that the source has, and the copy lacks."""
+    """The offsets that the source has, and the copy lacks, also behind an open transaction."""
     reason: str | None = None
     """Says why the copy is stopped, if it is."""
 
@@ -45,26 +60,190 @@ class Status(NamedTuple):
     partitions: list[Partition]
     survey: Survey | None
     """Describes the same topics in the source. It is None if the source was not asked."""
+    comparison: Comparison
+    """Accounts for all that the source has."""
 
 
 async def status(target: Client, source: Client | None, wanted: Callable[[str], bool]) -> Status:
-    """Compare the ends of the mirrored partitions. The target is asked first, so a copy that is
-    ahead has a source that lost records."""
-    own = {name: mark for name, mark in (await marks.mirrored(target)).items() if wanted(name)}
+    """Compare the target with what is `wanted` of the source. The target is asked first, so a copy
+    that is ahead has a source that lost records."""
+    mirrored = await marks.mirrored(target)
+    own = {name: mark for name, mark in mirrored.items() if wanted(name)}
     listed = (await target.metadata(own)).topics if own else []
     places = [TopicPartition(t.name or "", n) for t in listed for n in range(len(t.partitions))]
     found = await offsets.list_offsets(target, dict.fromkeys(places, offsets.LATEST))
     ends = {p: None if isinstance(at, ClientError) else at.offset for p, at in found.items()}
-    there = None if source is None else await survey(source, own.__contains__, with_users=False)
+    there, findings = None, list[Finding]()
+    reasons = {name: mark.stopped for name, mark in own.items()}
+    if source is not None:
+        audit = _Audit(source, target, wanted, mirrored)
+        there, findings = await audit.run()
+        reasons |= audit.reasons
     topics = {topic.name: topic for topic in there.topics} if there else {}
-    for name, topic in topics.items():  # the copier has not added new partitions yet
-        ends = {TopicPartition(name, n): 0 for n in range(len(topic.partitions))} | ends
-    reasons = {name: _why_stopped(mark, there, topics.get(name)) for name, mark in own.items()}
-    return Status([_partition(p, ends[p], topics, reasons[p.topic]) for p in sorted(ends)], there)
+    for name in filter(wanted, reasons):
+        # The copier may not have added new partitions yet.
+        for number in range(len(topics[name].partitions) if name in topics else 1):
+            ends.setdefault(TopicPartition(name, number), 0 if name in own else None)
+    partitions = [_partition(p, ends[p], topics, reasons[p.topic]) for p in sorted(ends)]
+    stopped = [
+        Finding(Subject.TOPIC, Verdict.DIFFERENT, f"{n}: {why}")
+        for n, why in reasons.items()
+        if why
+    ]
+    return Status(partitions, there, Comparison(stopped + findings))
 
 
-def _why_stopped(mark: CopyMark, source: Survey | None, topic: Topic | None) -> str | None:
-    if mark.stopped or source is None:
+class _Audit:
+    """Sorts the source's topics into those that are mirrored, promoted, left out and stopped, and
+    has the mirrored ones compared."""
+
+    def __init__(
+        self,
+        source: Client,
+        target: Client,
+        wanted: Callable[[str], bool],
+        mirrored: Mapping[str, CopyMark],
+    ) -> None:
+        self.reasons: dict[str, str | None] = {}
+        """Why topics are stopped, by name."""
+        self._source = source
+        self._target = target
+        self._wanted = wanted
+        self._mirrored = mirrored
+        self._journal = Journal(target)
+
+    async def run(self) -> tuple[Survey, list[Finding]]:
+        """Return the source's survey, with the topics that are still to be promoted."""
+        here = await survey(self._target, Selection(), with_users=True)
+        there = await survey(self._source, self._wanted, with_users=True)
+        await self._journal.load(there.cluster_id)
+        there = self._as_asked_for(there)
+        findings = [*_of_registry(there, here), *await self._of_unexported_users(there)]
+        topics, copies = ({topic.name: topic for topic in each.topics} for each in (there, here))
+        for name, mark in self._mirrored.items():
+            if self._wanted(name) or name in topics:
+                self.reasons[name] = _why_stopped(mark, there, topics.get(name))
+        for topic in there.topics:
+            if (copy := copies.get(topic.name)) is None:
+                continue
+            if topic.name in self._mirrored:
+                findings += self._of_deleted_records(there, topic, copy)
+            elif await is_promoted(
+                self._source, self._target, self._journal, topic, copy.id, len(copy.partitions)
+            ):
+                findings.append(self._of_promoted(topics.pop(topic.name)))
+            else:
+                self.reasons[topic.name] = (
+                    "this cluster has its own topic of this name: delete it, or --exclude it"
+                )
+        going = [topic for name, topic in topics.items() if not self.reasons.get(name)]
+        made = {subject: self._journal.section(subject) for subject in Subject}
+        findings += compare(_with_topics(there, going), here, made).findings
+        return _with_topics(there, list(topics.values())), findings
+
+    def _as_asked_for(self, there: Survey) -> Survey:
+        """What every run of the mirror has left out is not missing, unless it is named now."""
+        runs = [
+            Selection(json.decode(patterns), excluded)
+            for patterns, excluded in self._journal.section(SELECTIONS).items()
+        ]
+        names_topics = isinstance(self._wanted, Selection) and bool(self._wanted.topics)
+
+        def is_left_out(name: str) -> bool:
+            if not runs or name in self._mirrored or (names_topics and self._wanted(name)):
+                return False
+            return all(
+                run.excludes(name) if name == there.registry else not run(name) for run in runs
+            )
+
+        left_out = set(filter(is_left_out, [*[t.name for t in there.topics], *there.unreadable]))
+        return replace(
+            there,
+            topics=[topic for topic in there.topics if topic.name not in left_out],
+            unreadable=[name for name in there.unreadable if name not in left_out],
+            left_out=[*there.left_out, *sorted(left_out)],
+        )
+
+    def _of_deleted_records(self, there: Survey, topic: Topic, copy: Topic) -> Iterator[Finding]:
+        """Name the purges. Other records that went before they were copied stop the topic."""
+        for text in self._journal.section(PURGED).get(topic.id, ()):
+            yield Finding(Subject.PARTITION, Verdict.NOTICE, text)
+        for number, (span, copied) in enumerate(
+            zip(topic.partitions, copy.partitions, strict=False)
+        ):
+            if span and copied and 0 < copied.end < span.start and is_purged(there, topic, number):
+                text = f"{topic.name}-{number}: {purge_text(copied.end, span.start)}"
+                yield Finding(Subject.PARTITION, Verdict.NOTICE, text)
+            elif span and copied and 0 < copied.end < span.start:
+                text = overtaken_text(copied.end, span.start)
+                yield Finding(
+                    Subject.PARTITION, Verdict.DIFFERENT, f"{topic.name}-{number}: {text}"
+                )
+
+    def _of_promoted(self, topic: Topic) -> Finding:
+        ends = map(int, self._journal.section(PROMOTED).get(topic.id, ()))
+        for number, (span, end) in enumerate(zip(topic.partitions, ends, strict=False)):
+            if span and 0 <= end < span.end:
+                text = (
+                    f"{topic.name}-{number}: it was promoted without {offsets_text(end, span.end)} "
+                    "of the source; save those records, and --exclude it"
+                )
+                return Finding(Subject.TOPIC, Verdict.DIFFERENT, text)
+        return Finding(Subject.TOPIC, Verdict.EQUAL)
+
+    async def _of_unexported_users(self, there: Survey) -> list[Finding]:
+        """Kafka gives out the names of its users, but not their credentials."""
+        lacking: Collection[str] = ()
+        if Subject.USER in there.unseen:
+            with suppress(ClientError):  # the survey has said that they are left out
+                lacking = await user_names(self._source) - await user_names(self._target)
+        texts = [f"user {name} cannot be copied: create it here" for name in sorted(lacking)]
+        return [Finding(Subject.USER, Verdict.NOTICE, text) for text in texts]
+
+
+async def is_promoted(
+    source: Client, target: Client, journal: Journal, topic: Topic, copy_id: str, partitions: int
+) -> bool:
+    """Is the open topic with this id the copy of `topic`? One that an earlier release has promoted
+    is not in the journal, and must have the source's last records."""
+    if recorded := journal.section(COPIES).get(topic.id):
+        return recorded == [copy_id]
+    return partitions >= len(topic.partitions) and await tails.has_the_last_records(
+        source, target, topic
+    )
+
+
+def is_purged(source: Survey, topic: Topic, partition: int) -> bool:
+    """Are all groups of a partition past the records that the source has deleted?"""
+    span = topic.partitions[partition]
+    if span is None or source.denied or HIDDEN_GROUPS in source.omitted:
+        return False
+    committed = [each for group in source.groups for each in group.offsets]
+    own = [e.offset for e in committed if (e.topic_id, e.partition) == (topic.id, partition)]
+    return is_purge(own, span.start)
+
+
+def _with_topics(source: Survey, topics: list[Topic]) -> Survey:
+    ids = {topic.id for topic in topics}
+    groups = [
+        replace(group, offsets=[each for each in group.offsets if each.topic_id in ids])
+        for group in source.groups
+    ]
+    return replace(source, topics=topics, groups=groups)
+
+
+def _of_registry(there: Survey, here: Survey) -> Iterator[Finding]:
+    if there.registry != here.registry and any(t.name == there.registry for t in there.topics):
+        has_others = any(topic.name == here.registry for topic in here.topics)
+        text = (
+            f"the schemas are in {there.registry}, but this cluster looks for them in "
+            f"{here.registry}: set {registry_topic.SETTING}={there.registry}"
+        )
+        yield Finding(Subject.TOPIC, Verdict.DIFFERENT if has_others else Verdict.NOTICE, text)
+
+
+def _why_stopped(mark: CopyMark, source: Survey, topic: Topic | None) -> str | None:
+    if mark.stopped:
         return mark.stopped
     if source.cluster_id != mark.cluster_id:
         return f"it is the mirror of cluster {mark.cluster_id}, not of {source.cluster_id}"
@@ -85,5 +264,6 @@ def _partition(
     if end > span.end:
         reason = f"the source ends at offset {span.end}, before the copy: it has lost records"
         return Partition(*place, State.STOPPED, end, span.end, reason=reason)
-    state = State.CURRENT if end == span.end else State.BEHIND
-    return Partition(*place, state, end, span.end, span.end - max(end, span.start))
+    watermark = topics[place.topic].watermarks.get(place.partition, span.end)
+    state = State.CURRENT if end == watermark else State.BEHIND
+    return Partition(*place, state, end, span.end, watermark - max(end, span.start))

@@ -6,7 +6,7 @@ from typing import Final
 
 from partitions.client import Client, ClientError, TopicPartition, records
 from partitions.copy.batches import chunk_of, whole
-from partitions.copy.model import Topic
+from partitions.copy.model import Topic, Unavailable
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import Record, iter_records, split_batches
 
@@ -38,18 +38,30 @@ async def between(
     found: dict[int, Record] = {}
     try:
         while start < end:
-            part = await records.fetch(client, place, start, committed=True)
-            aborted = [(e.first_offset, e.producer_id) for e in part.aborted_transactions or ()]
-            chunk = chunk_of(whole(part.records or b""), start, end, aborted)
-            for _, batch in split_batches(chunk.batches):
-                found |= {each.offset: each for each in iter_records(batch, errors="replace")}
-            if chunk.end == start:
-                return None
-            start = chunk.end
-    except KafkaError:
+            some, start = await read_some(client, place, start, end)
+            found |= {each.offset: each for each in some}
+    except Unavailable:
         return None
     except ClientError as error:
         if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
             raise
         return None
     return found
+
+
+async def read_some(
+    client: Client, place: TopicPartition, start: int, end: int
+) -> tuple[list[Record], int]:
+    """Return the records of one fetch that consumers see, and the offset after them."""
+    part = await records.fetch(client, place, start, committed=True)
+    aborted = [(e.first_offset, e.producer_id) for e in part.aborted_transactions or ()]
+    unreadable = f"{place.topic}-{place.partition} cannot be read at offset {start}"
+    try:
+        chunk = chunk_of(whole(part.records or b""), start, end, aborted)
+        batches = split_batches(chunk.batches)
+        found = [each for _, batch in batches for each in iter_records(batch, errors="replace")]
+    except KafkaError as error:
+        raise Unavailable(f"{unreadable}: {error}") from error
+    if chunk.end == start:
+        raise Unavailable(unreadable)
+    return found, chunk.end

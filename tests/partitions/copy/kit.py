@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import inspect
+import sys
+import textwrap
 from random import Random
 
 from partitions.client import topics
@@ -12,8 +15,8 @@ from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.restore import Options, Restore
 from partitions.copy.backup.target import BackupTarget
 from partitions.copy.cluster.source import ClusterSource
-from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.copier import Copier
+from partitions.copy.mirror.following import Mirror
 from partitions.records import Record, build_batch
 from partitions.registry import records as registry_records
 from partitions.registry import topic as registry_topic
@@ -57,9 +60,7 @@ class Process(SimCommand):
         return Copier(source, target, network=self, bytes_per_second=rate)
 
     def mirror(self):
-        source = ClusterSource(self.client(self._site.source))
-        target = ClusterTarget(self.client(self._site.target), follows=True)
-        return Copier(source, target, network=self)
+        return Mirror(self.client(self._site.source), self.client(self._site.target))
 
     async def restore(self, into=None, options=None, **choice):
         client = self.client(into or self._site.target)
@@ -133,3 +134,10 @@ async def values(client, name, partition=0):
 
 async def committed(client, group):
     return {place: at.offset for place, at in (await progress.positions(client, group)).items()}
+
+
+def mutate(monkeypatch, function, right, wrong):
+    text, made = textwrap.dedent(inspect.getsource(function)), {}
+    assert right in text
+    exec(text.replace(right, wrong), vars(sys.modules[function.__module__]), made)
+    monkeypatch.setattr(function, "__code__", made[function.__name__].__code__)

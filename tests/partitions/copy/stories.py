@@ -309,7 +309,7 @@ async def retention_that_overtakes_is_an_error(site):
     for value in (b"1", b"2", b"3"):
         await site.write("t", value)
     await site.old.delete_records("t", 0, 3)
-    for done in (await site.backup(), await mirror.round(), await mirror.round()):
+    for done in (await site.backup(), await mirror.round()):
         (fault,) = done.faults
         assert fault.kind is Kind.OVERTAKEN and "offsets 1 to 2" in str(fault)
     assert await values(site.new, "t") == [b"0"]

@@ -2,10 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
-import sys
-import textwrap
-
 import pytest
 
 from partitions.copy import batches
@@ -19,7 +15,7 @@ from partitions.copy.copier import Copier
 from partitions.copy.model import CopyError
 from partitions.testing.logs import quiet_logs
 from tests.partitions.copy import stories
-from tests.partitions.copy.kit import Site
+from tests.partitions.copy.kit import Site, mutate
 from tests.partitions.copy.runs import run_seed
 from tests.soak import first
 
@@ -72,7 +68,7 @@ MUTANTS = [
     (Restore._plan_schemas, "history.clashes_with(self._registry)", "False", "the_id_of"),
     (settings.accepted, "known.side_effects", "False", "inherited_settings"),
     (settings.of_topic, "differing | ", "", "inherited_settings"),
-    (ClusterTarget.obstacle, "mark == self.mark(source, topic)", "mark", "a_mirror_follows"),
+    (ClusterTarget.obstacle, "mark == self.mark(source, topic)", "True", "nothing_is_overwritten"),
     (ClusterTarget._offsets, "min(each.offset,", "max(each.offset,", "a_mirror_follows"),
 ]
 
@@ -83,9 +79,6 @@ MUTANTS = [
 )
 def test_mutant_is_caught(function, right, wrong, name, monkeypatch):
     (story,) = [each for each in stories.STORIES if each.__name__.startswith(name)]
-    text, made = textwrap.dedent(inspect.getsource(function)), {}
-    assert right in text
-    exec(text.replace(right, wrong), vars(sys.modules[function.__module__]), made)
-    monkeypatch.setattr(function, "__code__", made[function.__name__].__code__)
+    mutate(monkeypatch, function, right, wrong)
     with pytest.raises((AssertionError, ValueError, pytest.fail.Exception, CopyError)):
         tell(story)

@@ -8,6 +8,7 @@ from partitions import wire
 from partitions.client import CONTROLLER, TopicPartition, offsets, topics
 from partitions.copy.backup import upkeep
 from partitions.copy.cluster import survey
+from partitions.copy.comparison import compare
 from partitions.copy.mirror.following import Mirror
 from tests.partitions.copy.kit import SECOND_US, Site, committed, values
 
@@ -87,3 +88,29 @@ def test_a_mirror_counts_a_hidden_topic_as_stopped_until_it_is_shown(site):
     site.run(show(site, site.new))
     assert site.run(first.round()).faults == []
     assert site.run(values(site.new, "t")) == [b"a", b"b", b"c"]
+
+
+@pytest.mark.parametrize(
+    "denied, named",
+    [
+        ([(2, "t", 10)], "t: it is not copied, because this user lacks DESCRIBE_CONFIGS"),
+        ([(3, "g", 2)], "may not read the group g"),
+        ([(3, "*", 2), (4, "kafka-cluster", 2)], "groups may be hidden"),
+    ],
+)
+def test_a_missing_right_is_a_named_difference_and_the_rest_is_copied(site, denied, named):
+    rules = [
+        wire.create_acls.AclCreation(
+            **DENY_ALL | {"resource_type": kind, "operation": operation},
+            resource_name=name,
+            resource_pattern_type=3,
+            permission_type=permission,
+        )
+        for kind, name, denied_operation in denied
+        for operation, permission in ((2, 3), (denied_operation, 2))
+    ]
+    site.run(site.old.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=rules)))
+    site.run(site.sleep(SECOND_US))
+    done = site.run(site.backup())
+    (difference,) = compare(done.survey, done.survey).differences
+    assert named in difference and done.bytes

@@ -25,8 +25,8 @@ def everything(name):
 class Pair(Site):
     """Topic `t` has the offsets 1 to 3, and group `g` is at 2. The mirror has made one round."""
 
-    def __init__(self):
-        super().__init__()
+    def __init__(self, settings=None):
+        super().__init__(settings=settings)
         self.run(self.topic("t"))
         self.run(self.write("t", b"a", b"b", b"c", b"d"))
         self.run(self.old.delete_records("t", 0, 1))
@@ -48,8 +48,12 @@ class Pair(Site):
         source, target = self.clients()
         return self.run(status(target, source, everything)).partitions
 
-    def promote(self, wait_s=0, **options):
-        return self.run(Promotion(*self.clients(), everything).run(wait_s, **options))
+    def differences(self, wanted=everything):
+        source, target = self.clients()
+        return self.run(status(target, source, wanted)).comparison.differences
+
+    def promote(self, wait_s=0, wanted=everything, **options):
+        return self.run(Promotion(*self.clients(), wanted).run(wait_s, **options))
 
     def is_open(self):
         return not self.run(imports.sources(self.new, ["t"]))
@@ -94,6 +98,9 @@ def test_a_promotion_waits_for_producers_and_transactions():
         pair.write("t", b"late", client=producer, transactional=True, base_sequence=0, **identity)
     )
     assert "open transaction" in pair.promote(15).obstacles[0] and not pair.is_open()
+    assert pair.status()[0].lag > 0
+    pair.run(pair.mirror.round())
+    assert pair.mirror.progress.lag_s(pair.now_ms()) > 15
     pair.run(producer.end(commits=True))
     assert pair.promote(15).is_open
     found = pair.run(values(pair.new, "t"))
@@ -133,6 +140,8 @@ def test_a_source_that_was_made_anew_is_only_left_by_force():
     pair = Pair()
     pair.run(topics.delete(pair.old, "t"))
     assert "no such topic" in pair.status()[0].reason
+    pair.run(pair.mirror.round())
+    assert pair.mirror.progress.stopped_topics == 1
     pair.run(pair.topic("t"))
     pair.run(pair.write("t", b"w", b"x", b"y", b"z"))
     assert "made anew" in pair.promote(600).obstacles[0] and not pair.is_open()

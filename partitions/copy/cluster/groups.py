@@ -1,0 +1,105 @@
+"""Writes the offsets of groups to a cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+
+from partitions.client import (
+    ALL_ERRORS,
+    Client,
+    ClientError,
+    Coordinator,
+    TopicPartition,
+    offsets,
+    results,
+)
+from partitions.client.groups import progress, resets
+from partitions.client.groups.descriptions import Kind
+from partitions.client.groups.progress import Position
+from partitions.copy.cluster.state import StateWriter
+from partitions.copy.model import Committed, Group, pages
+from partitions.errors import ErrorCode
+
+Offsets = Mapping[TopicPartition, Committed]
+Positions = dict[TopicPartition, Position]
+
+
+async def positions_of(client: Client, group: Group) -> Positions:
+    """Return where a group of this name and kind continues in a cluster."""
+    return await progress.positions(
+        client, group.name, Kind.SHARE if group.is_share else Kind.CLASSIC
+    )
+
+
+async def commit(client: Client, group: Group, changes: Positions) -> None:
+    """Set offsets of a group that has no members."""
+
+    async def attempt() -> None:
+        plain = {place: each.offset for place, each in changes.items()}
+        codes: Collection[int]
+        if group.is_share:
+            codes = (await resets.set_offsets(client, group.name, Kind.SHARE, plain)).values()
+        else:
+            request = offsets.commit_request(group.name, plain)
+            for topic in request.topics:
+                for part in topic.partitions:
+                    place = TopicPartition(topic.name, part.partition_index)
+                    part.committed_leader_epoch = -1
+                    part.committed_metadata = changes[place].metadata or ""
+            response = await client.request(
+                Coordinator(group.name),
+                request,
+                version=range(2, 10),
+                accept=ALL_ERRORS,
+                idempotent=True,
+            )
+            codes = [part.error_code for topic in response.topics for part in topic.partitions]
+        for code in filter(None, codes):
+            # The coordinator's broker may not know a new topic yet.
+            is_late = code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+            raise ClientError.of(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS if is_late else code)
+
+    if changes:
+        await client.retrying(attempt, idempotent=True)
+
+
+class GroupWriter:
+    """Adds the offsets that the cluster lacks. Those that it has are kept and named."""
+
+    def __init__(self, client: Client, state: StateWriter) -> None:
+        self._client = client
+        self._state = state
+        self._written: dict[str, Offsets] = {}
+
+    def forget(self) -> None:
+        """Look at all groups again the next time, also at those that have not moved."""
+        self._written = {}
+
+    async def write(self, groups: list[tuple[Group, Offsets]]) -> None:
+        """Commit these offsets of groups."""
+        self._written = {g.name: self._written.get(g.name, {}) for g, _ in groups}
+        changed = [(group, own) for group, own in groups if own != self._written[group.name]]
+        for some in pages(changed):
+            works = {
+                group.name: self._state.attempt(
+                    f"the offsets of group {group.name}", self._write(group, own)
+                )
+                for group, own in some
+            }
+            results(await self._client.gather(works))
+
+    async def _write(self, group: Group, wanted: Offsets) -> None:
+        await commit(self._client, group, await self._changes(group, wanted))
+        self._written[group.name] = wanted
+
+    async def _changes(self, group: Group, wanted: Offsets) -> Positions:
+        present, changes = await positions_of(self._client, group), {}
+        for place, each in wanted.items():
+            if place not in present:
+                changes[place] = Position(each.offset, each.metadata)
+            elif present[place].offset != each.offset:
+                self._state.differs(
+                    f"group {group.name}: the offset in {place.topic}-{place.partition} stays "
+                    f"{present[place].offset}; the source has {each.offset}"
+                )
+        return changes

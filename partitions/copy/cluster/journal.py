@@ -1,0 +1,147 @@
+"""What mirrors have made in their target, as a compacted topic there.
+
+A mirror changes only what it made, so it has to know that after any pause, and so has a second
+copier. It records a value before it writes it, beside the one that it replaces. Whatever the target
+has with another value is somebody else's. So a lost record only makes a mirror leave more alone.
+
+A record's key is the JSON of [source cluster, section, key], and its value a list of texts.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Final
+
+from msgspec import MsgspecError, json
+
+from partitions.client import Client, ClientError, TopicPartition, offsets, records, results, topics
+from partitions.copy.batches import whole
+from partitions.copy.cluster.survey import latest_metadata
+from partitions.copy.model import JOURNAL, Refused, Unavailable, pages
+from partitions.errors import ErrorCode
+from partitions.records import Record, build_batch, iter_records, split_batches
+
+OFFSETS: Final = "offsets"
+"""By group and partition: the offset that the group has committed itself, then the mirror's."""
+COPIES: Final = "copies"
+"""By the id of a topic in the source: the id of its copy."""
+PROMOTED: Final = "promoted"
+"""By the id of a topic in the source: the ends of its partitions when it was opened."""
+CURRENT: Final = "current"
+"""By partition of a compacted topic: when its copy was complete, and where it ended then."""
+PURGED: Final = "purged"
+"""By the id of a topic in the source: the sentence about the first purge."""
+SELECTIONS: Final = "selections"
+"""By the JSON of the patterns of `--topic`: those of `--exclude`."""
+INHERITED: Final = "inherited"
+"""Its keys are the subjects that a mirror without a journal has copied, until they are claimed.
+The empty key stays, so that this happens once."""
+
+REPLICAS: Final = 3
+_PARTITION: Final = TopicPartition(JOURNAL, 0)
+_SETTINGS: Final = {
+    "cleanup.policy": "compact",
+    "message.timestamp.type": "LogAppendTime",
+    "segment.bytes": str(4 * 1024 * 1024),
+    "max.message.bytes": str(4 * 1024 * 1024),
+}
+
+
+class Journal:
+    """The records about one source. Each `Subject` of `entries` is a section too."""
+
+    def __init__(self, client: Client) -> None:
+        self._client = client
+        self._cluster_id = ""
+        self._topic_id: bytes | None = None
+        self._offset = 0
+        self._sections: dict[str, dict[str, list[str]]] = {}
+
+    @property
+    def exists(self) -> bool:
+        """Has `load` found the topic?"""
+        return self._topic_id is not None
+
+    def section(self, name: str) -> Mapping[str, list[str]]:
+        """Return the values of a section, by key."""
+        return self._sections.setdefault(name, {})
+
+    async def create(self, brokers: int) -> None:
+        """Create the topic, and wait until the brokers list it."""
+        client = self._client
+        try:
+            await topics.create(
+                client, JOURNAL, 1, min(REPLICAS, brokers), _SETTINGS, exist_ok=True
+            )
+        except ClientError as error:
+            text = f"a mirror needs the topic {JOURNAL} in its target: {error.reason}"
+            is_denied = error.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED
+            raise (Refused if is_denied else Unavailable)(text) from error
+
+        async def find() -> None:
+            await self.load(self._cluster_id)
+            if not self.exists:
+                raise ClientError.of(ErrorCode.LEADER_NOT_AVAILABLE, f"{JOURNAL} is too new")
+
+        await client.retrying(find)
+
+    async def load(self, cluster_id: str) -> None:
+        """Read what is recorded about this source, if the topic exists."""
+        listed = (await latest_metadata(self._client)).topics
+        topic_id = next((each.topic_id for each in listed if each.name == JOURNAL), None)
+        if (cluster_id, topic_id) != (self._cluster_id, self._topic_id):
+            self._cluster_id, self._topic_id = cluster_id, topic_id
+            self._offset, self._sections = 0, {}
+        await self.catch_up()
+
+    async def catch_up(self) -> None:
+        """Read what other copiers have recorded meanwhile."""
+        if not self.exists or (end := await self._bound(offsets.LATEST)) == self._offset:
+            return
+        start = await self._bound(offsets.EARLIEST)
+        if not start <= self._offset <= end:
+            self._offset, self._sections = start, {}
+        while (before := self._offset) < end:
+            fetched = await records.fetch(self._client, _PARTITION, before, wait_ms=500)
+            for header, batch in split_batches(whole(fetched.records or b"")):
+                for record in iter_records(batch, errors="replace"):
+                    self._apply(record)
+                self._offset = header.next_offset
+            if self._offset <= before:
+                raise Unavailable(f"{JOURNAL} cannot be read at offset {before}")
+
+    async def record(self, section: str, changes: Mapping[str, list[str] | None]) -> None:
+        """Make these values durable, unless they are recorded already. None removes a key."""
+        known = self.section(section)
+        written = [
+            Record(
+                key=json.encode([self._cluster_id, section, key]),
+                value=None if value is None else json.encode(value),
+            )
+            for key, value in changes.items()
+            if known.get(key) != value
+        ]
+        for some in pages(written):
+            batch = bytes(build_batch(some, base_timestamp=0))
+            offset = await records.produce(self._client, _PARTITION, batch, idempotent=True)
+            if offset == self._offset:
+                self._offset += len(some)
+            for record in some:
+                self._apply(record)
+
+    async def _bound(self, time: int) -> int:
+        return results(await offsets.list_offsets(self._client, {_PARTITION: time}))[
+            _PARTITION
+        ].offset
+
+    def _apply(self, record: Record) -> None:
+        with suppress(MsgspecError, UnicodeDecodeError):  # no mirror has written it
+            cluster_id, name, key = json.decode(record.key or b"", type=tuple[str, str, str])
+            if cluster_id != self._cluster_id:
+                return
+            section = self._sections.setdefault(name, {})
+            if record.value is None:
+                section.pop(key, None)
+            else:
+                section[key] = json.decode(record.value, type=list[str])

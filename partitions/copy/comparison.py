@@ -1,0 +1,223 @@
+"""Compares a copy with what was asked for. Every command that reports success asks here.
+
+Each topic, partition, group, setting, rule, quota and user of the source gets a verdict. Topics are
+matched by name, because a copy has ids of its own.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping
+from enum import StrEnum
+from typing import NamedTuple
+
+from metadata.settings import topic_definition
+from partitions.copy import entries
+from partitions.copy.cluster import settings
+from partitions.copy.entries import Entry, Made
+from partitions.copy.model import UNREADABLE, Group, Span, Subject, Survey, Topic, offsets_text
+
+
+class Verdict(StrEnum):
+    """Says how a thing of the source compares with its copy."""
+
+    EQUAL = "equal"
+    LEFT_OUT = "left_out"
+    """It was left out on request."""
+    NOTICE = "notice"
+    """It is not as in the source, for a reason that the manual lists."""
+    BEHIND = "behind"
+    """This is a difference, but one that a running mirror always has."""
+    DIFFERENT = "different"
+
+
+class Finding(NamedTuple):
+    """The verdict on one thing, with a sentence unless it is equal or left out."""
+
+    subject: Subject | None
+    """It is None for what the survey itself has omitted."""
+    verdict: Verdict
+    text: str = ""
+
+
+class Comparison(NamedTuple):
+    """The verdicts on all that a source has."""
+
+    findings: list[Finding]
+
+    @property
+    def differences(self) -> list[str]:
+        """The copy is complete if there are none of these sentences."""
+        return self.texts(Verdict.DIFFERENT, Verdict.BEHIND)
+
+    @property
+    def notices(self) -> list[str]:
+        """Users are told these sentences, which change no exit code."""
+        return self.texts(Verdict.NOTICE)
+
+    def texts(self, *verdicts: Verdict) -> list[str]:
+        """Return the sentences with these verdicts, each of them once."""
+        return list({each.text: None for each in self.findings if each.verdict in verdicts})
+
+    def counts(self) -> dict[str, dict[str, int]]:
+        """Return the number of findings, by subject and verdict."""
+        found: dict[str, dict[str, int]] = {}
+        for (subject, verdict), count in Counter([each[:2] for each in self.findings]).items():
+            if subject is not None:
+                found.setdefault(subject.value, {})[verdict.value] = count
+        return found
+
+
+def is_purge(group_offsets: Collection[int], start: int) -> bool:
+    """Does a partition that now begins at `start` have groups, which all need nothing before?"""
+    return bool(group_offsets) and min(group_offsets) >= start
+
+
+def purge_text(start: int, end: int) -> str:
+    """Return the sentence for records that were purged before they were copied."""
+    return f"the source has purged {offsets_text(start, end)}, which all its groups had read"
+
+
+def overtaken_text(start: int, end: int) -> str:
+    """Return the sentence for any other deletion. Marks of stopped mirrors have it, so it stays."""
+    return f"the source has deleted {offsets_text(start, end)} before they were copied"
+
+
+def compare(source: Survey, copy: Survey, made: Mapping[Subject, Made] | None = None) -> Comparison:
+    """Account for all that the source has. For a mirror, `made` is what its journal says."""
+    found = [Finding(Subject.TOPIC, Verdict.LEFT_OUT) for _ in source.left_out]
+    found += [
+        Finding(Subject.TOPIC, Verdict.DIFFERENT, f"{name}: {UNREADABLE}")
+        for name in source.unreadable
+    ]
+    for text in source.omitted:
+        found.append(
+            Finding(None, Verdict.DIFFERENT if text in source.denied else Verdict.NOTICE, text)
+        )
+    copies = {topic.name: topic for topic in copy.topics}
+    for topic in source.topics:
+        found += _topic(topic, copies.get(topic.name))
+    pairs = {
+        topic.id: (topic, copies[topic.name]) for topic in source.topics if topic.name in copies
+    }
+    groups = {(group.name, group.is_share): group for group in copy.groups}
+    for group in source.groups:
+        if group.offsets:
+            own = list(_group(group, groups.get((group.name, group.is_share)), pairs))
+            found += own or [Finding(Subject.GROUP, Verdict.EQUAL)]
+    present = entries.of_survey(copy)
+    for subject, wanted in entries.of_survey(source).items():
+        written = (made or {}).get(subject, {})
+        found += _entries(subject, wanted, present[subject], written)
+        if made is not None and subject not in source.unseen:
+            found += _surplus(subject, wanted, present[subject], written)
+    return Comparison(found)
+
+
+def _topic(topic: Topic, copy: Topic | None) -> Iterator[Finding]:
+    if copy is None:
+        yield Finding(Subject.TOPIC, Verdict.DIFFERENT, f"{topic.name}: the topic is not copied")
+        return
+    yield from list(_topic_settings(topic, copy)) or [Finding(Subject.TOPIC, Verdict.EQUAL)]
+    for number, span in enumerate(topic.partitions):
+        verdict, text = _records(
+            span, copy.partitions[number] if number < len(copy.partitions) else None
+        )
+        if verdict is Verdict.EQUAL and topic.rooms and copy.room_target:
+            verdict, text = _room(topic, copy, number)
+        yield Finding(Subject.PARTITION, verdict, text and f"{topic.name}-{number}: {text}")
+
+
+def _topic_settings(topic: Topic, copy: Topic) -> Iterator[Finding]:
+    texts: list[str] = []
+    if len(copy.partitions) > len(topic.partitions):
+        texts.append(f"the copy has {len(copy.partitions)} partitions, not {len(topic.partitions)}")
+    present, left_out = copy.effective, list[str]()
+    unequal = {key: value for key, value in topic.settings.items() if present.get(key) != value}
+    for key, value in settings.accepted(unequal, topic_definition, (), left_out.append).items():
+        if settings.follows_source(key) and not settings.is_same(key, value, present.get(key)):
+            texts.append(
+                f"{key} is {present.get(key) or 'not set'} in the copy, and {value} in the source"
+            )
+    for verdict, own in (Verdict.DIFFERENT, texts), (Verdict.NOTICE, left_out):
+        yield from (Finding(Subject.TOPIC, verdict, f"topic {topic.name}: {text}") for text in own)
+
+
+def _records(span: Span | None, copied: Span | None) -> tuple[Verdict, str]:
+    if span is None:
+        return Verdict.DIFFERENT, "its leader in the source has not answered"
+    if copied is None:
+        return Verdict.DIFFERENT, "the partition is not copied, or its copy cannot be read"
+    if copied.end < span.end:
+        return Verdict.BEHIND, f"the copy lacks {offsets_text(copied.end, span.end)}"
+    if copied.end > max(span.end, copied.start):
+        return Verdict.DIFFERENT, f"the source ends at offset {span.end}, before the copy"
+    if copied.start > span.start:
+        return Verdict.DIFFERENT, f"the copy lacks {offsets_text(span.start, copied.start)}"
+    return Verdict.EQUAL, ""
+
+
+def _room(topic: Topic, copy: Topic, number: int) -> tuple[Verdict, str]:
+    state, copied = [
+        each.rooms[number] if number < len(each.rooms) else None for each in (topic, copy)
+    ]
+    if state is None or (state.data and (copied is None or state.data != copied.data)):
+        return Verdict.BEHIND, "the copy does not know all that the room has delivered or cancelled"
+    return Verdict.EQUAL, ""
+
+
+def _group(
+    group: Group, copy: Group | None, topics: Mapping[str, tuple[Topic, Topic]]
+) -> Iterator[Finding]:
+    copied = {(each.topic_id, each.partition): each.offset for each in copy.offsets} if copy else {}
+    for each in group.offsets:
+        if each.topic_id not in topics:  # the topic has its own finding
+            continue
+        topic, topic_copy = topics[each.topic_id]
+        span = topic.partitions[each.partition]
+        offset = copied.get((topic_copy.id, each.partition))
+        if offset is None:
+            verdict = Verdict.DIFFERENT
+        elif offset < min(each.offset, span.end if span else each.offset):
+            verdict = Verdict.BEHIND
+        elif offset > max(each.offset, span.start if span and group.is_share else 0):
+            verdict = Verdict.NOTICE
+        else:
+            continue
+        has = "no offset" if offset is None else f"offset {offset}"
+        text = f"group {group.name} has {has} in {topic.name}-{each.partition}"
+        yield Finding(Subject.GROUP, verdict, f"{text}, and {each.offset} in the source")
+
+
+def _entries(
+    subject: Subject,
+    wanted: Mapping[str, Entry[object]],
+    present: Mapping[str, Entry[object]],
+    made: Made,
+) -> Iterator[Finding]:
+    """A target only takes the settings that it knows and that do not act, so those are notices."""
+    foreign = entries.foreign(present, made)
+    is_setting = subject in (Subject.SETTING, Subject.GROUP_SETTING)
+    for key, entry in wanted.items():
+        if key in present and present[key].value == entry.value:
+            yield Finding(subject, Verdict.EQUAL)
+        elif entry.name in foreign:
+            yield Finding(subject, Verdict.NOTICE, entries.kept_text(foreign[entry.name], entry))
+        elif key in present:
+            yield Finding(subject, Verdict.DIFFERENT, f"{entry.name} has changed in the source")
+        else:
+            verdict = Verdict.NOTICE if is_setting and key not in made else Verdict.DIFFERENT
+            yield Finding(subject, verdict, f"{entry.name} is not copied")
+
+
+def _surplus(
+    subject: Subject, wanted: Collection[str], present: Mapping[str, Entry[object]], made: Made
+) -> Iterator[Finding]:
+    foreign = entries.foreign(present, made)
+    for entry in [each for key, each in present.items() if key not in wanted]:
+        if entry.name not in foreign:
+            yield Finding(subject, Verdict.DIFFERENT, f"{entry.name} is revoked in the source")
+        elif subject in (Subject.RULE, Subject.USER):
+            yield Finding(
+                subject, Verdict.NOTICE, f"{entry.name} is only in this cluster, and stays"
+            )

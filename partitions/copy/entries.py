@@ -1,0 +1,109 @@
+"""Gives settings, access rules, quotas and users one form, in which they are compared and copied.
+
+Journals of mirrors store the keys and values, so their form stays.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from hashlib import sha256
+from typing import Final, Generic, NamedTuple, TypeVar
+
+from msgspec import json
+
+from metadata.cluster.access_rules import Operation, ResourceType
+from partitions.copy.model import Quota, Rule, Subject, Survey, User
+
+T_co = TypeVar("T_co", covariant=True)
+
+_RESOURCES: Final = {each.value: each.name.lower() for each in ResourceType}
+_OPERATIONS: Final = {each.value: each.name for each in Operation}
+_ALLOW: Final = 3
+_PREFIXED: Final = 4
+
+
+class Entry(NamedTuple, Generic[T_co]):
+    """One thing that a cluster has under a key."""
+
+    name: str
+    """Messages call it by this name."""
+    value: str
+    """For a user this is a digest, from which no password can be guessed without the salt."""
+    thing: T_co
+
+
+def _key(*parts: object) -> str:
+    return json.encode(parts).decode()
+
+
+def of_settings(by_group: Mapping[str, Mapping[str, str]]) -> dict[str, Entry[tuple[str, str]]]:
+    """The cluster's own settings are those of the group without a name."""
+    return {
+        _key(group, key): Entry(
+            f"group {group}: {key}" if group else f"cluster: {key}", value, (group, key)
+        )
+        for group, own in by_group.items()
+        for key, value in own.items()
+    }
+
+
+def of_rules(rules: Iterable[Rule]) -> dict[str, Entry[Rule]]:
+    """A rule is its own key, and has no value."""
+    return {_key(rule): Entry(_rule_name(rule), "", rule) for rule in rules}
+
+
+def _rule_name(rule: Rule) -> str:
+    verb = "allows" if rule.permission == _ALLOW else "denies"
+    operation = _OPERATIONS.get(rule.operation, f"operation {rule.operation}")
+    kind = _RESOURCES.get(rule.resource_type, "resource")
+    name = rule.resource_name + "*" * (rule.pattern_type == _PREFIXED)
+    host = "" if rule.host == "*" else f" from {rule.host}"
+    return f"the access rule that {verb} {rule.principal} {operation} on {kind} {name}{host}"
+
+
+def of_quotas(quotas: Iterable[Quota]) -> dict[str, Entry[Quota]]:
+    """Each limit of an entity is an entry."""
+    return {
+        _key(each.entity, each.name): Entry(
+            f"quota {each.name} of {dict(each.entity)}", str(each.value), each
+        )
+        for each in quotas
+    }
+
+
+def of_users(users: Iterable[User]) -> dict[str, Entry[User]]:
+    """Each mechanism of a user is an entry."""
+    return {
+        _key(each.user, each.mechanism): Entry(
+            f"user {each.user}", sha256(json.encode(each)).hexdigest(), each
+        )
+        for each in users
+    }
+
+
+def of_survey(survey: Survey) -> dict[Subject, Mapping[str, Entry[object]]]:
+    """Return all entries of a cluster."""
+    return {
+        Subject.SETTING: of_settings({"": survey.settings}),
+        Subject.GROUP_SETTING: of_settings({each.name: each.settings for each in survey.groups}),
+        Subject.USER: of_users(survey.users),
+        Subject.QUOTA: of_quotas(survey.quotas),
+        Subject.RULE: of_rules(survey.rules),
+    }
+
+
+Made = Mapping[str, Collection[str]]
+"""The values that a mirror may have written, by key."""
+
+
+def foreign(present: Mapping[str, Entry[T_co]], made: Made) -> dict[str, Entry[T_co]]:
+    """Return by name the entries that no mirror has made. All mechanisms of a user have one name,
+    so a user who was there does not get a second password either."""
+    return {each.name: each for key, each in present.items() if each.value not in made.get(key, ())}
+
+
+def kept_text(kept: Entry[object], wanted: Entry[object]) -> str:
+    """Return the sentence for an entry that the target has with a value of its own."""
+    if isinstance(kept.thing, User):
+        return f"{kept.name} exists, and keeps the password that it has here"
+    return f"{kept.name} stays {kept.value}; the source has {wanted.value}"

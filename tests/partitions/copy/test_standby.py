@@ -1,0 +1,289 @@
+"""A mirror accounts for all that its source has, and changes only what it made."""
+
+from __future__ import annotations
+
+from copy import deepcopy
+
+import pytest
+
+from partitions import wire
+from partitions.client import CONTROLLER, imports, offsets, topics, users
+from partitions.copy import comparison, entries
+from partitions.copy.cluster import survey
+from partitions.copy.cluster.state import StateWriter
+from partitions.copy.cluster.target import RECHECK_S, ClusterTarget
+from partitions.copy.mirror import groups, resuming
+from partitions.copy.mirror.following import Mirror
+from partitions.copy.mirror.promotion import Promotion
+from partitions.copy.model import JOURNAL, Kind, Selection
+from partitions.records import Record
+from partitions.registry import records as registry_records
+from partitions.testing.reading import visible
+from tests.partitions.copy.kit import COMPACTED, SECOND_US, committed, mutate, values
+from tests.partitions.copy.test_hidden import RULES, show
+from tests.partitions.copy.test_mirror import PLACE, Pair, everything
+
+SECURE = RULES | {"allow.everyone.if.no.acl.found": "true", "super.users": "User:ANONYMOUS"}
+
+
+class Standby(Pair):
+    def round(self):
+        """A new process makes the round, so it knows only what the target says."""
+        return self.run(self.new_mirror().round())
+
+    def wait(self, seconds):
+        self.run(self.sleep(int(seconds * SECOND_US)), limit_us=600 * SECOND_US)
+
+    def offset(self):
+        return self.run(committed(self.new, "g")).get(PLACE)
+
+    def add_user(self, client, name, password, mechanism=1):
+        key = password * 32 * mechanism
+        self.run(
+            users.import_credentials(
+                client, [users.Credential(name, mechanism, 4096, password, key, key)]
+            )
+        )
+
+    def drop_user(self, name):
+        schema = wire.alter_user_scram_credentials
+        deletion = schema.ScramCredentialDeletion(name=name, mechanism=1)
+        self.run(
+            self.old.request(
+                CONTROLLER, schema.AlterUserScramCredentialsRequest(deletions=[deletion])
+            )
+        )
+
+    def passwords(self):
+        return sorted(
+            (each.user, each.salt) for each in self.run(users.export_credentials(self.new))
+        )
+
+    def allow(self, client, name, kind=2):
+        rule = wire.create_acls.AclCreation(
+            resource_type=kind, resource_name=name, resource_pattern_type=3, principal="User:app",
+            host="*", operation=2, permission_type=3,
+        )  # fmt: skip
+        self.run(client.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[rule])))
+
+    def allowed(self):
+        return [rule.resource_name for rule in self.run(survey.rules(self.new))]
+
+
+def test_a_topic_that_is_not_mirrored_blocks_unless_it_is_left_out():
+    pair = Standby()
+    for name, client in ("late", pair.old), ("taken", pair.old), ("taken", pair.new):
+        pair.run(pair.topic(name, client=client))
+    done = pair.promote(600)
+    assert [text.split(":")[0] for text in done.obstacles] == ["taken", "late"]
+    assert done.is_stopped and not pair.is_open()
+    pair.run(Mirror(*pair.clients(), wanted=Selection(excluded=["late"])).round())
+    assert pair.differences(Selection(["late"])) == ["late: the topic is not copied"]
+    done = pair.promote(wanted=Selection(excluded=["taken"]))
+    assert done.is_open and done.compared["topics"] == {"equal": 1, "left_out": 2}
+
+
+def test_records_that_the_source_gets_after_a_promotion_are_named():
+    pair = Standby()
+    assert pair.promote().is_open and pair.differences() == []
+    pair.run(pair.write("t", b"stranded"))
+    assert "promoted without offset 4" in pair.differences()[0]
+
+
+def test_a_group_follows_a_reset_but_not_below_its_own_commit():
+    pair = Standby()
+    for in_source, in_target, expected in (1, None, 1), (2, 3, 3), (4, None, 4), (1, None, 3):
+        pair.commit(in_source)
+        if in_target:
+            pair.commit(in_target, pair.new)
+        pair.round()
+        assert pair.offset() == expected
+    done = pair.promote()
+    assert done.is_open and pair.offset() == 3
+    assert "group g has offset 3 in t-0, and 1 in the source" in done.notices
+
+
+def test_a_slow_copier_does_not_undo_a_faster_one():
+    pair = Standby()
+    pair.run(pair.write("t", b"e"))
+    process = pair.process()
+
+    async def overtake():
+        await offsets.commit(pair.old, "g", {PLACE: 5})
+        await pair.mirror.round()
+
+    process.before["IMPORT_BATCHES"] = overtake
+    pair.run(process.mirror().round())
+    assert pair.offset() == 5
+
+
+def test_offsets_last_on_a_standby_and_for_a_whole_retention_after_it():
+    pair = Standby({"offsets.retention.minutes": "1", "offsets.retention.check.interval.ms": "500"})
+    pair.wait(70)
+    assert pair.run(Promotion(None, pair.new, everything).run(0, force=True)).is_open
+    pair.wait(50)
+    assert pair.offset() == 2
+    pair.wait(20)
+    assert pair.offset() is None
+
+
+def test_only_copied_users_and_rules_follow_the_source():
+    pair = Standby(SECURE)
+    pair.add_user(pair.new, "admin", b"o", mechanism=2)
+    pair.allow(pair.new, "both")
+    for name in ("admin", "changed", "gone", "taken-over"):
+        pair.add_user(pair.old, name, b"1")
+    for name in ("both", "copied"):
+        pair.allow(pair.old, name)
+    assert len(pair.differences()) == 4
+    pair.round()
+    assert pair.differences() == []
+    pair.add_user(pair.old, "changed", b"2")
+    pair.add_user(pair.new, "taken-over", b"o")
+    for name in ("admin", "gone", "taken-over"):
+        pair.drop_user(name)
+    pair.run(show(pair, pair.old))
+    assert pair.differences() == [
+        "user changed has changed in the source",
+        "user gone is revoked in the source",
+        "the access rule that allows User:app ALL on topic copied is revoked in the source",
+    ]
+    assert pair.promote().is_open
+    assert pair.passwords() == [("admin", b"o"), ("changed", b"2"), ("taken-over", b"o")]
+    assert pair.allowed() == ["both"]
+
+
+def test_what_the_mirror_may_no_longer_see_stays():
+    pair = Standby(SECURE)
+    pair.add_user(pair.old, "app", b"1")
+    pair.allow(pair.old, "kafka-cluster", kind=4)
+    pair.round()
+    broker = pair.source.brokers[1]
+    pair.run(broker.stop())
+    broker.settings = broker.settings | {"super.users": "User:other"}
+    broker.start()
+    assert survey.NO_RULES in pair.round().survey.omitted
+    assert (pair.passwords(), pair.allowed()) == ([("app", b"1")], ["kafka-cluster"])
+
+
+def test_a_mirror_without_a_journal_is_continued():
+    pair = Standby(SECURE)
+    pair.allow(pair.old, "copied")
+    pair.round()
+    pair.run(topics.delete(pair.new, JOURNAL))
+    pair.allow(pair.new, "own")
+    pair.commit(3, pair.new)
+    pair.round()
+    pair.run(show(pair, pair.old))
+    assert pair.promote().is_open
+    assert (pair.allowed(), pair.offset()) == (["own"], 3)
+
+
+def test_what_the_target_has_lost_comes_back():
+    pair = Standby(SECURE)
+    broker = pair.target.brokers[11]
+    pair.run(broker.stop())
+    earlier = deepcopy(broker.disk)
+    broker.start()
+    pair.run(pair.write("t", b"e"))
+    pair.commit(5)
+    pair.allow(pair.old, "copied")
+    pair.run(pair.mirror.round())
+    pair.run(broker.stop())
+    broker.disk = earlier
+    broker.start()
+    pair.wait(RECHECK_S)
+    assert len(pair.differences()) == 3
+    pair.run(pair.mirror.round())
+    assert pair.differences() == []
+
+
+def test_a_purge_blocks_nothing_once_all_groups_are_past_it():
+    pair = Standby()
+    pair.run(pair.write("t", b"e", b"f"))
+    process = pair.process()
+
+    async def purge():
+        await offsets.commit(pair.old, "g", {PLACE: 5})
+        await pair.old.delete_records("t", 0, 5)
+
+    process.before["IMPORT_BATCHES"] = purge
+    done = pair.run(process.mirror().round())
+    assert done.faults == [] and "purged offset 4" in done.notices[0]
+    pair.run(pair.write("t", b"g", b"h"))
+    pair.run(offsets.commit(pair.old, "fast", {PLACE: 8}))
+    pair.run(pair.old.delete_records("t", 0, 7))
+    assert [fault.kind for fault in pair.round().faults] == [Kind.OVERTAKEN]
+    assert pair.promote().is_stopped
+    pair.commit(7)
+    pair.round()
+    promoted = pair.promote()
+    assert promoted.is_open and done.notices[0] in promoted.notices
+    assert (pair.run(values(pair.new, "t")), pair.offset()) == ([b"h"], 7)
+
+
+def pause_beside_compaction(*, deletes, written_ms):
+    pair = Standby()
+    pair.run(pair.topic("table", 1, COMPACTED | {"delete.retention.ms": "1000"}))
+    pair.run(pair.write("table", Record(key=b"k", value=b"1"), at_ms=pair.now_ms() + written_ms))
+    pair.round()
+    pair.run(pair.write("table", Record(key=b"k") if deletes else Record(key=b"other", value=b"")))
+    while any(record.offset == 1 for record in pair.run(visible(pair.old, "table"))):
+        pair.run(pair.write("table", Record(key=b"other", value=bytes(1000))))
+        pair.wait(1)
+    return [fault.kind for fault in pair.round().faults]
+
+
+def test_old_timestamps_stop_no_compacted_topic():
+    assert pause_beside_compaction(deletes=False, written_ms=-(10**10)) == []
+
+
+def test_future_timestamps_hide_no_missed_tombstone():
+    assert pause_beside_compaction(deletes=True, written_ms=600_000) == [Kind.TOMBSTONES]
+
+
+@pytest.mark.parametrize("settings", [{"schema.registry.topic": "_registry"}, {}])
+def test_the_registry_may_have_any_topic(settings):
+    pair = Standby(settings)
+    pair.run(pair.topic("_registry", 1, {"cleanup.policy": "compact"}))
+    schema = registry_records.SchemaValue(id=1, schema='"long"')
+    pair.run(pair.write("_registry", registry_records.schema("t-value", 1, schema)))
+    assert pair.differences(Selection(["t"])) == ["_registry: the topic is not copied"]
+    pair.run(Mirror(*pair.clients(), wanted=Selection(["t"])).round())
+    assert pair.promote(wanted=Selection(["t"])).is_open
+    assert list(pair.run(imports.sources(pair.new, ["t", "_registry"]))) == ["_registry"]
+
+
+def test_failing_back_and_becoming_a_standby_again():
+    pair = Standby()
+    pair.run(pair.write("t", b"stranded"))
+    pair.run(Promotion(None, pair.new, everything).run(0, force=True))
+    for source, target, end in (pair.new, pair.old, 5), (pair.old, pair.new, 6):
+        pair.run(pair.write("t", b"new", client=source))
+        pair.commit(end, source)
+        pair.run(topics.delete(target, "t"))
+        assert pair.run(Mirror(source, target).round()).faults == []
+        assert pair.run(Promotion(source, target, everything).run(0)).is_open
+        assert pair.run(visible(target, "t")) == pair.run(visible(source, "t"))
+        assert pair.run(committed(target, "g")) == {PLACE: end}
+
+
+MUTANTS = [
+    (groups._own_offset, "return present.offset", "return -1", "a_group_follows"),
+    (groups.GroupFollower._changes, "latest.get(place, here)", "each", "a_slow_copier"),
+    (groups.renew, "p.topic in topics", "False", "offsets_last"),
+    (entries.foreign, "each.value not in made.get(key, ())", "False", "only_copied"),
+    (StateWriter._reconcile, "subject in source.unseen", "False", "what_the_mirror_may"),
+    (ClusterTarget._recheck, "del positions[place]", "pass", "what_the_target"),
+    (comparison.is_purge, "min(", "max(", "a_purge"),
+    (resuming.may_lack_tombstones, "bool(keys)", "False", "future_timestamps"),
+]
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize("function, right, wrong, name", MUTANTS, ids=[each[3] for each in MUTANTS])
+def test_mutant_is_caught(function, right, wrong, name, monkeypatch):
+    (test,) = [each for key, each in globals().items() if key.startswith(f"test_{name}")]
+    mutate(monkeypatch, function, right, wrong)
+    with pytest.raises(AssertionError):
+        test()
