@@ -31,6 +31,7 @@ from tests.interop import (
     installation,
     monitoring,
     moving,
+    moving_streams,
     pythons,
     registry,
     tiered,
@@ -207,7 +208,8 @@ def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
     go = is_installed("the tests of franz-go", franz.install)
     wanted = [each for each in PROGRAMS if given.only in each.name]
     programs = [each for each in wanted if is_installed(each.name, each.install)]
-    moves = given.only in moving.NAME and is_installed(moving.NAME, moving.install)
+    all_moves = moving, moving_streams
+    moves = [m for m in all_moves if given.only in m.NAME and is_installed(m.NAME, m.install)]
     for_etcd = installed(etcd_parts.PARTS, given.only)
     kube = given.only in apiserver.NAME and is_installed(apiserver.NAME, apiserver.install)
     tiers = not given.only and is_installed(tiered.PREFIX, tiered.install)
@@ -222,7 +224,7 @@ def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
     rows = chain(
         table(systems, call_and_test(given.only, java, go)),
         run_programs(programs, systems),
-        moving.run() if moves else (),
+        *[each.run() for each in moves],
         administration.run(RULES) if java and given.only in administration.NAME else (),
         old_rows.run(given.only, clients, systems),
         broker_batches.run(given.only, clients),
@@ -245,8 +247,7 @@ def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
     not_run = {each.name for each in PROGRAMS if each not in programs}
     not_run.update(installation.ROWS.keys() - installs, pythons.VERSIONS.keys() - versions)
     not_run.update(each.name for each in registry.ROWS if each not in schemas)
-    if not moves:
-        not_run.add(moving.NAME)
+    not_run.update(each.NAME for each in all_moves if each not in moves)
     not_run.update(*[rows_of(each) for each in (*OLD, *CURRENT) if each not in clients])
     if not java:
         not_run.update([call.name for call in CALLS], [administration.NAME])

@@ -32,6 +32,7 @@ class Program(Processes, ABC):
     state."""
 
     name: ClassVar[str]
+    replicas: ClassVar[int] = REPLICAS
     clusters_needed: ClassVar[int] = 1
     instances: ClassVar[int] = 1
     """If there are several, the others take over from one that is killed."""
@@ -89,7 +90,7 @@ class WordCount(Program):
 
     def __init__(self, directory: Path, clusters: Sequence[Brokers]) -> None:
         super().__init__(directory, clusters)
-        create_topics(self.bootstraps[0], self.input, self.output)
+        create_topics(self.bootstraps[0], self.input, self.output, replicas=self.replicas)
         self.outputs = [self.counts(self.bootstraps[0], self.output, PARTITIONS, self.decode)]
 
     def feed(self) -> None:
@@ -97,9 +98,11 @@ class WordCount(Program):
         self._count()
 
 
-def create_topics(bootstrap: str, *names: str, partitions: int = PARTITIONS) -> None:
+def create_topics(
+    bootstrap: str, *names: str, partitions: int = PARTITIONS, replicas: int = REPLICAS
+) -> None:
     admin = AdminClient({"bootstrap.servers": bootstrap}, logger=silent)
-    created = admin.create_topics([NewTopic(name, partitions, REPLICAS) for name in names])
+    created = admin.create_topics([NewTopic(name, partitions, replicas) for name in names])
     for future in created.values():
         future.result(DONE_S)
 

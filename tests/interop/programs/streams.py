@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from jepsen.systems import kafka_jars
 from tests.interop.programs.java import JavaProgram
-from tests.interop.programs.program import EXPIRY_MS, REPLICAS, WordCount
+from tests.interop.programs.program import EXPIRY_MS, WordCount
 
 TOOL = "streams.StreamsGroupCommand"
 
@@ -24,7 +24,7 @@ class Streams(JavaProgram, WordCount):
         return {
             "bootstrap.servers": self.bootstraps[0],
             "processing.guarantee": "exactly_once_v2",
-            "replication.factor": REPLICAS,
+            "replication.factor": self.replicas,
             "session.timeout.ms": EXPIRY_MS,
             "state.dir": self.state(node),
         }
