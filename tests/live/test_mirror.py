@@ -11,13 +11,14 @@ import pytest
 from cli.exits import ExitCode
 from tests.live.conftest import COMMAND_S, ROOT
 from tests.live.waiting import wait_for
+from tests.releases import released_code
 
 TOPIC = "mirrored"
 
 
 @pytest.mark.guard
-def test_a_killed_mirror_goes_on_and_a_group_continues_after_the_promotion(
-    common_cluster, common_quorate, cluster, quorate
+def test_a_mirror_of_the_last_release_goes_on_and_a_group_continues_after_the_promotion(
+    common_cluster, common_quorate, cluster, quorate, tmp_path
 ):
     source = "--from", common_cluster.bootstrap
     consume = "consume", TOPIC, "--group", TOPIC, "--until-end"
@@ -31,8 +32,8 @@ def test_a_killed_mirror_goes_on_and_a_group_continues_after_the_promotion(
     common_quorate.succeeds("topic", "create", TOPIC, "-p", "1", "-r", "3")
     common_quorate.succeeds("produce", TOPIC, stdin=b"a\nb\n")
     assert common_quorate.succeeds(*consume) == "a\nb\n"
-    for end in (3, 4):
-        with subprocess.Popen(run, cwd=ROOT, stdout=subprocess.DEVNULL) as mirror:
+    for end, code in (3, released_code("857b1237", tmp_path / "release")), (4, ROOT):
+        with subprocess.Popen(run, cwd=code, stdout=subprocess.DEVNULL) as mirror:
             try:
                 common_quorate.succeeds("produce", TOPIC, stdin=b"%d\n" % end)
                 wait_for(lambda end=end: copied() == [(end, 0)], COMMAND_S, "the copy")

@@ -89,10 +89,10 @@ class GroupWriter:
             results(await self._client.gather(works))
 
     async def _write(self, group: Group, wanted: Offsets) -> None:
-        await commit(self._client, group, await self._changes(group, wanted))
+        await self._update(group, wanted)
         self._written[group.name] = wanted
 
-    async def _changes(self, group: Group, wanted: Offsets) -> Positions:
+    async def _update(self, group: Group, wanted: Offsets) -> None:
         present, changes = await positions_of(self._client, group), {}
         for place, each in wanted.items():
             if place not in present:
@@ -102,4 +102,4 @@ class GroupWriter:
                     f"group {group.name}: the offset in {place.topic}-{place.partition} stays "
                     f"{present[place].offset}; the source has {each.offset}"
                 )
-        return changes
+        await commit(self._client, group, changes)

@@ -96,15 +96,18 @@ class Journal:
         await self.catch_up()
 
     async def catch_up(self) -> None:
-        """Read what other copiers have recorded meanwhile."""
-        if not self.exists or (end := await self._bound(offsets.LATEST)) == self._offset:
+        """Read what other copiers have recorded meanwhile. Several calls may run at once."""
+        known = self._offset
+        if not self.exists or (end := await self._bound(offsets.LATEST)) == known:
             return
         start = await self._bound(offsets.EARLIEST)
-        if not start <= self._offset <= end:
+        if not start <= known <= end:
             self._offset, self._sections = start, {}
         while (before := self._offset) < end:
             fetched = await records.fetch(self._client, _PARTITION, before, wait_ms=500)
             for header, batch in split_batches(whole(fetched.records or b"")):
+                if header.next_offset <= self._offset:
+                    continue
                 for record in iter_records(batch, errors="replace"):
                     self._apply(record)
                 self._offset = header.next_offset

@@ -21,7 +21,7 @@ def _own_offset(recorded: Sequence[str], present: Position | None, wanted: int) 
     """Return the last offset that a group has committed in the target itself, or -1."""
     if present is None:
         return -1
-    if str(present.offset) in recorded[1:] or present.offset == wanted:
+    if str(present.offset) in recorded[1:] or (not recorded and present.offset == wanted):
         return int(recorded[0]) if recorded else -1
     return present.offset
 
@@ -36,8 +36,17 @@ class GroupFollower(GroupWriter):
         self._source = source
         self._journal = journal
 
-    async def _changes(self, group: Group, wanted: Offsets) -> Positions:
+    def _recorded(self, group: Group, committed: Committed) -> list[str]:
+        return self._journal.section(OFFSETS).get(_key(group, committed), [])
+
+    async def _update(self, group: Group, wanted: Offsets) -> None:
         present = await positions_of(self._client, group)
+        if any(
+            str(at.offset) not in self._recorded(group, wanted[p])
+            for p, at in present.items()
+            if p in wanted
+        ):
+            await self._journal.catch_up()  # another copier may have committed that
         ahead = [
             p for p, each in wanted.items() if p in present and present[p].offset > each.offset
         ]
@@ -46,7 +55,7 @@ class GroupFollower(GroupWriter):
         changes, claims = {}, {}
         for place, each in wanted.items():
             key, here = _key(group, each), present.get(place)
-            recorded = self._journal.section(OFFSETS).get(key, [])
+            recorded = self._recorded(group, each)
             own = _own_offset(recorded, here, each.offset)
             offset = each.offset
             if here and here.offset > offset:
@@ -63,7 +72,11 @@ class GroupFollower(GroupWriter):
             if place in changes or not recorded:
                 claims[key] = [str(own), str(here.offset if here else offset), str(offset)]
         await self._journal.record(OFFSETS, claims)
-        return await _unless_moved(self._client, group, changes, present)
+        changes = await _unless_moved(self._client, group, changes, present)
+        await commit(self._client, group, changes)
+        # From now on, a commit of the former offset is the group's own.
+        written = [_key(group, wanted[place]) for place in changes]
+        await self._journal.record(OFFSETS, {k: [claims[k][0], claims[k][-1]] for k in written})
 
     async def forget_deleted(self, source: Survey) -> None:
         """Drop the records of offsets that the source no longer has. The offsets stay."""

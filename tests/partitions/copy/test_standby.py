@@ -92,7 +92,13 @@ def test_records_that_the_source_gets_after_a_promotion_are_named():
 
 def test_a_group_follows_a_reset_but_not_below_its_own_commit():
     pair = Standby()
-    for in_source, in_target, expected in (1, None, 1), (2, 3, 3), (4, None, 4), (1, None, 3):
+    for in_source, in_target, expected in (
+        (1, None, 1),
+        (1, 2, 2),
+        (2, 3, 3),
+        (4, None, 4),
+        (1, None, 3),
+    ):
         pair.commit(in_source)
         if in_target:
             pair.commit(in_target, pair.new)
@@ -270,7 +276,7 @@ def test_failing_back_and_becoming_a_standby_again():
 
 MUTANTS = [
     (groups._own_offset, "return present.offset", "return -1", "a_group_follows"),
-    (groups.GroupFollower._changes, "latest.get(place, here)", "each", "a_slow_copier"),
+    (groups.GroupFollower._update, "latest.get(place, here)", "each", "a_slow_copier"),
     (groups.renew, "p.topic in topics", "False", "offsets_last"),
     (entries.foreign, "each.value not in made.get(key, ())", "False", "only_copied"),
     (StateWriter._reconcile, "subject in source.unseen", "False", "what_the_mirror_may"),
