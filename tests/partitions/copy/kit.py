@@ -128,6 +128,10 @@ def framed(schema_id):
     return b"\0" + schema_id.to_bytes(4) + b"payload"
 
 
+async def pause(client, seconds):
+    await client.network.sleep(seconds)
+
+
 async def values(client, name, partition=0):
     return [record.value for record in await visible(client, name, partition)]
 

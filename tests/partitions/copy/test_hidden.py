@@ -10,7 +10,7 @@ from partitions.copy.backup import upkeep
 from partitions.copy.cluster import survey
 from partitions.copy.comparison import compare
 from partitions.copy.mirror.following import Mirror
-from tests.partitions.copy.kit import SECOND_US, Site, committed, values
+from tests.partitions.copy.kit import SECOND_US, Site, committed, pause, values
 
 RULES = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
 PLACE = TopicPartition("t", 0)
@@ -110,7 +110,7 @@ def test_a_missing_right_is_a_named_difference_and_the_rest_is_copied(site, deni
         for operation, permission in ((2, 3), (denied_operation, 2))
     ]
     site.run(site.old.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=rules)))
-    site.run(site.sleep(SECOND_US))
+    site.run(pause(site.old, 1))
     done = site.run(site.backup())
     (difference,) = compare(done.survey, done.survey).differences
     assert named in difference and done.bytes

@@ -19,7 +19,7 @@ from partitions.copy.model import JOURNAL, Kind, Selection
 from partitions.records import Record
 from partitions.registry import records as registry_records
 from partitions.testing.reading import visible
-from tests.partitions.copy.kit import COMPACTED, SECOND_US, committed, mutate, values
+from tests.partitions.copy.kit import COMPACTED, SECOND_US, committed, mutate, pause, values
 from tests.partitions.copy.test_hidden import RULES, show
 from tests.partitions.copy.test_mirror import PLACE, Pair, everything
 
@@ -32,7 +32,7 @@ class Standby(Pair):
         return self.run(self.new_mirror().round())
 
     def wait(self, seconds):
-        self.run(self.sleep(int(seconds * SECOND_US)), limit_us=600 * SECOND_US)
+        self.run(pause(self.old, seconds), limit_us=600 * SECOND_US)
 
     def offset(self):
         return self.run(committed(self.new, "g")).get(PLACE)
