@@ -46,8 +46,6 @@ CAUSES = {
 }
 """Growth that is as it should be, by patterns of names."""
 EXPECTED_FAILURES = {
-    "disk*: brokers, waiting room": "each cancellation writes the room's whole state, and "
-    "retention does not count it",
     "heap*: backup": "`backup create --follow` costs more with each recovery point",
     "processor*: backup": "`backup create --follow` costs more with each recovery point",
 }

@@ -7,10 +7,12 @@ from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
 from partitions.api.data.deliveries import Deliveries
-from partitions.delays import notes
 from partitions.delays.delivery import Delivery
-from partitions.delays.index import Due, DueIndex, log_reader
+from partitions.delays.index import Due, DueIndex, Waiting, log_reader
 from partitions.delays.room import Room
+from partitions.delays.state import LeaderState
+from partitions.delays.targets import Target
+from partitions.delays.waiting import WaitingRecords
 from partitions.storage.states import producers
 from partitions.storage.states.producers import ProducerTable
 
@@ -37,10 +39,10 @@ def go_on_before_the_target_commits(patch: Patch) -> None:
     """A step is done as soon as its batch is sent."""
     send = Deliveries.send
 
-    def hasty(self: Deliveries, group: int, room_id: bytes, number: int, *rest: Any) -> None:
-        bodies, time_ms, done = rest
-        send(self, group, room_id, number, bodies, time_ms, lambda mark: None)
-        done(number)
+    def hasty(self: Deliveries, group: int, room_id: bytes, *rest: Any) -> None:
+        batches, time_ms, done = rest
+        send(self, group, room_id, batches, time_ms, lambda mark: None)
+        done(max(batches, default=0))
 
     patch.setattr(Deliveries, "send", hasty)
 
@@ -76,18 +78,22 @@ def deliver_aborted_records(patch: Patch) -> None:
 @mutant()
 def forget_cancellations_on_failover(patch: Patch) -> None:
     """A new leader of a room delivers what was cancelled."""
-    patch.setattr(notes, "decode_cancelled", lambda data: {})
+    begin = LeaderState.__init__
+
+    def forgetful(self: LeaderState, *, waiting: WaitingRecords, **rest: Any) -> None:
+        waiting.cancellations.due_by_offset.clear()
+        waiting.cancellations._keys.clear()
+        begin(self, waiting=waiting, **rest)
+
+    patch.setattr(LeaderState, "__init__", forgetful)
 
 
 @mutant()
 def deliver_in_the_order_of_offsets(patch: Patch) -> None:
     """The records of a step are not in the order of their times."""
-    plan = Delivery._plan
+    pack = Delivery._pack
 
-    def unsorted(self: Delivery, group: int, due: Due, *rest: Any) -> notes.DeliveryStep:
-        step = plan(self, group, due, *rest)
-        records = sorted(due.records, key=attrgetter("offset"))
-        self._bodies = [each.body for each in records if each.body in (self._bodies or ())]
-        return step
+    def unsorted(self: Delivery, target: Target, records: list[Waiting], *rest: Any) -> Any:
+        return pack(self, target, sorted(records, key=attrgetter("offset")), *rest)
 
-    patch.setattr(Delivery, "_plan", unsorted)
+    patch.setattr(Delivery, "_pack", unsorted)

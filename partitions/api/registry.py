@@ -284,6 +284,11 @@ ADMIN: list[Api[AdminServices]] = [
     _api(ApiKey.DESCRIBE_COMPACTION, 0, 0, compaction.describe),
     _api(ApiKey.DESCRIBE_DELAYS, 0, 0, delays.describe),
     _api(ApiKey.CANCEL_DELAYED, 0, 0, delays.cancel),
+    _api(ApiKey.LIST_REFUSED, 0, 0, delays.list_refused),
+    _api(ApiKey.RETRY_REFUSED, 0, 0, delays.retry_refused),
+    _api(ApiKey.DROP_REFUSED, 0, 0, delays.drop_refused),
+    _api(ApiKey.DESCRIBE_ROOM_STATE, 0, 0, delays.describe_state),
+    _api(ApiKey.IMPORT_ROOM_STATE, 0, 0, delays.import_state),
     _api(ApiKey.DESCRIBE_HEALTH, 0, 0, health.describe),
 ]
 SECURITY: list[Api[SecurityServices]] = [

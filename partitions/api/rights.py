@@ -150,6 +150,11 @@ RIGHTS: Final[Mapping[ApiKey, tuple[Right, ...]]] = {
     ApiKey.EXPORT_SCRAM_CREDENTIALS: ((Op.ALTER, Kind.CLUSTER),),
     ApiKey.IMPORT_SCRAM_CREDENTIALS: ((Op.ALTER, Kind.CLUSTER),),
     ApiKey.DESCRIBE_DELAYS: ((Op.DESCRIBE, Kind.TOPIC), (Op.READ, Kind.TOPIC)),  # READ to list
+    ApiKey.LIST_REFUSED: ((Op.DESCRIBE, Kind.TOPIC), (Op.READ, Kind.TOPIC)),  # READ for contents
+    ApiKey.RETRY_REFUSED: ((Op.WRITE, Kind.TOPIC),),
+    ApiKey.DROP_REFUSED: ((Op.DELETE, Kind.TOPIC),),
+    ApiKey.DESCRIBE_ROOM_STATE: ((Op.READ, Kind.TOPIC),),
+    ApiKey.IMPORT_ROOM_STATE: ((Op.ALTER, Kind.CLUSTER), (Op.WRITE, Kind.TOPIC)),
     ApiKey.CANCEL_DELAYED: ((Op.DELETE, Kind.TOPIC),),
     ApiKey.DESCRIBE_HEALTH: ((Op.DESCRIBE_CONFIGS, Kind.CLUSTER),),
     ApiKey.COMPACT_TOPIC: ((Op.ALTER_CONFIGS, Kind.TOPIC),),

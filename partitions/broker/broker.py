@@ -55,6 +55,7 @@ from partitions.ops.warnings import (
     of_certificates,
     of_disk,
     of_refusals,
+    of_room_contents,
     of_rooms,
 )
 from partitions.replicas.compaction import Compactor
@@ -235,7 +236,7 @@ class Broker:
         )
         self.services = self._make_services(host.budget_bytes)
         self.sessions = self.services.for_sessions()
-        indexes = Indexes(files=manager.files, reactor=reactor)
+        indexes = Indexes(files=manager.files, reactor=reactor, reserve_bytes=manager.disk.minimum)
         self.rooms = Rooms(reactor=reactor, indexes=indexes, targets=self.services.deliveries)
         manager.on_room = self.rooms.open
         self.high_watermarks = HighWatermarks(
@@ -387,6 +388,7 @@ class Broker:
             *of_certificates(node, self.certificates(), now_s),
             *of_addresses(node, self.peers.outdated()),
             *of_rooms(self.rooms.problems()),
+            *of_room_contents(self.rooms.keeping(), self.rooms.lacking_partitions()),
         ]
 
     def _drain_if_wanted(self) -> None:

@@ -21,6 +21,7 @@ from partitions.api.admin.store_quorum import StoreView
 from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.data.deliveries import Deliveries
 from partitions.api.data.fetch_sessions import FetchSessions
+from partitions.api.data.room_rules import RoomRules
 from partitions.api.data.schema_checks import SchemaChecks
 from partitions.api.data.services import DataServices
 from partitions.api.discovery.services import DiscoveryServices
@@ -331,12 +332,13 @@ class BrokerServices:
             partitions=partitions,
             topic=settings.schemas_topic,
         )
-        schemas = SchemaChecks(reactor, lookup)
+        room_rules = RoomRules(image, live.layers)
+        schemas = SchemaChecks(reactor, lookup, room_rules.subject_topics)
         self.deliveries = Deliveries(
             reactor=reactor,
             rpc=rpc,
             image=image,
-            layers=live.layers,
+            rules=room_rules,
             leadership=leadership,
             schemas=schemas,
         )

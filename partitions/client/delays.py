@@ -1,16 +1,38 @@
-"""Waiting rooms: what waits in their partitions, and cancelling it."""
+"""Waiting rooms: what waits in their partitions, what they keep, and their state for copies."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Final
+import zlib
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any, Final
+
+import cbor2
 
 from partitions import wire
 from partitions.client.client import Client
-from partitions.client.routing import Leader
+from partitions.client.errors import ClientError
+from partitions.client.routing import Leader, TopicPartition
+from partitions.errors import ErrorCode
+from raftlog.cbor_schema import Int, Items, Text, tuple_of
+from raftlog.untrusted_cbor import decode_stored
 
 PAGE_RECORDS: Final = 1000
 """Brokers list or cancel so many records for one request."""
+_RETRIED_AT_ONCE: Final = 100
+_CANCELLED_PER_PAGE: Final = 10_000
+_UNBOUNDED: Final = 2**63 - 1
+_STATE_BYTES_MAX: Final = 64 * 1024 * 1024
+_NUMBER: Final = Int(0, _UNBOUNDED)
+_STATE: Final = tuple_of(
+    version=Int(1, 1),
+    progress=Items(tuple_of(horizon=_NUMBER, due_ms=Int(), offset=_NUMBER), 64),
+    cancelled_due_times=Items(_NUMBER, 2**20),
+    cancelled_offsets=Items(_NUMBER, 2**20),
+    refused=Items(
+        tuple_of(offset=_NUMBER, due_ms=Int(), reason=Text(2000), stored_at=_NUMBER), 2**20
+    ),
+)
+"""A backup stores this as compressed CBOR."""
 
 
 async def describe(
@@ -42,3 +64,151 @@ async def cancel(client: Client, topic: str, partition: int, offsets: Sequence[i
         response = await client.request(Leader(topic, partition), request, idempotent=True)
         cancelled += response.cancelled
     return cancelled
+
+
+# --- records that the target has refused
+
+
+async def refused(
+    client: Client,
+    topic: str,
+    partition: int,
+    *,
+    with_contents: bool = False,
+    limit: int | None = None,
+) -> list[wire.list_refused.KeptRecord]:
+    """Return the records that a partition keeps, in the order of their offsets."""
+    found: list[wire.list_refused.KeptRecord] = []
+    while limit is None or len(found) < limit:
+        request = wire.list_refused.ListRefusedRequest(
+            topic=topic,
+            partition=partition,
+            after_offset=found[-1].offset if found else -1,
+            with_contents=with_contents,
+        )
+        if not (page := (await client.request(Leader(topic, partition), request)).records):
+            break
+        found += page
+    return found[:limit]
+
+
+async def retry(
+    client: Client, topic: str, partition: int, offsets: Sequence[int]
+) -> dict[int, str]:
+    """Give kept records to the target again. Returns by offset why a record stays, or an empty text
+    if it has arrived. Offsets that are not kept are left out."""
+    obstacles: dict[int, str] = {}
+    for at in range(0, len(offsets), _RETRIED_AT_ONCE):
+        request = wire.retry_refused.RetryRefusedRequest(
+            topic=topic, partition=partition, offsets=offsets[at : at + _RETRIED_AT_ONCE]
+        )
+        response = await client.request(Leader(topic, partition), request, idempotent=True)
+        obstacles |= dict.fromkeys(response.delivered, "")
+        obstacles |= {each.offset: each.reason for each in response.kept}
+    return obstacles
+
+
+async def drop(client: Client, topic: str, partition: int, offsets: Sequence[int]) -> list[int]:
+    """Give kept records up, and return their offsets. The others are not kept."""
+    dropped: list[int] = []
+    for at in range(0, len(offsets), PAGE_RECORDS):
+        request = wire.drop_refused.DropRefusedRequest(
+            topic=topic, partition=partition, offsets=offsets[at : at + PAGE_RECORDS]
+        )
+        dropped += (
+            await client.request(Leader(topic, partition), request, idempotent=True)
+        ).dropped
+    return dropped
+
+
+# --- the state for backups and mirrors
+
+
+async def export_state(
+    client: Client, places: Iterable[TopicPartition]
+) -> dict[TopicPartition, bytes | ClientError]:
+    """Return the progress, the cancellations and the kept records of each partition. A step that
+    is under way counts as not done. The same state gives the same bytes."""
+    return await client.gather({place: _export(client, *place) for place in places})
+
+
+async def import_state(
+    client: Client, states: Mapping[TopicPartition, bytes]
+) -> dict[TopicPartition, ClientError | None]:
+    """Merge states into rooms that are being filled, as far as these have the records. It does no
+    harm to repeat that, or to import an older state after a newer one."""
+    return await client.gather(
+        {place: _import(client, place, state) for place, state in states.items()}
+    )
+
+
+def all_done(end: int) -> bytes:
+    """Return the state in which no record below this offset waits."""
+    return _encode_state([(end, _UNBOUNDED, _UNBOUNDED)] if end else [], [], [], [])
+
+
+async def _export(client: Client, topic: str, partition: int) -> bytes:
+    """The room goes on between the pages. Progress ends cancellations and adds kept records, so it
+    is read after the former and before the latter."""
+    times: list[int] = []
+    offsets: list[int] = []
+    request = wire.describe_room_state.DescribeRoomStateRequest(topic=topic, partition=partition)
+    while True:
+        page = await client.request(Leader(topic, partition), request)
+        times += page.cancelled_due_times
+        offsets += page.cancelled_offsets
+        if not page.has_more:
+            break
+        request.after_due_time, request.after_offset = times[-1], offsets[-1]
+    kept = await refused(client, topic, partition) if page.refused_count else []
+    progress = [(each.horizon, each.due_time, each.offset) for each in page.progress]
+    rows = [(each.offset, each.due_time, each.reason, each.stored_at) for each in kept]
+    return _encode_state(progress, times, offsets, rows)
+
+
+def _encode_state(*fields: Sequence[object]) -> bytes:
+    return zlib.compress(cbor2.dumps([1, *fields]))
+
+
+def _decode_state(state: bytes) -> Any:
+    try:
+        plain = zlib.decompressobj().decompress(state, _STATE_BYTES_MAX)
+        return _STATE.unpack(decode_stored(plain, depth_max=4))[1:]
+    except (ValueError, zlib.error) as error:
+        text = f"this is not the state of a waiting room: {error}"
+        raise ClientError.of(ErrorCode.CORRUPT_MESSAGE, text) from None
+
+
+async def _import(client: Client, place: TopicPartition, state: bytes) -> None:
+    for request in _pages(place, state):
+        await client.request(Leader(*place), request, idempotent=True)
+
+
+def _pages(
+    place: TopicPartition, state: bytes
+) -> Iterator[wire.import_room_state.ImportRoomStateRequest]:
+    schema = wire.import_room_state
+    progress, times, offsets, rows = _decode_state(state)
+    refused_from, is_last = 0, False
+    while not is_last:
+        refused_below = rows[PAGE_RECORDS][0] if len(rows) > PAGE_RECORDS else _UNBOUNDED
+        is_last = len(rows) <= PAGE_RECORDS and len(offsets) <= _CANCELLED_PER_PAGE
+        yield schema.ImportRoomStateRequest(
+            topic=place[0],
+            partition=place[1],
+            progress=[
+                schema.ImportedProgress(horizon=horizon, due_time=due_ms, offset=offset)
+                for horizon, due_ms, offset in progress
+            ],
+            is_last=is_last,
+            cancelled_due_times=times[:_CANCELLED_PER_PAGE],
+            cancelled_offsets=offsets[:_CANCELLED_PER_PAGE],
+            refused=[
+                schema.ImportedRefusal(offset=at, due_time=due_ms, reason=reason, stored_at=stored)
+                for at, due_ms, reason, stored in rows[:PAGE_RECORDS]
+            ],
+            refused_from=refused_from,
+            refused_below=refused_below,
+        )
+        times, offsets = times[_CANCELLED_PER_PAGE:], offsets[_CANCELLED_PER_PAGE:]
+        rows, refused_from = rows[PAGE_RECORDS:], refused_below

@@ -2,5 +2,8 @@
 
 `times` reads a record's due time from its headers, and `batches` does so for whole batches.
 `progress` says which records are done, and the `index` finds the others in the order of their
-times.
+times. `waiting` joins these with the `cancellations`, on every replica (`room`).
+
+The leader changes the `state` through `notes` in the log. Its `delivery` sends batches (`packing`)
+to the `targets`. What they refuse is `kept`, and `moving` takes it out of retention's way.
 """

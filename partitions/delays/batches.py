@@ -2,8 +2,10 @@
 
 The leader writes two times into a batch's header. The maximum timestamp is its clock
 (LogAppendTime), from which `deliver-after` counts. The base timestamp, which clients ignore in such
-a batch, is the due time of records without a header. So due times follow from the stored bytes
-alone, whatever the topic's settings are later.
+a batch, differs from it by the room's default delay. So due times follow from the stored bytes
+alone, whatever the topic's settings are later. From feature level 9 on it is the earlier of the
+two, which says that a `deliver-at` in the past counts as served, and gets the default delay too.
+It is 0 in the copy of a kept record.
 
 A record's *body* is its key, value and headers as they are encoded in a batch. Delivery copies it.
 """
@@ -17,16 +19,21 @@ from typing import Final
 from metadata.input.dates import iso
 from partitions.delays.times import DELIVER_AFTER, DELIVER_AT, after_ms, at_ms
 from partitions.records.batch import encode_batch
+from partitions.records.compression import Codec
 from partitions.records.header import MAGIC, BatchHeader
 from partitions.records.record import Record, decode_record, invalid, read_varint, write_varint
-from partitions.records.validation import set_append_time
+from partitions.records.validation import set_append_time, write_crc
 from raftlog.types import Buffer
 
 Entry = tuple[int, int, bytes]
-"""A record's due time, offset and body."""
+"""A record's due time, its offset, and its origin followed by its body."""
+ORIGIN_BYTES: Final = 9
+"""The origin is the codec and the base offset of the batch in which the record came."""
 
 _BASE_TIMESTAMP_AT: Final = 27
 _TIME: Final = Struct(">q")
+_ORIGIN: Final = Struct(">Bq")
+_TIMES_AND_PRODUCER: Final = Struct(">qqqhi")
 _AT: Final = DELIVER_AT.encode()
 _AFTER: Final = DELIVER_AFTER.encode()
 _NO_TIME: Final = -1
@@ -34,10 +41,32 @@ _NULL: Final = 1
 """The length -1, as it is encoded."""
 
 
-def stamp_times(batch: bytearray | memoryview, now_ms: int, default_ms: int) -> None:
-    """Write the leader's clock and the default due time in place, and the new CRC."""
-    _TIME.pack_into(batch, _BASE_TIMESTAMP_AT, now_ms + default_ms)
+def stamp_times(
+    batch: bytearray | memoryview, now_ms: int, default_ms: int, past_is_served: bool = False
+) -> None:
+    """Write the leader's clock and the default delay in place, and the new CRC."""
+    base = now_ms - default_ms if past_is_served and default_ms < now_ms else now_ms + default_ms
+    _TIME.pack_into(batch, _BASE_TIMESTAMP_AT, base)
     set_append_time(batch, now_ms)
+
+
+def stamp_kept(batch: bytearray, now_ms: int) -> None:
+    """Mark the copy of a kept record in place."""
+    _TIME.pack_into(batch, _BASE_TIMESTAMP_AT, 0)
+    set_append_time(batch, now_ms)
+
+
+def is_kept_copy(header: BatchHeader) -> bool:
+    """Has `stamp_kept` marked this batch?"""
+    return header.base_timestamp == 0 and header.append_time
+
+
+def stamp_delivery(batch: bytearray, now_ms: int, producer: int, epoch: int, sequence: int) -> None:
+    """Give a `delivery_batch` its time and its producer in place."""
+    _TIMES_AND_PRODUCER.pack_into(
+        batch, _BASE_TIMESTAMP_AT, now_ms, now_ms, producer, epoch, sequence
+    )
+    write_crc(batch)
 
 
 def check_times(data: bytes, count: int, now_ms: int, max_ms: int) -> None:
@@ -71,7 +100,10 @@ class BatchEntries:
         refuses, counts as none. Raises KafkaError or IndexError for malformed records."""
         data, header = self.data, self.header
         base, now_ms = header.base_offset, header.max_timestamp
-        default_ms = max(now_ms, header.base_timestamp)
+        default_ms, served_ms = max(now_ms, header.base_timestamp), _NO_TIME
+        if header.append_time and header.base_timestamp < now_ms:
+            default_ms, served_ms = 2 * now_ms - header.base_timestamp, now_ms
+        origin = _ORIGIN.pack(header.codec, base)
         end, size, last_delta = self.position, len(data), header.last_offset_delta
         while most and end < size:
             delta, at, end = _frame(data, end)
@@ -79,10 +111,11 @@ class BatchEntries:
                 raise invalid("a record's length or offset is invalid")
             if base + delta >= low:
                 try:
-                    due = _due_ms(data, at, now_ms)
+                    due = _due_ms(data, at, now_ms, served_ms)
                 except ValueError:
                     due = _NO_TIME
-                entries.append((default_ms if due == _NO_TIME else due, base + delta, data[at:end]))
+                due = default_ms if due == _NO_TIME else due
+                entries.append((due, base + delta, origin + data[at:end]))
                 most -= 1
         self.position = end
 
@@ -94,14 +127,18 @@ def record_of(offset: int, timestamp_ms: int, body: bytes) -> Record:
     return decode_record(data, 0, offset, timestamp_ms, "replace")[0]
 
 
-def delivery_batch(bodies: Sequence[Buffer], now_ms: int) -> bytearray:
-    """An uncompressed batch of one or more records, without a producer."""
+def delivery_batch(
+    bodies: Sequence[Buffer], now_ms: int, codec: Codec = Codec.NONE, level: int | None = None
+) -> bytearray:
+    """A batch of one or more records, without a producer."""
     data = bytearray()
     for number, body in enumerate(bodies):
         _write_record(data, number, body)
     count = len(bodies)
-    header = BatchHeader(0, 0, -1, MAGIC, 0, 0, count - 1, now_ms, now_ms, -1, -1, -1, count)
-    return encode_batch(header, data)
+    header = BatchHeader(
+        0, 0, -1, MAGIC, 0, int(codec), count - 1, now_ms, now_ms, -1, -1, -1, count
+    )
+    return encode_batch(header, data, level)
 
 
 def _write_record(data: bytearray, number: int, body: Buffer) -> None:
@@ -112,9 +149,10 @@ def _write_record(data: bytearray, number: int, body: Buffer) -> None:
     data += body
 
 
-def _due_ms(data: bytes, at: int, now_ms: int) -> int:
+def _due_ms(data: bytes, at: int, now_ms: int, served_ms: int = _NO_TIME) -> int:
     """`times.due_ms` of the body at `at`, which decodes no other header. As in `records.scan`, the
-    usual lengths are read without a call; their lowest bit is the sign."""
+    usual lengths are read without a call; their lowest bit is the sign. A `deliver-at` up to
+    `served_ms` counts as none."""
     length = data[at]
     if length == _NULL:
         at += 1
@@ -136,6 +174,8 @@ def _due_ms(data: bytes, at: int, now_ms: int) -> int:
         elif name == _AFTER:
             has_delay, delay = True, value
     due = at_ms(time) if has_time else _NO_TIME
+    if due <= served_ms:
+        due = _NO_TIME
     return max(due, now_ms + after_ms(delay)) if has_delay else due
 
 

@@ -1,30 +1,33 @@
 """The leader of a room's partition delivers its records, one step at a time.
 
 1. It takes the records that are due, and finds those that the target would refuse.
-2. It commits a *plan* to the room's log: step n consists of these records.
-3. It sends them as one batch with the number n, until the target's leader has committed it. That
-   leader appends no batch whose number is not above its log's mark.
+2. It commits a *plan* to the room's log: these records are the batches number m to n.
+3. It sends the batches, until the target's leader has committed them. That leader appends no batch
+   whose number is not above its log's mark.
 4. The next note says that they are done. Usually that is the plan of the next step.
 
-A new leader finds the last plan in the log, and sends the same records with the same number. So
+A new leader finds the last plan in the log, and sends the same records with the same numbers. So
 it does not matter whose call arrives, or how often. Cancellations are notes of the same log: one
-before the plan takes its record out, and one after it is too late.
+before the plan takes its record out, and one after it is too late. A plan of which the target
+has certainly got nothing is withdrawn, so that its records can be cancelled again.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import Final, NamedTuple, Protocol
+from itertools import islice
+from typing import Final
 
+from metadata.settings.kinds import FILLING
 from partitions.delays import notes
 from partitions.delays.index import Due, DueIndex, Waiting
+from partitions.delays.moving import READ_RECORDS_MAX, read_kept
 from partitions.delays.notes import DeliveryPlan, DeliveryStep, Refusal
-from partitions.delays.progress import DeliveryProgress
-from partitions.errors import ErrorCode, KafkaError
-from partitions.records import HEADER_BYTES
-from partitions.replicas.replica import PartitionReplica
+from partitions.delays.packing import Packed, fitting, pack, pack_apart, whole_batches
+from partitions.delays.state import LeaderState
+from partitions.delays.targets import NotAppended, Target, Targets
+from partitions.errors import KafkaError
 from raftlog.backoff import Backoff
 from raftlog.errors import ReadFailed
 from raftlog.logs import get_logger
@@ -36,11 +39,7 @@ log = get_logger()
 
 STEP_RECORDS_MAX = threshold(2000, tiny=(1, 3))
 STEP_BYTES_MAX = threshold(512 * 1024, tiny=(500,))
-CANCELLED_MAX: Final = 10_000
-"""Cancelled records of a partition whose time has not come."""
-CANCELLED_KEPT: Final = 1000
-"""Others are remembered while there are fewer in all, so that a repeated request is answered
-alike."""
+STEP_BATCHES_MAX = threshold(200, tiny=(1, 2))
 GAP_US: Final = 20_000
 """The least time between the starts of two steps, unless records are left over."""
 CONCLUDE_US: Final = 200_000
@@ -52,40 +51,6 @@ AGAIN_US: Final = 20_000
 AGAIN_MAX_US: Final = 1_000_000
 PATIENCE_US: Final = 5_000_000
 """Failures are reported when they last longer: a new leader is found sooner."""
-_RECORD_BYTES: Final = 9
-"""The most that a batch needs for a record besides its body."""
-
-
-class Target(NamedTuple):
-    """A partition to which records can be sent."""
-
-    group: int
-    bytes_max: int
-    """Its largest batch."""
-
-
-class Targets(Protocol):
-    """The targets' partitions, on whichever brokers they are. Every wait is bounded."""
-
-    def find(self, room: PartitionReplica) -> Target:
-        """Raises KafkaError with a reason that tells an operator what to do."""
-
-    def is_deleted(self, group: int) -> bool:
-        """False if this broker's metadata may only be too old to have it."""
-
-    async def screen(self, group: int, records: list[Waiting]) -> dict[int, str]:
-        """Find the records that the target refuses: reasons by offset. Raises KafkaError."""
-
-    def send(
-        self,
-        group: int,
-        room_id: bytes,
-        number: int,
-        bodies: list[bytes],
-        time_ms: int,
-        done: Callable[[int | KafkaError], None],
-    ) -> None:
-        """Append the batch of a step, unless the target has it. `done` gets the committed mark."""
 
 
 @dataclass(slots=True)
@@ -96,53 +61,56 @@ class Totals:
     refused: int = 0
 
 
+@dataclass(slots=True)
+class Retry:
+    """Somebody's wish that a kept record be delivered."""
+
+    obstacle: str | None = None
+    """This is None until it was tried, and then empty if the record has arrived."""
+
+
 class Delivery:
-    """One leadership of one partition. Its notes count from their proposal on, because whatever
-    depends on one is committed after it."""
+    """The deliveries of one leadership of one partition."""
 
     def __init__(
         self,
         *,
         reactor: Reactor,
-        replica: PartitionReplica,
+        state: LeaderState,
         index: DueIndex,
         targets: Targets,
         totals: Totals,
     ) -> None:
-        """All of the replica's log must be committed and applied, as far as it has notes."""
-        self.epoch = replica.leader_epoch
+        self.state = state
         self._reactor = reactor
-        self._replica = replica
+        self._replica = state.replica
         self._index = index
         self._targets = targets
         self._totals = totals
-        found = replica.log.states.notes
-        self._step = notes.decode_step(found.get(notes.STEP))
-        self.cancelled = notes.decode_cancelled(found.get(notes.CANCELLED))
-        self.refusals = notes.decode_refusals(found.get(notes.REFUSED))
-        self._unsent = self._step.plan
-        """The plan, until the target has its batch."""
-        self._bodies: list[bytes] | None = None
-        self._is_closed = False
+        self._unsent = state.step.plan
+        """The plan, until the target has its batches."""
+        self._batches: dict[int, Packed] | None = None
+        """These are the plan's batches, by number."""
+        self._may_have_arrived = True
+        """Unless this is set, no call has appended anything of the plan, or ever will."""
+        self._marks: dict[int, int] = {}
+        """This has the target's mark by its group, if no call has failed since it was asked."""
+        self._retries: dict[int, Retry] = {}
+        self._was_retry = False
         self._began_us = self._not_before_us = self._failed_us = 0
         self._failure = ""
         """The reason of failures that have lasted for PATIENCE_US."""
         self._backoff = Backoff(AGAIN_US, AGAIN_MAX_US)
         self._news = Wakeup(reactor)
-        index.advance(self._step.done)
         self._task = Task(
-            reactor, "delivery of delayed records", self._run, as_long_as=lambda: self.is_current
+            reactor, "delivery of delayed records", self._run, as_long_as=lambda: state.is_current
         )
-
-    @property
-    def is_current(self) -> bool:
-        """Does the leadership last?"""
-        replica = self._replica
-        return not self._is_closed and replica.is_leader and replica.leader_epoch == self.epoch
 
     @property
     def problem(self) -> str:
         """Why records are not delivered; empty if there is no lasting reason."""
+        if self._replica.state is FILLING:
+            return ""
         try:
             self._targets.find(self._replica)
         except KafkaError as error:
@@ -155,8 +123,18 @@ class Delivery:
 
     def close(self) -> None:
         """The leadership has ended."""
-        self._is_closed = True
+        self.state.close()
         self._task.cancel()
+
+    def retry(self, offset: int) -> Retry:
+        """Give a kept record to the target again."""
+        self.wake()
+        return self._retries.setdefault(offset, Retry())
+
+    def being_retried(self) -> set[int]:
+        """Return the offsets of the kept records that may be on their way."""
+        plan = self._unsent
+        return {*self._retries, *(_offsets_in(plan) if plan and plan.is_retry else ())}
 
     async def _run(self) -> None:
         while True:
@@ -172,30 +150,34 @@ class Delivery:
     async def _deliver_step(self) -> None:
         """After a failure or a change of leader, this goes on with the plan that the log has."""
         while self._unsent is None:
-            group, due, now_ms = await self._take_due()
-            wanted = [each for each in due.records if each.offset not in self.cancelled]
-            reasons = await self._targets.screen(group, wanted)
-            await self._commit(self._plan(group, due, now_ms, reasons))
-        plan, number = self._unsent, self._step.number
+            await self._plan_step()
+        plan, number = self._unsent, self.state.step.number
         if self._targets.is_deleted(plan.group):
             await self._abandon(number)
             return
-        bodies, mark = await self._bodies_of(plan), number
-        if bodies:
-            room_id, time_ms = self._replica.topic_id, max(plan.time_ms, self._reactor.wall_ms())
-            send = partial(self._targets.send, plan.group, room_id, number, bodies, time_ms)
-            mark = await Call[int](send)
+        if self._batches is None:
+            self._batches = await self._batches_of(plan, number)
+        mark = await self._send(plan, self._batches) if self._batches else number
         if mark > number:
             # Either another leader has gone on, and no note of this one is committed any more, or
             # a forced recovery has taken entries from the room's log.
             await self._abandon(mark)
-        else:
-            self._sent(plan, len(bodies))
+            return
+        retried = _offsets_in(plan) if plan.is_retry else []
+        if retried:
+            self.state.keep([], retried)
+        self._sent(plan, sum([len(batch.offsets) for batch in self._batches.values()]))
+        self._end_retries(dict.fromkeys(retried, ""))
+        if plan.refused and self._unsent is None:  # Their rows count from this note on.
+            await self._commit(DeliveryStep(number, plan.after))
 
     # --- failures
 
     def _failed(self, reason: str) -> int:
         """Return the pause before the next attempt."""
+        self._marks.clear()
+        if self._unsent is None:
+            self._end_retries(dict.fromkeys(self._retries, reason))
         now_us = self._reactor.now_us()
         if not self._backoff.failures:
             self._failed_us = now_us
@@ -218,145 +200,200 @@ class Delivery:
 
     # --- planning a step
 
-    async def _until_due(self) -> int:
-        """Return the time as soon as a record is due. If the next step takes a while, a note says
-        meanwhile that the last one is done."""
+    async def _until_work(self) -> bool:
+        """Wait until a record is due or has to be retried, and return whether one is due. If that
+        takes a while, a note says meanwhile that the last step is done."""
         while True:
-            now_ms, next_ms, plan = (
-                self._reactor.wall_ms(),
-                self._index.next_due_ms(),
-                self._step.plan,
-            )
+            step, now_ms = self.state.step, self._reactor.wall_ms()
+            next_ms = None if self._replica.state is FILLING else self._index.next_due_ms()
             is_due = next_ms is not None and next_ms <= now_ms
             is_old = self._reactor.now_us() - self._began_us >= CONCLUDE_US
-            if plan is not None and is_old and (self._backoff.failures or not is_due):
-                await self._commit(DeliveryStep(self._step.number, plan.after))
-            elif is_due:
-                return now_ms
+            if step.plan is not None and is_old and (self._backoff.failures or not is_due):
+                await self._commit(DeliveryStep(step.number, step.plan.after))
+            elif is_due or self._retries:
+                return is_due
             else:
                 self._solved()
-                limits_us = [] if plan is None else [CONCLUDE_US]
+                limits_us = [] if step.plan is None else [CONCLUDE_US]
                 if next_ms is not None:
                     limits_us += [1000 * (next_ms - now_ms), SLEEP_MAX_US]
                 await self._news.wait(min(limits_us, default=None))
 
-    async def _take_due(self) -> tuple[int, Due, int]:
-        """Return the target's group, the records of the next step, and the time."""
-        while True:
-            now_ms = await self._until_due()
-            now_us, target = self._reactor.now_us(), self._targets.find(self._replica)
-            bytes_max = min(target.bytes_max, STEP_BYTES_MAX)
-            due = self._index.due(now_ms, STEP_RECORDS_MAX, bytes_max)
-            if due is not None and due.records:
-                break
+    async def _plan_step(self) -> None:
+        """Retries take turns with the records that are due."""
+        is_due = await self._until_work()
+        target = self._targets.find(self._replica)
+        await self._learn_mark(target.group)
+        self._was_retry = bool(self._retries) and not (is_due and self._was_retry)
+        if self._was_retry:
+            await self._plan_retries(target)
+            return
+        now_ms = self._reactor.wall_ms()
+        if (due := self._take_due(target, now_ms)) is None:
             await self._news.wait(GAP_US)
-        due = due._replace(records=_fitting(due.records, bytes_max))
-        is_behind = due.records[-1].due_ms < now_ms - GAP_US // 1000
-        self._began_us = now_us
-        self._not_before_us = 0 if is_behind else now_us + GAP_US
-        return target.group, due, now_ms
+            return
+        reasons = await self._targets.screen(target.group, self._not_cancelled(due.records))
+        await self._commit(self._plan(target, due, now_ms, reasons))
 
-    def _plan(self, group: int, due: Due, now_ms: int, reasons: dict[int, str]) -> DeliveryStep:
-        wanted = [each for each in due.records if each.offset not in self.cancelled]
+    async def _learn_mark(self, group: int) -> None:
+        """After a forced recovery, the target may have numbers that the room's log has lost. It
+        would take a new batch with such a number for a repetition."""
+        if group not in self._marks:
+            ask = partial(self._targets.send, group, self._replica.topic_id, {}, 0)
+            self._marks = {group: await Call[int](ask)}
+
+    def _take_due(self, target: Target, now_ms: int) -> Due | None:
+        due = self._index.due(now_ms, STEP_RECORDS_MAX, STEP_BYTES_MAX)
+        if due is None or not due.records:
+            return None
+        if self.state.has_new_formats:
+            records = whole_batches(due.records, STEP_BATCHES_MAX, has_more=due.has_more)
+        else:
+            records = fitting(due.records, target.bytes_max)
+        is_behind = records[-1].due_ms < now_ms - GAP_US // 1000
+        self._began_us = self._reactor.now_us()
+        self._not_before_us = 0 if is_behind else self._began_us + GAP_US
+        return due._replace(records=records)
+
+    def _not_cancelled(self, records: list[Waiting]) -> list[Waiting]:
+        return [each for each in records if not self.state.is_cancelled(each.offset)]
+
+    def _plan(self, target: Target, due: Due, now_ms: int, reasons: dict[int, str]) -> DeliveryStep:
+        start = self._replica.log_start_offset
+        wanted = [each for each in self._not_cancelled(due.records) if each.offset >= start]
+        batches, reasons = self._pack(target, wanted, reasons)
         refused = [
-            Refusal(each.offset, each.due_ms, reasons[each.offset][: notes.REASON_CHARACTERS_MAX])
+            Refusal(each.offset, each.due_ms, reasons[each.offset], each.offset)
             for each in wanted
             if each.offset in reasons
         ]
-        if refused:
-            self._refuse(refused)
-        self._bodies = [each.body for each in wanted if each.offset not in reasons]
-        # The log may have lost all notes to retention, but its indices never begin anew.
-        number = max(self._step.number, self._replica.log.last().index) + 1
+        if refused or self.state.kept.undecided:
+            self._refuse(
+                refused, [each.offset for each in due.records if each.offset not in reasons]
+            )
         offsets = tuple([each.offset for each in refused])
-        plan = DeliveryPlan(group, now_ms, due.progress(), offsets)
-        return DeliveryStep(number, due.before, plan)
+        plan = DeliveryPlan(target.group, now_ms, due.progress(), offsets)
+        return self._numbered(DeliveryStep(0, due.before, plan), batches)
 
-    def _refuse(self, refused: list[Refusal]) -> None:
-        refusals = self.refusals.with_more(refused)
-        self._replica.write_note(notes.REFUSED, notes.encode_refusals(refusals), None)
-        self.refusals = refusals
-        self._totals.refused += len(refused)
-        log.warning(
-            "the target refuses delayed records",
-            **self._place,
-            offsets=" ".join([str(each.offset) for each in refused]),
-            reason=refused[0].reason,
-        )
+    def _pack(
+        self, target: Target, records: list[Waiting], reasons: dict[int, str]
+    ) -> tuple[list[Packed], dict[int, str]]:
+        """Return the batches of the records that the target takes, and why it takes no others."""
+        accepted, limit = [each for each in records if each.offset not in reasons], target.bytes_max
+        is_apart = self.state.has_new_formats or not accepted
+        batches = pack_apart(accepted, limit) if is_apart else [pack(accepted, limit)]
+        reasons = {at: text[: notes.REASON_CHARACTERS_MAX] for at, text in reasons.items()}
+        for offsets, data in batches:
+            if len(data) > limit:
+                text = f"the record needs {len(data)} bytes, and the target takes {limit}"
+                reasons |= dict.fromkeys(offsets, f"{text} (max.message.bytes)")
+        return [batch for batch in batches if len(batch.data) <= limit], reasons
+
+    def _numbered(self, step: DeliveryStep, batches: list[Packed]) -> DeliveryStep:
+        """Complete a step, and make these batches the ones to send."""
+        # The log may have lost all notes to retention, but its indices never begin anew.
+        last = max(self.state.step.number, self._replica.log.last().index, *self._marks.values())
+        self._batches, self._may_have_arrived = dict(enumerate(batches, last + 1)), False
+        plan = step.plan
+        if plan is not None and self.state.has_new_formats:
+            plan = plan._replace(layout=notes.encode_layout([each.offsets for each in batches]))
+        return DeliveryStep(last + max(1, len(batches)), step.done, plan)
+
+    def _refuse(self, refused: list[Refusal], accepted: list[int]) -> None:
+        known = self.state.kept.undecided
+        new = [each for each in refused if each.offset not in known]
+        self.state.keep(refused, accepted)
+        self._totals.refused += len(new)
+        if new:
+            log.warning(
+                "the target refuses delayed records, which are kept",
+                **self._place,
+                records=len(new),
+                first_offset=new[0].offset,
+                reason=new[0].reason,
+            )
 
     async def _commit(self, step: DeliveryStep) -> None:
         """Write a step to the room's log. If it is not committed, this leadership is over."""
+        self.state.write_step(step)
+        self._unsent = step.plan
+        await self.state.committed()
 
-        def propose(done: Callable[[None], None]) -> None:
-            note = notes.encode_step(step)
-            self._replica.write_note(
-                notes.STEP, note, lambda ok: done(None) if ok else self.close()
-            )
-            self._step, self._unsent = step, step.plan
+    # --- retrying kept records
 
-        await Call[None](propose)
+    async def _plan_retries(self, target: Target) -> None:
+        offsets = list(islice(self._retries, READ_RECORDS_MAX))
+        found = await self._read_kept(offsets)
+        records = [each for each in found.values() if each is not None]
+        reasons = await self._targets.screen(target.group, records)
+        batches, reasons = self._pack(target, records, reasons)
+        rows = self.state.kept.rows
+        self.state.keep([rows[at]._replace(reason=reasons[at]) for at in reasons if at in rows])
+        lost = [offset for offset, record in found.items() if record is None]
+        self._end_retries(reasons | dict.fromkeys(lost, "the room's log does not have the record"))
+        if batches:
+            done, self._began_us = self._index.progress, self._reactor.now_us()
+            plan = DeliveryPlan(target.group, self._reactor.wall_ms(), done, (), is_retry=True)
+            await self._commit(self._numbered(DeliveryStep(0, done, plan), batches))
 
-    # --- carrying it out
+    async def _read_kept(self, offsets: list[int]) -> dict[int, Waiting | None]:
+        rows = self.state.kept.rows
+        gone = dict.fromkeys([offset for offset in offsets if offset not in rows])
+        wanted = [rows[offset] for offset in offsets if offset in rows]
+        return gone | await read_kept(self._reactor, self.state, self._index, wanted)
 
-    async def _bodies_of(self, plan: DeliveryPlan) -> list[bytes]:
-        if self._bodies is None:  # An earlier leader has made the plan.
-            while (records := self._index.covered(plan.after)) is None:
+    def _end_retries(self, obstacles: dict[int, str]) -> None:
+        for offset, obstacle in obstacles.items():
+            if offset in self._retries:
+                self._retries.pop(offset).obstacle = obstacle
+
+    # --- carrying a plan out
+
+    async def _batches_of(self, plan: DeliveryPlan, last: int) -> dict[int, Packed]:
+        """Make the batches of an earlier leader's plan. A trim may have deleted records since, but
+        the others keep their numbers."""
+        if plan.is_retry:
+            found = await self._read_kept(_offsets_in(plan))
+            records = {offset: record for offset, record in found.items() if record is not None}
+        else:
+            while (covered := self._index.covered(plan.after)) is None:
                 await self._news.wait(SLEEP_MAX_US)
-            left_out = {*plan.refused, *self.cancelled}
-            self._bodies = [each.body for each in records if each.offset not in left_out]
-        return self._bodies
+            records = {each.offset: each for each in self._not_cancelled(covered)}
+        refused = set(plan.refused)
+        layout = [[offset for offset in records if offset not in refused]]
+        if plan.layout is not None:
+            layout = notes.decode_layout(plan.layout)
+        bytes_max = self._targets.bytes_max(plan.group)
+        return {
+            number: pack(left, bytes_max)
+            for number, offsets in enumerate(layout, last + 1 - len(layout))
+            if (left := [records[offset] for offset in offsets if offset in records])
+        }
+
+    async def _send(self, plan: DeliveryPlan, batches: dict[int, Packed]) -> int:
+        """Return the target's mark."""
+        room_id, time_ms = self._replica.topic_id, max(plan.time_ms, self._reactor.wall_ms())
+        data = {number: batch.data for number, batch in batches.items()}
+        is_first, self._may_have_arrived = not self._may_have_arrived, True
+        try:
+            return await Call[int](partial(self._targets.send, plan.group, room_id, data, time_ms))
+        except NotAppended:
+            if is_first:
+                await self._abandon(self.state.step.number)
+            raise
 
     def _sent(self, plan: DeliveryPlan, count: int) -> None:
         self._solved()
         self._totals.delivered += count
         self._index.advance(plan.after)
-        self._unsent = self._bodies = None
+        self._unsent = self._batches = None
 
     async def _abandon(self, number: int) -> None:
         """No call can deliver the plan any more: its records wait as before."""
-        await self._commit(DeliveryStep(number, self._step.done))
-        self._bodies = None
-
-    # --- cancelling
-
-    def still_cancelled(self) -> list[int]:
-        """The due times of the cancelled records that the index still has."""
-        stable = self._replica.last_stable_offset
-        return [due for offset, due in self._not_in(self._index.progress) if offset < stable]
-
-    def _not_in(self, done: DeliveryProgress) -> list[tuple[int, int]]:
-        start = self._replica.log_start_offset
-        return [
-            (offset, due)
-            for offset, due in self.cancelled.items()
-            if offset >= start and not done.is_done(due, offset)
-        ]
-
-    def cancel(self, found: Mapping[int, int], on_done: Callable[[bool], None]) -> None:
-        """Cancel those of these records, due times by offset, that no plan has. `on_done` tells
-        whether `cancelled`, as it is after this call, is committed. Raises KafkaError."""
-        step = self._step
-        taken = step.done if step.plan is None else step.plan.after
-        new = {at: due for at, due in found.items() if not taken.is_done(due, at)}
-        needed = dict(self._not_in(step.done)) | new
-        if len(needed) > CANCELLED_MAX:
-            raise KafkaError(
-                ErrorCode.POLICY_VIOLATION,
-                f"a partition can have {CANCELLED_MAX} cancelled records whose time has not come, "
-                f"and this would make {len(needed)}",
-            )
-        others = [each for each in self.cancelled.items() if each[0] not in needed]
-        spare = max(0, CANCELLED_KEPT - len(needed))
-        cancelled = dict(others[max(0, len(others) - spare) :]) | needed
-        self._replica.write_note(notes.CANCELLED, notes.encode_cancelled(cancelled), on_done)
-        self.cancelled = cancelled
+        await self._commit(DeliveryStep(number, self.state.step.done))
+        self._batches = None
 
 
-def _fitting(records: list[Waiting], bytes_max: int) -> list[Waiting]:
-    """As many as a batch of this size has room for, and at least one."""
-    size = HEADER_BYTES
-    for count, record in enumerate(records):
-        size += len(record.body) + _RECORD_BYTES
-        if size > bytes_max:
-            return records[: max(1, count)]
-    return records
+def _offsets_in(plan: DeliveryPlan) -> list[int]:
+    batches = [] if plan.layout is None else notes.decode_layout(plan.layout)
+    return [offset for batch in batches for offset in batch]

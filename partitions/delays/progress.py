@@ -19,6 +19,8 @@ FIRST_KEY: Final[Key] = (-1, -1)
 LAST_KEY: Final[Key] = (UNBOUNDED, UNBOUNDED)
 STEPS_MAX: Final = 16
 """With so many steps, the records below the last horizon are delivered before any newer one."""
+STORED_STEPS_MAX: Final = 2 * STEPS_MAX
+"""The copy of a room also has a step for the start of the original's log."""
 _VERSION: Final = b"\x01"
 _STEP: Final = Struct(">qqq")
 
@@ -84,7 +86,7 @@ def encode_progress(progress: DeliveryProgress) -> bytes:
 def decode_progress(data: bytes) -> DeliveryProgress:
     """Raises ValueError for anything that `encode_progress` does not write."""
     count, rest = divmod(len(data) - 1, _STEP.size)
-    if data[:1] != _VERSION or rest or count > STEPS_MAX:
+    if data[:1] != _VERSION or rest or count > STORED_STEPS_MAX:
         raise ValueError(f"these {len(data)} bytes are not the progress of a waiting room")
     steps = [
         ProgressStep(horizon, (due, offset)) for horizon, due, offset in _STEP.iter_unpack(data[1:])

@@ -6,25 +6,26 @@ Each keeps its index up to date, and holds retention back. The one that leads al
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from functools import partial
-from typing import NamedTuple
 
-from partitions.delays import notes
+from metadata.cluster.feature_levels import ROOM_STATE
+from metadata.settings import TopicConfig
+from metadata.settings.kinds import FILLING
 from partitions.delays.batches import stamp_times
-from partitions.delays.delivery import Delivery, Targets, Totals
-from partitions.delays.index import DueIndex, Indexes
+from partitions.delays.delivery import Delivery, Totals
+from partitions.delays.index import Indexes
+from partitions.delays.kept import KEPT_MAX, FirstKept
+from partitions.delays.moving import move_kept
+from partitions.delays.state import LeaderState
+from partitions.delays.targets import Targets
+from partitions.delays.waiting import Backlog, WaitingRecords
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.replica import PartitionReplica
 from raftlog.boundary import Duty
-from raftlog.errors import ReadFailed, WouldBlock
+from raftlog.errors import CorruptLog, ReadFailed, WouldBlock
 from raftlog.seams import Reactor
-
-
-class Backlog(NamedTuple):
-    """The records of a partition that are neither delivered, cancelled nor refused."""
-
-    waiting: int = 0
-    overdue: int = 0
+from raftlog.tasks import Task
 
 
 class Room:
@@ -36,26 +37,31 @@ class Room:
         reactor: Reactor,
         replica: PartitionReplica,
         indexes: Indexes,
-        deliver: Callable[[DueIndex], Delivery],
+        targets: Targets,
+        totals: Totals,
         on_close: Callable[[], object],
     ) -> None:
         self.replica = replica
         self._reactor = reactor
-        self._deliver = deliver
+        self._targets = targets
+        self._totals = totals
         self._on_close = on_close
         self._delivery: Delivery | None = None
-        self._applied: bytes | None = None
-        """The last note STEP that the index was told."""
-        self._kept_from = 0
+        self._is_moving = False
+        self._opened_at = replica.log.last().index
+        self._first_waiting = 0
+        self._first_kept = FirstKept()
         self._backlog = Backlog()
         self._duty = Duty(reactor, "waiting rooms", self._follow)
         self._is_closed = False
         self.index = indexes.open(
             log=replica.log,
             stable_offset=lambda: replica.last_stable_offset,
-            on_change=self._wake_delivery,
+            on_change=self.wake_delivery,
             on_corrupt=lambda error: replica.group_handle.take_offline(str(error)),
         )
+        self.waiting = WaitingRecords(replica, self.index)
+        replica.log.index_bytes = self.index.size_bytes
         self._changed()
 
     def _changed(self) -> None:
@@ -68,19 +74,22 @@ class Room:
         """The log or the leadership has changed."""
         replica = self.replica
         self.index.wake()
-        if self._delivery is not None and not self._delivery.is_current:
+        if self._delivery is not None and not self._delivery.state.is_current:
             self._delivery.close()
             self._delivery = None
-        if self._delivery is not None:
-            return
-        note = replica.log.states.notes.get(notes.STEP)
-        if note is not self._applied:
-            self.index.advance(notes.decode_step(note).done)
-            self._applied = note
-        if replica.is_leader and not replica.log.states.controls:
-            self._delivery = self._deliver(self.index)
+        self.waiting.follow()
+        if self._delivery is None and replica.is_leader and not replica.log.states.controls:
+            level = self._targets.feature_level
+            self._delivery = Delivery(
+                reactor=self._reactor,
+                state=LeaderState(replica=replica, waiting=self.waiting, level=level),
+                index=self.index,
+                targets=self._targets,
+                totals=self._totals,
+            )
 
-    def _wake_delivery(self) -> None:
+    def wake_delivery(self) -> None:
+        """The index has more records, or the settings have changed."""
         if self._delivery is not None:
             self._delivery.wake()
 
@@ -88,7 +97,7 @@ class Room:
     def delivery(self) -> Delivery | None:
         """None unless this replica leads."""
         delivery = self._delivery
-        return delivery if delivery is not None and delivery.is_current else None
+        return delivery if delivery is not None and delivery.state.is_current else None
 
     def leading(self) -> Delivery:
         """The same for a request. Raises NOT_LEADER_OR_FOLLOWER."""
@@ -99,16 +108,27 @@ class Room:
 
     def count(self) -> Backlog | None:
         """On the leader; None while the index is loaded. Raises WouldBlock."""
-        now_ms, delivery = self._reactor.wall_ms(), self.delivery
-        counts = self.index.counts(now_ms)
-        if counts is None or delivery is None:
+        backlog = self.waiting.count(self._reactor.wall_ms())
+        if backlog is None:
             return None
-        cancelled = delivery.still_cancelled()
-        self._backlog = Backlog(
-            max(0, counts.waiting + counts.unread - len(cancelled)),
-            max(0, counts.overdue - sum([due_ms <= now_ms for due_ms in cancelled])),
-        )
+        # Nothing is late in a copy, whose original delivers.
+        self._backlog = Backlog(backlog.waiting) if self.replica.state is FILLING else backlog
         return self._backlog
+
+    def kept_count(self) -> int:
+        """Return how many refused records need a decision here, which a copy's do not."""
+        delivery = self.delivery
+        return (
+            0
+            if delivery is None or self.replica.state is FILLING
+            else len(delivery.state.kept.rows)
+        )
+
+    def lacks_partitions(self) -> bool:
+        """Has the target more partitions, so that producers spread keys differently there?"""
+        with suppress(KafkaError):
+            return self._targets.find(self.replica).partitions_without_room > 0
+        return False
 
     def backlog(self) -> Backlog:
         """The last count, which is a new one unless that needs the disk."""
@@ -121,20 +141,56 @@ class Room:
                 read()
             except WouldBlock as blocked:
                 blocked.wait(self._duty.later(partial(self._refresh, read)))
+            except CorruptLog as error:
+                self.replica.group_handle.take_offline(str(error))
 
     def _find_first_waiting(self) -> None:
-        self._kept_from = max(self._kept_from, self.index.first_waiting_offset() or 0)
+        self._first_waiting = max(self._first_waiting, self.waiting.first_offset() or 0)
+
+    def _make_way(self, state: LeaderState, first_kept: int) -> None:
+        """Begin to move the kept records, if nothing else holds retention back."""
+        replica = self.replica
+        wanted = replica.log.retention_target(self._reactor.wall_ms(), replica.high_watermark)
+        limit = min(wanted or 0, self._first_waiting)
+        if first_kept < limit and state.has_new_formats and not self._is_moving:
+            self._is_moving = True
+            Task(
+                self._reactor,
+                "moving of kept records",
+                partial(move_kept, self._reactor, state, self.index, limit),
+                as_long_as=lambda: state.is_current,
+                on_end=self._moved,
+            )
+
+    def _moved(self) -> None:
+        self._is_moving = False
 
     # --- for the replica
 
+    def rules(self) -> TopicConfig:
+        return self._targets.rules(self.replica)
+
     def stamp(self, batch: memoryview) -> int:
-        now_ms = self._reactor.wall_ms()
-        stamp_times(batch, now_ms, self.replica.config.delay_default_ms)
+        replica, now_ms = self.replica, self._reactor.wall_ms()
+        if (count := self.kept_count()) >= KEPT_MAX:
+            raise KafkaError(
+                ErrorCode.POLICY_VIOLATION,
+                f"{replica.topic}-{replica.partition} keeps {count} records that its target has "
+                f"refused, and takes new ones below {KEPT_MAX}: `quorate delay retry` or `drop`",
+            )
+        past_is_served = self._targets.feature_level() >= ROOM_STATE
+        stamp_times(batch, now_ms, replica.config.delay_default_ms, past_is_served)
         return now_ms
 
     def kept_from(self) -> int:
+        log = self.replica.log
+        if 0 < log.states.controls.first_index <= self._opened_at:
+            return 0  # The index's files may be ahead of the notes that name kept records.
         self._refresh(self._find_first_waiting)
-        return self._kept_from
+        first = self._first_kept.offset(log.states.notes, log.log_start_offset, self._first_waiting)
+        if first < self._first_waiting and (delivery := self.delivery) is not None:
+            self._make_way(delivery.state, first)
+        return first
 
     def close(self) -> None:
         self._is_closed = True
@@ -162,18 +218,11 @@ class Rooms:
                 reactor=self._reactor,
                 replica=replica,
                 indexes=self._indexes,
-                deliver=partial(self._deliver, replica),
+                targets=self._targets,
+                totals=self.totals,
                 on_close=partial(self._rooms.pop, replica, None),
             )
-
-    def _deliver(self, replica: PartitionReplica, index: DueIndex) -> Delivery:
-        return Delivery(
-            reactor=self._reactor,
-            replica=replica,
-            index=index,
-            targets=self._targets,
-            totals=self.totals,
-        )
+        self._rooms[replica].wake_delivery()
 
     def led(self) -> list[Room]:
         """The partitions that this broker delivers."""
@@ -184,3 +233,12 @@ class Rooms:
         for room in self.led():
             if problem := room.leading().problem:
                 yield room.replica.topic, problem
+
+    def keeping(self) -> set[str]:
+        """Return the names of the rooms that keep refused records."""
+        return {room.replica.topic for room in self.led() if room.kept_count()}
+
+    def lacking_partitions(self) -> set[str]:
+        """Return the names of the rooms that have fewer partitions than their targets."""
+        first = [room for room in self.led() if room.replica.partition == 0]
+        return {room.replica.topic for room in first if room.lacks_partitions()}

@@ -173,6 +173,13 @@ REQUESTS = Section(
             "Waiting records whose delivery time has passed.",
         ),
         Metric(
+            "quorate_delay_kept_records",
+            _G,
+            ("topic",),
+            "Records that the target has refused, and that are kept until they are retried or "
+            "dropped.",
+        ),
+        Metric(
             "quorate_delay_delivered_records_total",
             _C,
             (),
@@ -182,8 +189,7 @@ REQUESTS = Section(
             "quorate_delay_refused_records_total",
             _C,
             (),
-            "Records of waiting rooms that their targets have refused. The broker's log and "
-            "`quorate delay describe` name them.",
+            "Records of waiting rooms that their targets have refused.",
         ),
         _alias("kafka_network_requestmetrics_requests_total", _REQUESTS, ("request",)),
         _alias("kafka_network_requestmetrics_errors_total", _ERRORS, ("request", "error")),

@@ -25,6 +25,8 @@ class Cause(Enum):
     TWIN = "duplicate_node_id"
     DISK = "disk_hangs"
     DISK_BEHIND = "disk_behind"
+    ROOM_KEEPS = "waiting_room_keeps_records"
+    ROOM_SPLITS_KEYS = "waiting_room_splits_keys"
     ROOM = "waiting_room_stuck"
 
 
@@ -78,6 +80,22 @@ def of_rooms(problems: Iterable[tuple[str, str]]) -> Iterator[HealthWarning]:
     """For the waiting rooms that cannot deliver, by name, with the reasons."""
     for topic, problem in sorted(set(problems))[:ROOMS_MAX]:
         yield HealthWarning(Cause.ROOM, f"the records of {topic} wait, because {problem}")
+
+
+def of_room_contents(keeping: Iterable[str], narrow: Iterable[str]) -> Iterator[HealthWarning]:
+    """For the waiting rooms that keep refused records, and those that lack partitions."""
+    for topic in sorted(keeping)[:ROOMS_MAX]:
+        yield HealthWarning(
+            Cause.ROOM_KEEPS,
+            f"{topic} keeps records that its target has refused; see them with `quorate delay list "
+            f"{topic} --refused`, and retry or drop them",
+        )
+    for topic in sorted(narrow)[:ROOMS_MAX]:
+        yield HealthWarning(
+            Cause.ROOM_SPLITS_KEYS,
+            f"{topic} has fewer partitions than its target, so a key's delayed records reach "
+            f"another partition than its others; add partitions to {topic}",
+        )
 
 
 def of_refusals(refusals: Iterable[tuple[int, Refusal]]) -> Iterator[HealthWarning]:

@@ -65,11 +65,11 @@ def build_batch(
     return encode_batch(header, data)
 
 
-def encode_batch(header: BatchHeader, records: Buffer) -> bytearray:
+def encode_batch(header: BatchHeader, records: Buffer, level: int | None = None) -> bytearray:
     """A batch with these fields and encoded records; they are compressed, and length and CRC
     computed."""
     batch = bytearray(HEADER_BYTES)
-    batch += compress(Codec(header.codec), records)
+    batch += compress(Codec(header.codec), records, level)
     _PUT_HEAD(batch, 0, *header._replace(length=len(batch) - LENGTH_PREFIX_BYTES))
     write_crc(batch)
     return batch

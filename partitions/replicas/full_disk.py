@@ -105,6 +105,10 @@ class DiskGuard:
         self._free_bytes_min = free_bytes_min
         self.check()
 
+    def minimum(self) -> int:
+        """Return the bytes that clients have to leave free."""
+        return self._free_bytes_min
+
     def space(self) -> DiskSpace:
         """Raises OSError if the file system cannot be read."""
         return DiskSpace(self._fs.total_bytes(), self._fs.free_bytes(), self._free_bytes_min)

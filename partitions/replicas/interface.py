@@ -101,11 +101,16 @@ class DiskUsage(NamedTuple):
 class WaitingRoom(Protocol):
     """What the replica of a waiting room has in addition (`partitions.delays`)."""
 
+    def rules(self) -> TopicConfig:
+        """Return the settings by which producers' records are checked: also the target's."""
+
     def stamp(self, batch: memoryview) -> int:
-        """Write the leader's clock into a new batch, and return it."""
+        """Write the leader's clock into a new batch, and return it. Raises KafkaError if the room
+        keeps too many refused records."""
 
     def kept_from(self) -> int:
-        """Retention must not remove this offset or later ones."""
+        """Retention must not remove this offset or later ones. If kept records are the reason,
+        they begin to move."""
 
     def close(self) -> None:
         """The replica is deleted or offline."""
@@ -274,9 +279,12 @@ class Replica(Protocol):
     def close_for(self, duration_us: int) -> None:
         """Refuse batches for this time, or until the topic is a waiting room."""
 
-    def append_delivered(self, batch: memoryview, on_done: Callable[[AppendOutcome], None]) -> int:
-        """Append a waiting room's batch, unless the log has this step or a later one. Returns the
-        room's last step here; `on_done` runs later, when that is committed. Raises KafkaError."""
+    def append_delivered(
+        self, batches: Sequence[memoryview], on_done: Callable[[AppendOutcome], None]
+    ) -> int:
+        """Append those of a waiting room's batches whose numbers are above its mark. Returns the
+        new mark; `on_done` runs later, when that is committed. Raises KafkaError. A batch with the
+        number 0 can be refused like a new one, but is never appended."""
 
     def append_imported(
         self, batches: Sequence[bytearray], on_done: Callable[[AppendOutcome], None]

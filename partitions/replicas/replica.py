@@ -273,32 +273,39 @@ class PartitionReplica:
         set_append_time(batch, now_ms)
         return now_ms
 
-    def append_delivered(self, batch: memoryview, on_done: OnAppend) -> int:
+    def append_delivered(self, batches: Sequence[memoryview], on_done: OnAppend) -> int:
         wanted = self._admit(Writer.DELIVERY)
-        header = parse_header(batch)
-        step = step_of(header.producer_epoch, header.base_sequence)
-        mark = self.log.producers.delivered(header.producer_id)
-        if step <= mark:
-            outcome = AppendOutcome(ErrorCode.NONE, NO_OFFSET, NO_TIMESTAMP, NO_OFFSET)
-            end_offset = self.last_batch_of(header.producer_id) + 1
-            self._answer_when_committed(end_offset, wanted, outcome, on_done)
-            return mark
-        self._guard.take(len(batch))
-        if self.room is not None or self.config.message_timestamp_type == "LogAppendTime":
-            self._set_time(batch)
-        self._write(batch, parse_header(batch), NO_TIMESTAMP, wanted, on_done)
-        self.traffic.came(header.records_count, len(batch))
-        return step
+        headers = [parse_header(batch) for batch in batches]
+        numbers = [step_of(each.producer_epoch, each.base_sequence) for each in headers]
+        producer_id = headers[0].producer_id
+        mark = self.log.producers.delivered(producer_id)
+        new = batches[bisect_right(numbers, mark) :]
+        if offered := (batches if numbers == [0] else new):
+            self._guard.take(sum(map(len, offered)))
+            if self.room is not None or self.config.message_timestamp_type == "LogAppendTime":
+                for batch in offered:
+                    self._set_time(batch)
+        for batch in new:
+            header = parse_header(batch)
+            self._write(batch, header, NO_TIMESTAMP, wanted, None)
+            self.traffic.came(header.records_count, len(batch))
+        outcome = AppendOutcome(ErrorCode.NONE, NO_OFFSET, NO_TIMESTAMP, NO_OFFSET)
+        self._answer_when_committed(self.last_batch_of(producer_id) + 1, wanted, outcome, on_done)
+        return max(mark, numbers[-1])
 
     def write_note(self, kind: int, data: bytes, on_done: Callable[[bool], None] | None) -> None:
         """Propose a note. `on_done` runs once, later: True if it is committed. Raises
         KafkaError."""
         self._check_leader()
+        if self._guard.low and not self._guard.has_room_to_roll():
+            raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "the disk of its leader is full")
         done = None if on_done is None else partial(_tell_if_done, on_done)
         self._propose(EntryKind.CONTROL, 0, encode_note(Note(kind, data)), done)
 
-    def append_imported(self, batches: Sequence[bytearray], on_done: OnAppend) -> None:
-        wanted = self._admit(Writer.COPIER)
+    def append_imported(
+        self, batches: Sequence[bytearray], on_done: OnAppend, writer: Writer = Writer.COPIER
+    ) -> None:
+        wanted = self._admit(writer)
         for batch in batches:
             header = parse_header(batch)
             self._guard.take(len(batch))

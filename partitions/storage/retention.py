@@ -5,7 +5,7 @@ This only proposes. The log start moves when the group has committed the trim.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from partitions.storage.config import LogConfig
 from partitions.storage.remote.tier import Tier
@@ -20,13 +20,18 @@ def retention_target(
     high_watermark: int,
     *,
     by_last_write: bool = False,
+    beside: Mapping[BatchFile, int] | None = None,
 ) -> int | None:
     """The new log start by these limits, or None if there is no change.
 
     Only whole segments with committed entries are removed, oldest first. The newest segment is
     removed by age only. `by_last_write`: no timestamp makes a file younger than its last write.
+    The bytes `beside` a segment count as its own.
     """
-    excess = sum(segment.size for segment in segments) - config.retention_bytes
+    beside = beside or {}
+    excess = (
+        sum(segment.size for segment in segments) + sum(beside.values()) - config.retention_bytes
+    )
     target = log_start
     for segment in segments:
         newest = segment is segments[-1]
@@ -34,10 +39,11 @@ def retention_target(
             break
         if not segment.size:
             continue  # a compacted file without batches
-        too_much = config.retention_bytes >= 0 and excess >= segment.size and not newest
+        size = segment.size + beside.get(segment, 0)
+        too_much = config.retention_bytes >= 0 and excess >= size and not newest
         if not too_much and not _too_old(segment, config, now_ms, by_last_write):
             break
-        excess -= segment.size
+        excess -= size
         target = segment.end_offset
     return target if target > log_start else None
 

@@ -118,6 +118,11 @@ class ApiKey(IntEnum):
     DESCRIBE_DELAYS = 21009
     CANCEL_DELAYED = 21010
     DESCRIBE_HEALTH = 21011
+    LIST_REFUSED = 21030
+    RETRY_REFUSED = 21031
+    DROP_REFUSED = 21032
+    DESCRIBE_ROOM_STATE = 21033
+    IMPORT_ROOM_STATE = 21034
 
     @property
     def is_own(self) -> bool:

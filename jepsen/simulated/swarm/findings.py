@@ -12,7 +12,6 @@ KNOWN: Final = {
     STUCK_MOVE: "a move never ends if its new replica is damaged before it votes",
     "full-disks-are-healthy": "health does not ask whether the disks have room",
     "killed-refill-drops-replica": "only the process of `refill` knows that a replica is to return",
-    "refused-record-vanishes": "a room acknowledges what its target refuses, and does not keep it",
 }
 """These are counted, and leave a run valid. For each, a test of its own is expected to
 fail. Once it passes, the row has to go."""

@@ -1,7 +1,6 @@
 """Topics with drawn features. Each has one producer, which remembers the fate of every record.
 
-Some records break the topic's rules. None of those may be stored, and a waiting room that has
-acknowledged one must keep it and name it.
+Some records break the topic's rules. None of those may be stored or acknowledged.
 """
 
 from __future__ import annotations
@@ -17,6 +16,7 @@ from jepsen.histories.operation import FAIL, INFO, OK
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.draw import FEATURES
 from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.swarm.rooms import SIZE_LIMIT, RoomKeeper
 from metadata.settings.delays import DELAY_TARGET
 from partitions.client import ClientError, delays
 from partitions.errors import ErrorCode
@@ -68,6 +68,7 @@ class Ledger:
         self._context, self._cluster, self._random = context, context.cluster, random
         self._has_room = "room" in features
         self._entrance = f"{name}-room" if self._has_room else name
+        self.keeper: RoomKeeper | None = None
         self._sent: list[_Sent] = []
         self._value_bytes_max = random.choice((20, 300, 2500))
         self._identity, self._sequence = ProducerIdentity(), 0
@@ -89,6 +90,8 @@ class Ledger:
             await client.create_topic(
                 self._entrance, 1, replicas, ROOM_CONFIGS | {DELAY_TARGET: self.name}
             )
+            limit, random = configs.get(SIZE_LIMIT), Random(self._random.random())
+            self.keeper = RoomKeeper(self._context, self._entrance, self.name, limit, random)
 
     # --- writing
 
@@ -114,6 +117,7 @@ class Ledger:
     def _require_reason(self, error: ClientError, sent: _Sent) -> None:
         reasons = [*_TIMED_OUT] if "transactions" in self.features else []
         reasons += [] if sent.is_valid else _BROKEN_RULE
+        reasons += [ErrorCode.MESSAGE_TOO_LARGE] if self._has_room else []
         reasons += [ErrorCode.INVALID_TIMESTAMP] if self._has_wrong_clocks else []
         if not error.retriable and error.code not in reasons:
             raise Violation("refused-command", f"{self._entrance}: {error}") from error
@@ -186,7 +190,7 @@ class Ledger:
     async def check(self, findings: Findings) -> None:
         """Compare what a consumer sees with what the producer was told."""
         client = self._cluster.client()
-        excused = await self._check_room(client, findings) if self._has_room else ()
+        excused = await self._check_room(client, self.keeper, findings) if self.keeper else ()
         found = await read_whole(client, self.name)
         start = (await bounds(client, self.name))[0] if "retention" in self.features else 0
         numbers = Counter(_number(record) for record in found)
@@ -197,6 +201,8 @@ class Ledger:
                 findings.add("changed-record", where)
             if not sent.is_valid or sent.fate == FAIL:
                 findings.add("forbidden-record", f"{where} is aborted, or breaks a rule")
+            if self.keeper and sent.offset in self.keeper.removed:
+                findings.add("forbidden-record", f"{where} was cancelled or dropped")
             if numbers[_number(record)] > 1:
                 findings.add("duplicate", where)
         for number, sent in enumerate(self._sent):
@@ -210,9 +216,9 @@ class Ledger:
         await self._check_times(client, found, findings)
 
     def _may_be_compacted(self, number: int, present: Collection[int]) -> bool:
-        """A record whose fate is unknown may arrive late, and wrong clocks reorder a room."""
+        """A record whose fate is unknown may arrive late. Wrong clocks and retries reorder."""
         key = self._sent[number].record.key
-        is_ordered = not (self._has_room and self._has_wrong_clocks)
+        is_ordered = not (self.keeper and (self._has_wrong_clocks or self.keeper.retried))
         return "compaction" in self.features and any(
             other in present or (sent.record.value is None and sent.fate != FAIL)
             for other, sent in enumerate(self._sent)
@@ -229,7 +235,9 @@ class Ledger:
                 detail = f"{self.name}: the time of offset {wanted.offset} leads to {offset}"
                 findings.add("skipped-by-time", detail)
 
-    async def _check_room(self, client: SimClient, findings: Findings) -> Collection[int]:
+    async def _check_room(
+        self, client: SimClient, keeper: RoomKeeper, findings: Findings
+    ) -> Collection[int]:
         """Wait for the deliveries. Returns the offsets in the room that need not have arrived."""
         room, due_us = self._entrance, self._context.now_us() + SETTLE_US
         while True:
@@ -240,15 +248,12 @@ class Ledger:
             if self._context.now_us() > due_us:
                 raise Violation("unsettled", f"{state.waiting} wait in {room}: {state.problem}")
             await self._context.pause(0.2)
-        waiting = {each.offset for each in state.records}
-        refused = {s.offset for s in self._sent if s.fate == OK and not s.is_valid} - waiting
-        kept = {record.offset for record in await read_whole(client, room)}
-        for offset in sorted(refused - {each.offset for each in state.refused}):
-            findings.add("lost-write", f"{room} does not name its refused record {offset}")
-        for offset in sorted(refused - kept):
-            findings.add("refused-record-vanishes", f"{room} at offset {offset}")
+        if state.refused_count:
+            await keeper.settle()
         findings.checked["rooms"] += 1
-        return waiting | refused
+        findings.checked["cancelled or dropped records"] += len(keeper.removed)
+        findings.checked["retried records"] += len(keeper.retried - keeper.removed)
+        return {each.offset for each in state.records} | keeper.doubtful
 
 
 async def read_whole(client: SimClient, topic: str, partition: int = 0) -> list[Record]:

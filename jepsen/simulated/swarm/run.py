@@ -109,6 +109,7 @@ class SwarmRun(Run):
         yield from super()._activities()
         context, random, drawn = self.context, self._plan.random, self._draw.activities
         yield from (ledger.write() for ledger in self._ledgers)
+        yield from (ledger.keeper.work() for ledger in self._ledgers if ledger.keeper)
         if "operators" in drawn:
             yield operator.administer(context, random("operators"), count=2)
         if "moves" in drawn:

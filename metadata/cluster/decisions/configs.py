@@ -8,7 +8,7 @@ from functools import partial
 from typing import NamedTuple
 
 from metadata.cluster.decisions.decision import Decision
-from metadata.cluster.decisions.delays import bound_id, check_room, check_room_partitions
+from metadata.cluster.decisions.delays import bound_id, check_room, check_room_partitions, is_copy
 from metadata.cluster.decisions.kinds import check_kind, survives_replacement
 from metadata.cluster.decisions.tiering import check_store, tier_topic
 from metadata.cluster.decisions.topics import (
@@ -83,7 +83,7 @@ def alter_configs(
     for change in changes:
         wanted[change.name] = _checked(resource, change, present)
     wanted.pop(DELAY_TARGET_ID, None)
-    if target := wanted.get(DELAY_TARGET):
+    if (target := wanted.get(DELAY_TARGET)) and not is_copy(image, present, wanted):
         wanted[DELAY_TARGET_ID] = bound_id(image, target)
     changed = {key: value for key, value in sorted(wanted.items()) if present.get(key) != value}
     require_readable(image, changed, partial(_definition, resource))

@@ -9,10 +9,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from metadata.cluster.errors import ErrorCode, MetadataError
+from metadata.cluster.feature_levels import ROOM_STATE, require_level
 from metadata.cluster.image import MetadataImage, Topic
 from metadata.settings.delays import DELAY_DEFAULT, DELAY_MAX, DELAY_TARGET, DELAY_TARGET_ID
 from metadata.settings.effective import BrokerLayers, topic_config
 from metadata.settings.kinds import WAITING_ROOM, Writer, kind_of
+from metadata.settings.topics import IMPORT_SOURCE
 
 
 def target_of(image: MetadataImage, configs: Mapping[str, str]) -> Topic | None:
@@ -29,6 +31,16 @@ def bound_id(image: MetadataImage, target: str) -> str:
     if Writer.DELIVERY not in kind.writers:
         raise _invalid(f"{target} cannot be a target: it is {kind.name}")
     return found.topic_id.hex()
+
+
+def is_copy(
+    image: MetadataImage, present: Mapping[str, str], changes: Mapping[str, str | None]
+) -> bool:
+    """Is a room being filled after these changes? Then it is not bound to its target, which need
+    not exist yet. Raises UNSUPPORTED_VERSION if the cluster cannot have copies of rooms."""
+    if present.get(IMPORT_SOURCE) or changes.get(IMPORT_SOURCE):
+        require_level(image, ROOM_STATE, "copies of waiting rooms")
+    return bool(changes.get(IMPORT_SOURCE, present.get(IMPORT_SOURCE)))
 
 
 def check_room(

@@ -8,7 +8,13 @@ from types import MappingProxyType
 from typing import NamedTuple
 
 from metadata.cluster.decisions.decision import Decision
-from metadata.cluster.decisions.delays import bound_id, check_room, check_room_partitions, target_of
+from metadata.cluster.decisions.delays import (
+    bound_id,
+    check_room,
+    check_room_partitions,
+    is_copy,
+    target_of,
+)
 from metadata.cluster.decisions.kinds import check_kind
 from metadata.cluster.decisions.placement import Candidate, Replicas, extend, place
 from metadata.cluster.decisions.tiering import require_tiering_level, tier_topic
@@ -119,7 +125,7 @@ def create_topic(
     require_readable(image, configs, topic_definition)
     check_kind(request.name, None, configs, broker)
     configs.pop(DELAY_TARGET_ID, None)
-    if configs.get(DELAY_TARGET):
+    if configs.get(DELAY_TARGET) and not is_copy(image, {}, configs):
         configs[DELAY_TARGET_ID] = bound_id(image, configs[DELAY_TARGET])
     check_room(image, request.name, configs, broker)
     of_store = tier_topic(image, request.name, None, configs, broker)

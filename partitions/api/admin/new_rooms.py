@@ -17,7 +17,7 @@ from metadata.cluster.feature_levels import WAITING_ROOMS, require_level
 from metadata.cluster.image import Topic
 from metadata.rpc import Rpc
 from metadata.settings.delays import DELAY_TARGET
-from metadata.settings.kinds import WAITING_ROOM, kind_of
+from metadata.settings.kinds import FILLING, WAITING_ROOM, kind_of
 from partitions.api.framework.context import RequestContext
 from partitions.api.framework.leader_calls import (
     LeaderOperation,
@@ -66,9 +66,10 @@ class NewRooms:
         )
 
     def check(self, name: str, closes: bool, done: Callable[[KafkaError | None], None]) -> None:
-        """Call `done` once: with None if the topic is a room already, or empty."""
+        """Call `done` once: with None if the topic is a room already, being filled, or empty."""
         image = self._services.image()
-        if kind_of(name, image.topic_config(name)) is WAITING_ROOM:
+        own = image.topic_config(name)
+        if kind_of(name, own) is WAITING_ROOM or FILLING.is_selected_by(own):
             done(None)
             return
         topic = image.topic(name)

@@ -1,23 +1,26 @@
 """The targets of waiting rooms: what they would refuse, and appending to them.
 
-    deliver  [topic id, partition, batch]  ->  [error, message, mark]
+    deliver  [topic id, partition, batches]  ->  [error, message, mark]
 
 The room's leader applies the target's rules before it commits a step, so that every repetition of
-the step has the same records. The target's leader only compares the step's number with its mark.
+the step has the same records. The target's leader only compares the batches' numbers with its mark.
+Below feature level 9, a call has one batch.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import Final
 
 from metadata.cluster.image import MetadataImage, Topic
 from metadata.rpc import Rpc
-from metadata.settings import BrokerLayers, TopicConfig, topic_config
+from metadata.settings import TopicConfig
 from metadata.settings.kinds import WAITING_ROOM, Writer
 from partitions.api.data.recompression import recompressed
 from partitions.api.data.record_checks import NO_KEY, RecordChecks, RecordsRefused
+from partitions.api.data.room_rules import RoomRules
 from partitions.api.data.schema_checks import SchemaChecks
 from partitions.api.framework.leader_calls import (
     APPEND,
@@ -27,12 +30,13 @@ from partitions.api.framework.leader_calls import (
     appended,
 )
 from partitions.api.framework.leadership import Leadership, asked_topic
-from partitions.delays.batches import check_times, delivery_batch
-from partitions.delays.delivery import Target
+from partitions.delays.batches import check_times, delivery_batch, stamp_delivery
 from partitions.delays.index import Waiting
+from partitions.delays.targets import NotAppended, Target
 from partitions.errors import ErrorCode, KafkaError
-from partitions.records import HEADER_BYTES, Codec, encode_batch, parse_header, validate_batch
+from partitions.records import HEADER_BYTES, parse_header, split_batches, validate_batch
 from partitions.replicas.admission import check_writer
+from partitions.replicas.interface import Replica
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.states.deliveries import epoch_and_sequence, room_producer_id
 from raftlog.seams import Reactor
@@ -43,10 +47,17 @@ TIMEOUT_US: Final = 3_000_000
 _NULL_KEY: Final = b"\x01"
 _NUMBERED: Final = re.compile(r"^record \d+ of the batch")
 _NO_CONNECTION: Final = -1
+_EMPTY_BODY: Final = b"\x01\x01\x00"
+_BEFORE_APPEND: Final = (
+    ErrorCode.KAFKA_STORAGE_ERROR,
+    ErrorCode.NOT_ENOUGH_REPLICAS,
+    ErrorCode.POLICY_VIOLATION,
+)
+"""A leader only has these errors before it has appended anything of a call."""
 
 
 class Deliveries:
-    """One per broker. Implements `partitions.delays.delivery.Targets`."""
+    """One per broker. Implements `partitions.delays.targets.Targets`."""
 
     def __init__(
         self,
@@ -54,13 +65,13 @@ class Deliveries:
         reactor: Reactor,
         rpc: Rpc,
         image: Callable[[], MetadataImage],
-        layers: Callable[[], BrokerLayers],
+        rules: RoomRules,
         leadership: Leadership,
         schemas: SchemaChecks,
     ) -> None:
         self._reactor = reactor
         self._image = image
-        self._layers = layers
+        self._rules = rules
         self._leadership = leadership
         self._schemas = schemas
         self._operation = LeaderOperation(
@@ -73,9 +84,20 @@ class Deliveries:
             serve=self._serve,
         )
 
+    def feature_level(self) -> int:
+        return self._image().feature_level
+
+    def rules(self, room: PartitionReplica) -> TopicConfig:
+        return self._rules.for_producers(room.config)
+
     def find(self, room: PartitionReplica) -> Target:
         name, image = room.config.delay_target_topic, self._image()
         topic = image.topics.get(bytes.fromhex(room.config.delay_target_id))
+        if not room.config.delay_target_id:
+            text = (
+                f"it is a copy without a target: to deliver to {name}, set delay.target.topic again"
+            )
+            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID, text)
         if topic is None:
             cure = (
                 "to deliver to the new topic of that name,"
@@ -86,14 +108,18 @@ class Deliveries:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID, text)
         config = self._config(topic)
         check_writer(f"its target {name}", config.kind, config.state, Writer.DELIVERY)
-        return Target(topic.partitions[room.partition].group, _bytes_max(config))
+        more = len(topic.partitions) - len(image.topics.get(room.topic_id, topic).partitions)
+        return Target(topic.partitions[room.partition].group, _bytes_max(config), more)
+
+    def bytes_max(self, group: int) -> int:
+        return _bytes_max(self._config(self._partition(group)[0]))
 
     def is_deleted(self, group: int) -> bool:
         image = self._image()
         return group < image.next_group_id and image.group(group) is None
 
     def _config(self, topic: Topic) -> TopicConfig:
-        return topic_config(self._image().topic_config(topic.name), self._layers(), topic.name)
+        return self._rules.config(topic.name)
 
     def _partition(self, group: int) -> tuple[Topic, int]:
         found = self._image().group(group)
@@ -107,7 +133,7 @@ class Deliveries:
         topic, _ = self._partition(group)
         config, now_ms = self._config(topic), self._reactor.wall_ms()
         reasons = {}
-        if config.compacts or config.kind is WAITING_ROOM or len(records) == 1:
+        if config.compacts or config.kind is WAITING_ROOM:
             found = [(each.offset, _reason(each.body, config, now_ms)) for each in records]
             reasons = {offset: reason for offset, reason in found if reason}
         # A check ends at the first unknown schemas, so it is repeated without their records.
@@ -154,65 +180,60 @@ class Deliveries:
         self,
         group: int,
         room_id: bytes,
-        number: int,
-        bodies: list[bytes],
+        batches: Mapping[int, bytearray],
         time_ms: int,
         done: Callable[[int | KafkaError], None],
     ) -> None:
         topic, partition = self._partition(group)
-        epoch, sequence = epoch_and_sequence(number)
-        producer = (room_producer_id(room_id), epoch, sequence)
-        batch = _batch(bodies, time_ms, _bytes_max(self._config(topic)), producer)
+        producer_id = room_producer_id(room_id)
+        batches = batches or {0: delivery_batch([_EMPTY_BODY], time_ms)}
+        for number, batch in batches.items():
+            stamp_delivery(batch, time_ms, producer_id, *epoch_and_sequence(number))
+        is_sent = self._leadership.current_leader(topic, partition) is not None
 
         def answered(result: Sequence[int] | KafkaError) -> None:
             if isinstance(result, KafkaError):
-                text = f"its target {topic.name} takes no records: {result.message}"
-                done(KafkaError(result.code, text))
+                kind = KafkaError if is_sent and result.code not in _BEFORE_APPEND else NotAppended
+                done(
+                    kind(result.code, f"its target {topic.name} takes no records: {result.message}")
+                )
             else:
                 done(result[0])
 
-        self._operation.call(topic, partition, [partition, bytes(batch)], answered)
+        self._operation.call(topic, partition, [partition, b"".join(batches.values())], answered)
 
     def _serve(self, reply: Reply, topic_id: bytes, number: int, data: bytes) -> None:
         replica = self._leadership.leading_replica(asked_topic(self._image(), "", topic_id), number)
-        batch = memoryview(bytearray(data))
-        header = parse_header(batch)
-        validate_batch(batch, header)
-        if replica.config.compression_type != "producer":
-            anew = recompressed(batch, header, replica.config)
-            if anew is not None and len(anew) <= replica.max_message_bytes:
-                batch = memoryview(anew)
-        mark: int = replica.append_delivered(batch, lambda outcome: reply(appended(outcome, mark)))
+        first, batches = parse_header(data), []
+        for header, view in split_batches(data):
+            batch = memoryview(bytearray(view))
+            validate_batch(batch, header)
+            if replica.config.compression_type != "producer":
+                anew = recompressed(batch, header, replica.config)
+                if anew is not None and len(anew) <= replica.max_message_bytes:
+                    batch = memoryview(anew)
+            batches.append(batch)
+        if not batches:
+            raise KafkaError(ErrorCode.CORRUPT_MESSAGE, "the call has no whole batch")
+        if (first.producer_epoch, first.base_sequence) == (0, 0):
+            reply = partial(_reply_as_leader, replica, reply)
+        mark: int = replica.append_delivered(batches, lambda end: reply(appended(end, mark)))
+
+
+def _reply_as_leader(replica: Replica, reply: Reply, result: Sequence[int] | KafkaError) -> None:
+    """A deposed leader would name a mark that is too low."""
+    deposed = KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "its leader has changed")
+    replica.confirm(lambda leads: reply(result if leads else deposed))
 
 
 def _bytes_max(config: TopicConfig) -> int:
     return min(config.max_message_bytes, BATCH_BYTES_MAX)
 
 
-def _batch(
-    bodies: list[bytes], time_ms: int, bytes_max: int, producer: tuple[int, int, int] = (-1, -1, -1)
-) -> bytearray:
-    """A record may only fit because its producer compressed it. All clients can read gzip."""
-    plain = delivery_batch(bodies, time_ms)
-    header = parse_header(plain)._replace(
-        attributes=int(Codec.GZIP if len(plain) > bytes_max else Codec.NONE),
-        producer_id=producer[0],
-        producer_epoch=producer[1],
-        base_sequence=producer[2],
-    )
-    return encode_batch(header, memoryview(plain)[HEADER_BYTES:])
-
-
 def _reason(body: bytes, config: TopicConfig, now_ms: int) -> str:
-    """Why the target refuses a record, its schemas aside; empty if it does not."""
+    """Why the target refuses a record, its schemas and size aside; empty if it does not."""
     if config.compacts and body.startswith(_NULL_KEY):
         return f"the record {NO_KEY}"
-    limit = _bytes_max(config)
-    if (
-        len(body) + 2 * HEADER_BYTES > limit
-        and (size := len(_batch([body], now_ms, limit))) > limit
-    ):
-        return f"the record needs {size} bytes, and the target takes {limit} (max.message.bytes)"
     if config.kind is WAITING_ROOM:
         data = bytes(delivery_batch([body], now_ms)[HEADER_BYTES:])
         try:

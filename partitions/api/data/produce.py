@@ -15,6 +15,7 @@ from collections.abc import Callable
 from functools import partial
 
 from metadata.cluster.image import Topic
+from metadata.settings import TopicConfig
 from partitions.api.data.recompression import recompressed
 from partitions.api.data.record_checks import RecordChecks, RecordsRefused
 from partitions.api.data.services import DataServices
@@ -192,16 +193,17 @@ class _Produce(Gather[schema.ProduceResponse]):
             text = "a transactional batch in a request without transactional_id"
             raise KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, text)
         now_ms, sent = self._services.reactor.wall_ms(), records
+        rules = replica.config if replica.room is None else replica.room.rules()
         try:
             records, header = accepted(
-                replica, records, self._checks, now_ms, self._may_recompress, header
+                replica, records, self._checks, now_ms, self._may_recompress, header, rules
             )
         except KafkaError as error:
             if error.code in (ErrorCode.INVALID_RECORD, ErrorCode.INVALID_TIMESTAMP):
                 answer.log_start_offset = replica.log_start_offset
             raise
         if (self._checks.starts is not None or self._services.schemas.waiting) and not has_waited:
-            if self._waits_for_schemas(topic, replica, sent, acks, answer):
+            if self._waits_for_schemas(topic, replica, rules, sent, acks, answer):
                 return
         if self.transactional is not None and header.transactional:
             if acks != ALL:
@@ -214,12 +216,18 @@ class _Produce(Gather[schema.ProduceResponse]):
         self._append_checked(topic, replica, records, header, acks, answer)
 
     def _waits_for_schemas(
-        self, topic: Topic, replica: Replica, records: memoryview, acks: int, answer: _Part
+        self,
+        topic: Topic,
+        replica: Replica,
+        rules: TopicConfig,
+        records: memoryview,
+        acks: int,
+        answer: _Part,
     ) -> bool:
         origin = (self._context.connection_id, replica.group)
         go_on = guarded(self._context, partial(self._has_waited, topic, replica, acks, answer))
         schemas, starts = self._services.schemas, self._checks.starts
-        if not schemas.holds(origin, topic, replica.config, records, starts, go_on):
+        if not schemas.holds(origin, topic, rules, records, starts, go_on):
             return False
         answer.error_code, answer.error_message = _OPEN_CODE, _OPEN_MESSAGE
         self.expect()
@@ -479,11 +487,19 @@ def accepted(
     now_ms: int,
     may_recompress: Callable[[], bool],
     header: BatchHeader | None = None,
+    rules: TopicConfig | None = None,
 ) -> tuple[memoryview, BatchHeader]:
-    """The batch as the topic stores it. Raises KafkaError if it is refused."""
-    header = _checked(replica, records, header)
+    """The batch as the topic stores it. Raises KafkaError if the topic refuses it, or the `rules`
+    of a waiting room do."""
+    header, rules = _checked(replica, records, header), rules or replica.config
+    if rules is not replica.config and len(records) > rules.max_message_bytes:
+        raise KafkaError(
+            ErrorCode.MESSAGE_TOO_LARGE,
+            f"the batch has {len(records)} bytes; {replica.topic} can deliver "
+            f"{rules.max_message_bytes}: its target's max.message.bytes, and less than 8 MiB",
+        )
     sent = records
-    records, header = checks.check(sent, header, replica.config, now_ms)
+    records, header = checks.check(sent, header, rules, now_ms)
     if records is not sent:
         header = _checked(replica, records)
     if replica.config.compression_type != "producer" and may_recompress():

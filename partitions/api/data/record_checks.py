@@ -35,6 +35,7 @@ _EXPANDED_RECORD_BYTES = 80
 _TIMESTAMP_MIN = -(2**62)
 """Compaction stores a timestamp as its distance from another one, in 64 bits."""
 NO_KEY = "has no key, and the topic is compacted (cleanup.policy)"
+_NO_KEY_FOR_TARGET = "has no key, and the target of this waiting room is compacted (cleanup.policy)"
 
 
 class RecordsRefused(KafkaError):
@@ -107,7 +108,7 @@ class RecordChecks:
             if is_required or accepted is None:
                 raise
             return _by_header(batch, header, accepted, now_ms)
-        self._check_records(header, found, config.compacts, accepted)
+        self._check_records(header, found, config, accepted)
         if is_room:
             check_times(data, header.records_count, now_ms, config.delay_max_ms)
         if has_schemas:
@@ -147,7 +148,7 @@ class RecordChecks:
         )
 
     def _check_records(
-        self, header: BatchHeader, found: Scanned, needs_keys: bool, accepted: range | None
+        self, header: BatchHeader, found: Scanned, config: TopicConfig, accepted: range | None
     ) -> None:
         reasons: dict[int, str] = {}
         base, deltas = header.base_timestamp, found.deltas
@@ -159,8 +160,10 @@ class RecordChecks:
                 for number, delta in enumerate(deltas)
                 if base + delta not in accepted and base + delta != NO_TIMESTAMP
             }
-        keyless = found.keyless if needs_keys else []
-        reasons.update(dict.fromkeys(keyless, NO_KEY))
+        keyless = found.keyless if config.compacts else []
+        reasons.update(
+            dict.fromkeys(keyless, _NO_KEY_FOR_TARGET if config.kind is WAITING_ROOM else NO_KEY)
+        )
         if reasons:
             only_keys = len(reasons) == len(keyless)
             code = ErrorCode.INVALID_RECORD if only_keys else ErrorCode.INVALID_TIMESTAMP

@@ -14,7 +14,7 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from functools import partial
-from itertools import islice
+from itertools import compress, islice
 from typing import Final, NamedTuple, Protocol
 from uuid import UUID
 
@@ -77,7 +77,11 @@ class _Waiting:
 class SchemaChecks:
     """One per broker."""
 
-    def __init__(self, reactor: Reactor, lookup: Lookup) -> None:
+    def __init__(
+        self, reactor: Reactor, lookup: Lookup, subject_topics: Callable[[str, str], list[str]]
+    ) -> None:
+        """`subject_topics` is that of `RoomRules`."""
+        self._subject_topics = subject_topics
         self.waiting: dict[Origin, deque[_Waiting]] = {}
         self._reactor = reactor
         self._lookup = lookup
@@ -132,8 +136,30 @@ class SchemaChecks:
                 aged.append(use)
         if aged := sorted(aged)[:ASKED_MAX]:
             self._note(aged, "")
-            self._lookup.ask(topic, aged, partial(self._note, aged))
+            self._ask(topic, aged, partial(self._note, aged))
         return True
+
+    def _ask(
+        self, topic: str, uses: list[Use], on_done: Callable[[list[bool] | str], None]
+    ) -> None:
+        """Look the schemas up under each topic whose subjects count for this one."""
+        questions: dict[str, list[Use]] = {}
+        for use in uses:
+            for name in self._subject_topics(topic, use.field):
+                questions.setdefault(name, []).append(use)
+        found, failures = set[Use](), list[str]()
+
+        def answered(name: str, answer: list[bool] | str) -> None:
+            asked = questions.pop(name)
+            if isinstance(answer, str):
+                failures.append(answer)
+            else:
+                found.update(compress(asked, answer))
+            if not questions:
+                on_done(failures[0] if failures else [use in found for use in uses])
+
+        for name, asked in list(questions.items()):
+            self._lookup.ask(name, asked, partial(answered, name))
 
     def _note(self, uses: list[Use], answer: list[bool] | str) -> None:
         """Without an answer, what was known stays so."""
@@ -157,7 +183,7 @@ class SchemaChecks:
         if not first.refused and not first.failure:
             unknown = (use for use in first.unchecked if not self._are_known(first.topic, [use]))
             if uses := list(islice(unknown, ASKED_MAX)):
-                self._lookup.ask(first.topic, uses, partial(self._answered, origin, uses))
+                self._ask(first.topic, uses, partial(self._answered, origin, uses))
                 return
         queue.popleft()
         self._waiting_bytes -= first.size
@@ -165,7 +191,7 @@ class SchemaChecks:
             self._advance_soon(origin)
         else:
             del self.waiting[origin]
-        first.go_on(memoryview(first.batch), _error(first))
+        first.go_on(memoryview(first.batch), _error(first, self._subject_topics))
 
     def _answered(self, origin: Origin, uses: list[Use], answer: list[bool] | str) -> None:
         first = self.waiting[origin][0]
@@ -206,12 +232,16 @@ def _uses(topic: Topic, config: TopicConfig, batch: memoryview) -> dict[Use, lis
     return found
 
 
-def _error(waiting: _Waiting) -> KafkaError | None:
+def _error(waiting: _Waiting, subject_topics: Callable[[str, str], list[str]]) -> KafkaError | None:
     if not waiting.refused:
         return _unknown(waiting.failure) if waiting.failure else None
     reasons: dict[int, str] = {}
     for use, numbers in waiting.refused.items():
-        reasons |= dict.fromkeys(numbers, _reason(waiting.topic, use))
+        topic = subject_topics(waiting.topic, use.field)[0]
+        reason = _reason(topic, use)
+        if topic != waiting.topic and use.schema and use.strategy != RECORD_NAME:
+            reason += f": give the serializer the name {topic}, or register the schema there"
+        reasons |= dict.fromkeys(numbers, reason)
     return RecordChecks().refused(ErrorCode.INVALID_RECORD, sorted(reasons.items()))
 
 

@@ -6,11 +6,11 @@ read returns None while the index is being loaded or repaired; `on_change` is ca
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Container, Iterator
 from heapq import merge
 from typing import NamedTuple, TypeVar
 
-from partitions.delays.batches import record_of
+from partitions.delays.batches import ORIGIN_BYTES, record_of
 from partitions.delays.index.limits import IndexLimits
 from partitions.delays.index.log_reader import LogReader
 from partitions.delays.index.run import Damaged, Found
@@ -24,7 +24,7 @@ from partitions.delays.progress import (
     DeliveryProgress,
     Key,
 )
-from partitions.records import Record
+from partitions.records import Codec, Record
 from partitions.storage.files import FileCache
 from partitions.storage.log import PartitionLog
 from raftlog.errors import CorruptLog, WouldBlock
@@ -40,6 +40,13 @@ class Waiting(NamedTuple):
     offset: int
     body: bytes
     """Its key, value and headers, for `batches.delivery_batch`."""
+    origin: bytes
+    """This is the same for the records that came in one batch."""
+
+    @property
+    def codec(self) -> Codec:
+        """The codec that its producer chose."""
+        return Codec(self.origin[0])
 
     def record(self) -> Record:
         """The decoded record, with the due time as its timestamp."""
@@ -52,6 +59,8 @@ class Due(NamedTuple):
     records: list[Waiting]
     before: DeliveryProgress
     horizon: int
+    has_more: bool
+    """If so, further records may be due."""
 
     def progress(self, count: int | None = None) -> DeliveryProgress:
         """The progress after the first `count` records, or after all."""
@@ -73,10 +82,16 @@ class Indexes:
     """The indexes of one broker, which share its limits."""
 
     def __init__(
-        self, *, files: FileCache, reactor: Reactor, limits: IndexLimits | None = None
+        self,
+        *,
+        files: FileCache,
+        reactor: Reactor,
+        limits: IndexLimits | None = None,
+        reserve_bytes: Callable[[], int] = lambda: 0,
     ) -> None:
-        """`files` are those of the logs, with a remover."""
-        self._shared = Shared(files, reactor, limits or IndexLimits())
+        """`files` are those of the logs, with a remover. Clients have to leave `reserve_bytes` of
+        the disk free."""
+        self._shared = Shared(files, reactor, limits or IndexLimits(), reserve_bytes)
 
     @property
     def memory_bytes(self) -> int:
@@ -126,6 +141,10 @@ class DueIndex:
         """For health: why the index cannot write its files; empty if it can."""
         return self._upkeep.problem
 
+    def size_bytes(self) -> int:
+        """Return the size of the index's files."""
+        return sum([run.size_bytes for run in self._upkeep.runs])
+
     def wake(self) -> None:
         """The stable offset or the log's start has moved."""
         self._upkeep.wake()
@@ -158,29 +177,26 @@ class DueIndex:
         are, but none only at the end."""
         start = after or FIRST_KEY
         return self._read(
-            lambda end: _take(self._waiting(start, end), UNBOUNDED, max_records, max_bytes)
+            lambda end: _take(self._waiting(start, end), UNBOUNDED, max_records, max_bytes)[0]
         )
 
     def counts(self, now_ms: int) -> Counts | None:
         """How many records wait."""
         return self._read(lambda end: self._counts(end, now_ms))
 
-    def first_waiting_offset(self) -> int | None:
-        """All records below this offset are done, so retention may remove them."""
-        return self._read(self._first_waiting_offset)
+    def first_waiting_offset(self, cancelled: Container[int] = ()) -> int | None:
+        """All records below this offset are done or cancelled."""
+        return self._read(lambda end: self._first_waiting_offset(end, cancelled))
 
-    def find(self, offset: int, end: int | None = None) -> Waiting | None:
-        """The record at this offset, if it waits and is below `end`, by default the stable offset.
-        This reads its batch from the log, so it also works while the index is loaded. Raises
-        CorruptLog if the log is damaged."""
-        end = self._stable_offset() if end is None else end
-        if not self._log.log_start_offset <= offset < end:
+    def stored_at(self, offset: int) -> Waiting | None:
+        """Return the committed record at an offset, also if it is done or a copy. This reads its
+        batch from the log, and raises CorruptLog if that is damaged."""
+        if not self._log.log_start_offset <= offset < self._log.end:
             return None
-        reader = LogReader(self._log, offset)
+        reader = LogReader(self._log, offset, with_copies=True)
         with self._log.nowait():
-            reader.fetch(end, 1)
-        found = [Waiting(*entry) for entry in reader.take(1, 1) if entry[1] == offset]
-        return found[0] if found and not self.progress.is_done(*found[0][:2]) else None
+            reader.fetch(self._log.end, 1)
+        return next((_record(*entry) for entry in reader.take(1, 1) if entry[1] == offset), None)
 
     def _read(self, read: Callable[[int], T | None]) -> T | None:
         self._upkeep.follow_start()
@@ -216,8 +232,10 @@ class DueIndex:
             return None
         until_ms = self._ordered_until(end, now_ms)
         before, horizon = self._horizon(end)
-        records = _take(self._waiting(FIRST_KEY, horizon), until_ms, max_records, max_bytes)
-        return Due(records, before, horizon) if records or until_ms == now_ms else None
+        records, has_more = _take(
+            self._waiting(FIRST_KEY, horizon), until_ms, max_records, max_bytes
+        )
+        return Due(records, before, horizon, has_more) if records or until_ms == now_ms else None
 
     def _covered(self, end: int, progress: DeliveryProgress) -> list[Waiting] | None:
         if end < progress.horizon:
@@ -230,7 +248,7 @@ class DueIndex:
         for due, offset, number, body_of in self._waiting(after, horizon):
             if (due, offset) > cursor:
                 break
-            records.append(Waiting(due, offset, body_of(number)))
+            records.append(_record(due, offset, body_of(number)))
         self._covering = None
         return records
 
@@ -258,29 +276,38 @@ class DueIndex:
                 overdue += count - run.tally(without_overdue)[0]
         return Counts(waiting, overdue, max(0, self._stable_offset() - end))
 
-    def _first_waiting_offset(self, end: int) -> int:
+    def _first_waiting_offset(self, end: int, cancelled: Container[int]) -> int:
         upkeep = self._upkeep
         for run in upkeep.runs:
             if run.head(upkeep.done) is not None:
-                return run.tally(upkeep.done)[1]
-        return min([entry[1] for entry in upkeep.recent.entries], default=end)
+                if (least := run.least_offset(upkeep.done, cancelled)) != UNBOUNDED:
+                    return least
+        return min([at for _, at, _ in upkeep.recent.entries if at not in cancelled], default=end)
 
 
-def _take(found: Iterator[Found], until_ms: int, max_records: int, max_bytes: int) -> list[Waiting]:
-    """The first records, or as many of them as need no wait for the disk."""
+def _record(due_ms: int, offset: int, stored: bytes) -> Waiting:
+    return Waiting(due_ms, offset, stored[ORIGIN_BYTES:], stored[:ORIGIN_BYTES])
+
+
+def _take(
+    found: Iterator[Found], until_ms: int, max_records: int, max_bytes: int
+) -> tuple[list[Waiting], bool]:
+    """Return the first records, or as many of them as need no wait for the disk, and whether more
+    may follow."""
     records: list[Waiting] = []
     try:
         for due, offset, number, body_of in found:
             if due > until_ms:
                 break
             body = body_of(number)
-            max_bytes -= len(body)
+            max_bytes -= len(body) - ORIGIN_BYTES
             if records and max_bytes < 0:
-                break
-            records.append(Waiting(due, offset, body))
+                return records, True
+            records.append(_record(due, offset, body))
             if len(records) >= max_records:
-                break
+                return records, True
     except WouldBlock:
         if not records:
             raise
-    return records
+        return records, True
+    return records, False

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 
-from partitions.delays.batches import BatchEntries, Entry
+from partitions.delays.batches import BatchEntries, Entry, is_kept_copy
 from partitions.errors import KafkaError
 from partitions.records import HEADER_BYTES, BatchHeader, decompress, with_visibility
 from partitions.storage.log import PartitionLog
@@ -16,10 +16,12 @@ logger = get_logger()
 class LogReader:
     """Goes through a log in turns, which may end inside a batch."""
 
-    def __init__(self, log: PartitionLog, offset: int) -> None:
+    def __init__(self, log: PartitionLog, offset: int, *, with_copies: bool = False) -> None:
+        """The copies of kept records are skipped unless `with_copies` is set."""
         self.offset = offset
         """All records before this one were returned."""
         self._log = log
+        self._with_copies = with_copies
         self._batches: deque[tuple[BatchHeader, memoryview, bool]] = deque()
         self._batches_bytes = 0
         self._current: BatchEntries | None = None
@@ -46,7 +48,7 @@ class LogReader:
         while self._batches and len(entries) < max_records and max_bytes > 0:
             header, batch, is_visible = self._batches[0]
             try:
-                if is_visible and self._current is None:
+                if is_visible and self._current is None and self._is_wanted(header):
                     data = bytes(decompress(header.codec, batch[HEADER_BYTES:]))
                     self._current = BatchEntries(header, data)
                     max_bytes -= len(data)
@@ -61,3 +63,9 @@ class LogReader:
             self._batches.popleft()
             self._current, self.offset = None, header.next_offset
         return entries
+
+    def _is_wanted(self, header: BatchHeader) -> bool:
+        if header.transactional:
+            open_since = self._log.transactions.open.get(header.producer_id)
+            return open_since is None or header.base_offset < open_since
+        return self._with_copies or not is_kept_copy(header)

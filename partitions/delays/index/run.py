@@ -8,7 +8,7 @@ Damaged.
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Container, Iterator
 from itertools import accumulate
 from operator import attrgetter
 
@@ -70,6 +70,8 @@ class Run:
         """The key of that record, if it was read."""
         self._tallies: dict[int, tuple[int, int, int]] = {}
         """For pages that a horizon divides: the horizon, and `tally` of the page."""
+        self._firsts: dict[int, Key | None] = {}
+        """For pages that `least_offset` has read, this is the record that it has found."""
 
     @classmethod
     def load(cls, files: FileCache, path: str) -> Run:
@@ -172,6 +174,35 @@ class Run:
         if highest == lowest:
             self._tallies[page.start] = highest, *tally
         return tally
+
+    def least_offset(self, progress: DeliveryProgress, cancelled: Container[int]) -> int:
+        """Return the least offset that is neither done nor cancelled, or UNBOUNDED. A page is only
+        read again when the record that was found in it has gone."""
+        least = self.tally(progress)[1]
+        if least not in cancelled:
+            return least
+        least, reads = UNBOUNDED, 0
+        for page in self._pages[self._page_of(self._passed) :]:
+            first = self._firsts.get(page.start, FIRST_KEY)
+            if first is None or max(page.least, first[1]) >= least:
+                continue
+            if first == FIRST_KEY or first[1] in cancelled or progress.is_done(*first):
+                if reads >= _TALLIES_PER_TURN:
+                    self._files.pause()
+                reads += 1
+                first = self._firsts[page.start] = self._first_in(page, progress, cancelled)
+            if first is not None:
+                least = min(least, first[1])
+        return least
+
+    def _first_in(
+        self, page: Page, progress: DeliveryProgress, cancelled: Container[int]
+    ) -> Key | None:
+        keys = self._keys(page)
+        for offset, due in sorted(zip(keys.offsets, keys.dues, strict=True)):
+            if offset not in cancelled and not progress.is_done(due, offset):
+                return due, offset
+        return None
 
     def _page_of(self, number: int) -> int:
         return bisect_right(self._pages, number, key=_stop_of)

@@ -29,7 +29,7 @@ from partitions.records.compression import Codec, compress, decompress
 
 SUFFIX: Final = ".due"
 _MAGIC: Final = b"QDUE"
-_VERSION: Final = 1
+_VERSION: Final = 2
 _HEADER: Final = Struct("=4sI7q")
 _CRC: Final = Struct("=I")
 HEADER_BYTES: Final = _HEADER.size + _CRC.size

@@ -35,7 +35,14 @@ RETRY_US = 5_000_000
 class Shared:
     """What the indexes of a broker have in common: memory, and the right to merge."""
 
-    def __init__(self, files: FileCache, reactor: Reactor, limits: IndexLimits) -> None:
+    def __init__(
+        self,
+        files: FileCache,
+        reactor: Reactor,
+        limits: IndexLimits,
+        reserve_bytes: Callable[[], int],
+    ) -> None:
+        self.reserve_bytes = reserve_bytes
         self.files = files
         self.reactor = reactor
         self.limits = limits
@@ -331,7 +338,11 @@ class Upkeep:
         for run in self.runs:
             if run.unwritten is not None and self._may_begin_job():
                 done = self._job(partial(self._saved, run))
-                self._files.write(run.path, [(0, run.unwritten)], 2 * len(run.unwritten), done)
+                # A run stops where followers do, because deliveries need it. An empty one frees
+                # the files that it replaces.
+                reserve = self._shared.reserve_bytes() // 2 if run.count else 0
+                needed = reserve + 2 * len(run.unwritten)
+                self._files.write(run.path, [(0, run.unwritten)], needed, done)
 
     def _saved(self, run: Run) -> None:
         self._files.remove(run.replaces)
@@ -383,6 +394,7 @@ class Upkeep:
                 pieces.append((0, header))
             # The logs need the rest of the disk more than a merge does.
             needed = 2 * (sum([run.size_bytes for run in merge.runs]) - pieces[0][0])
+            needed = max(needed, len(pieces[0][1])) + self._shared.reserve_bytes()
             done = self._job(partial(self._merge_written, merge, is_last=header is not None))
             self._files.write(merge.path, pieces, needed, done)
         return False

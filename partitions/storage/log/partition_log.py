@@ -81,6 +81,7 @@ class PartitionLog:
         "compacted",
         "config",
         "files",
+        "index_bytes",
         "log_start_offset",
         "path",
         "producers",
@@ -110,6 +111,8 @@ class PartitionLog:
         self.config = config
         self.files = files
         self.sync = SyncState(files, path)
+        self.index_bytes: Callable[[], int] | None = None
+        """A waiting room tells the size of its index. Then its notes count for sizes as well."""
         self._rolled_ms = 0
         """Time of the last `roll_after`."""
         self._adopt(loaded, 0)
@@ -223,8 +226,18 @@ class PartitionLog:
     @property
     @only_reads
     def size_bytes(self) -> int:
-        """Bytes of all batches on this disk."""
-        return sum(segment.size for segment in self._segments) + self.compacted.size_bytes
+        """Bytes of all batches on this disk, and of a waiting room's notes and index."""
+        size = sum(segment.size for segment in self._segments) + self.compacted.size_bytes
+        return size if self.index_bytes is None else size + sum(self._room_bytes().values())
+
+    @only_reads
+    def _room_bytes(self) -> dict[BatchFile, int]:
+        """Return what a waiting room stores beside each segment. The index counts for the last."""
+        if self.index_bytes is None:
+            return {}
+        sizes: dict[BatchFile, int] = {each: each.side_size for each in self._segments}
+        sizes[self._segments[-1]] += self.index_bytes()
+        return sizes
 
     @property
     @only_reads
@@ -525,8 +538,14 @@ class PartitionLog:
             return True
         # Timestamps and sizes are the client's choice, so it must not choose the number of files.
         config, first = self.config, active.first_timestamp
+        size = active.size
+        if self.index_bytes is not None:
+            # Copies of kept records would keep a partly trimmed segment young for ever.
+            size += (
+                config.segment_bytes if active.base < self.log_start_offset else active.side_size
+            )
         return (
-            active.size + len(entry.payload) > config.segment_bytes
+            size + len(entry.payload) > config.segment_bytes
             or (first >= 0 and latest - first > config.segment_ms >= 0)
         ) and self.sync.may_create()
 
@@ -680,7 +699,9 @@ class PartitionLog:
             return retention.tiered_retention_target(
                 self.tier, files, config, start, now_ms, high_watermark
             )
-        return retention.retention_target(files, config, start, now_ms, high_watermark)
+        return retention.retention_target(
+            files, config, start, now_ms, high_watermark, beside=self._room_bytes()
+        )
 
     def committed(self, index: int, offset: int) -> None:
         """Everything up to entry `index`, below `offset`, is committed: carry out trims."""

@@ -106,12 +106,14 @@ def spent_controls(controls: Sequence[tuple[int, int, Buffer]]) -> set[int]:
     again, because the others have the same effect. Those about the remote tier are needed
     until a manifest has theirs."""
     controls = [each for each in controls if not is_tiering(each[2])]
-    found = [(index, offset, decode_control(payload)) for index, offset, payload in controls]
+    notes = {payload[2]: index for index, _, payload in controls if payload[1] == _NOTE_KIND}
+    found = [
+        (at, base, decode_control(data)) for at, base, data in controls if data[1] != _NOTE_KIND
+    ]
     trims = [(each.log_start, index) for index, _, each in found if isinstance(each, Trim)]
     clocks = [(each.expired_below, at, base) for at, base, each in found if isinstance(each, Clock)]
     expired_below, expiring, _ = max(clocks, default=(0, 0, 0))
     marks = [index for _, index, offset in clocks if offset > expired_below or index > expiring]
-    notes = {each.kind: index for index, _, each in found if isinstance(each, Note)}
     needed = {max(trims, default=(0, 0))[1], expiring, *marks[-MARKS_MAX:], *notes.values()}
     return {index for index, _, _ in controls} - needed
 

@@ -1,6 +1,6 @@
 """The marks by which a target's log knows how far each waiting room has delivered.
 
-A room delivers one batch for each of its numbered steps. The batch's producer id stands for the
+A room gives rising numbers to the batches that it delivers. A batch's producer id stands for the
 room, and its epoch and sequence are the number. So the table of producers has the mark together
 with the batch, and keeps it through truncations, retention, compaction and snapshots. These
 producers never expire, and clients cannot use their ids.

@@ -131,12 +131,28 @@ def test_recoveries_salvage_and_follow():
     pytest.fail(f"only this was reached: {checked}")
 
 
+@pytest.mark.sim
+@pytest.mark.guard
+def test_rooms_are_cancelled_in_retried_and_recovered():
+    given = Draw(
+        ledgers=(("room", "validation"), ("room",)),
+        activities=("recovery",),
+        settings=(("log.retention.check.interval.ms", "200"),),
+        steps=(Step(3, "start-crash", 0.2),),
+    )
+    checked = Counter()
+    for seed in range(1, 8):
+        verdict = simulate(plan_of(seed, given)).verdict
+        assert verdict.valid, verdict.anomalies
+        checked += verdict.figures[CHECKED]
+        if {"cancelled or dropped records", "retried records", "recovered rooms"} <= set(checked):
+            return
+    pytest.fail(f"only this was reached: {checked}")
+
+
 SHOWN_BY = {
     "full-disks-are-healthy": Draw(lone_faults=("disks-small",)),
     "killed-refill-drops-replica": Draw(activities=("refill",)),
-    "refused-record-vanishes": Draw(
-        ledgers=(("room", "validation"),), settings=(("log.retention.check.interval.ms", "200"),)
-    ),
     "promotion-leaves-out-topic": Draw(activities=("mirror",)),
     "promotion-rewinds-group": Draw(activities=("mirror",)),
 }

@@ -120,6 +120,11 @@ def _own_requests(m: Any) -> dict[int, Any]:
             topics=[m.ImportTopic(name="t", partitions=[m.ImportPartition(end=5, log_start=2)])]
         ),
         21009: lambda: m.DescribeDelaysRequest(topic="t", max_records=1),
+        21030: lambda: m.ListRefusedRequest(topic="t", with_contents=True),
+        21031: lambda: m.RetryRefusedRequest(topic="t", offsets=[1]),
+        21032: lambda: m.DropRefusedRequest(topic="t", offsets=[1]),
+        21033: lambda: m.DescribeRoomStateRequest(topic="t"),
+        21034: lambda: m.ImportRoomStateRequest(topic="t"),
         21010: lambda: m.CancelDelayedRequest(topic="t", offsets=[1]),
         21011: lambda: m.DescribeHealthRequest(),  # noqa: PLW0108
         21007: lambda: m.ExportScramCredentialsRequest(),  # noqa: PLW0108

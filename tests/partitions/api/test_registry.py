@@ -110,6 +110,7 @@ ALWAYS_REFUSED = {
     **dict.fromkeys(DELEGATION_TOKENS, ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED),
     **dict.fromkeys(SHARE_GROUP_STATES, ErrorCode.CLUSTER_AUTHORIZATION_FAILED),
     **dict.fromkeys((21009, 21010), ErrorCode.INVALID_TOPIC_EXCEPTION),  # it is no waiting room
+    **dict.fromkeys(range(21030, 21035), ErrorCode.INVALID_TOPIC_EXCEPTION),
     93: ErrorCode.UNSUPPORTED_VERSION,
     94: ErrorCode.CONTROLLER_ID_NOT_REGISTERED,
 }
@@ -127,6 +128,7 @@ def test_what_is_advertised() -> None:
 
 
 OWN = dict.fromkeys(range(21000, 21012), (0, 0))
+OWN |= dict.fromkeys(range(21030, 21035), (0, 0))
 
 
 @pytest.mark.parametrize("name", ["quorate-admin", "quorate", "librdkafka"])

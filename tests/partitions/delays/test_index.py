@@ -185,15 +185,25 @@ def test_ever_earlier_records_do_not_make_the_progress_grow_without_bound():
     assert not room.records
 
 
-def test_only_a_committed_record_that_waits_is_found():
+def test_only_a_committed_record_is_found():
     room = Room()
     room.produce([NOW, NOW + 9, NOW + 8])
     room.produce([NOW + 7], producer=1)
     room.end_transaction(1, commit=False)
     room.produce([NOW + 6], producer=2)
     room.deliver(NOW)
-    found = [room.index.find(offset) for offset in range(-1, 8)]
-    assert [each[:2] for each in found if each] == [(NOW + 9, 1), (NOW + 8, 2)]
+    found = [room.index.stored_at(offset) for offset in range(-1, 8)]
+    assert [each[:2] for each in found if each] == [(NOW, 0), (NOW + 9, 1), (NOW + 8, 2)]
+
+
+def test_no_run_is_written_into_the_last_half_of_the_reserve():
+    room = Room()
+    room.indexes._shared.reserve_bytes = lambda: 2 * room.log.files.fs.free_bytes()
+    room.produce([NOW + 5] * 100)
+    room.deliver(NOW)
+    room.settle()
+    assert "bytes free" in room.index.problem
+    assert not [name for name in room.log.files.fs.listdir(room.log.path) if name.endswith(".due")]
 
 
 def test_memory_is_bounded_while_files_cannot_be_written_and_nothing_is_lost(monkeypatch):

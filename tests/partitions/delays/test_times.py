@@ -7,6 +7,7 @@ from random import Random
 import pytest
 
 from partitions.delays.batches import (
+    ORIGIN_BYTES,
     BatchEntries,
     check_times,
     delivery_batch,
@@ -136,6 +137,8 @@ def test_records_of_all_lengths_are_delivered_as_they_were_written():
     assert [entry[:2] for entry in entries] == [
         (due_ms(record.headers, NOW, 3), offset) for offset, record in enumerate(records, 40)
     ]
-    delivered = list(iter_records(delivery_batch([entry[2] for entry in entries], NOON)))
+    delivered = list(
+        iter_records(delivery_batch([entry[2][ORIGIN_BYTES:] for entry in entries], NOON))
+    )
     assert delivered == [Record(at, NOON, *each[2:]) for at, each in enumerate(records)]
-    assert record_of(5, 6, entries[50][2]) == Record(5, 6, *records[50][2:])
+    assert record_of(5, 6, entries[50][2][ORIGIN_BYTES:]) == Record(5, 6, *records[50][2:])

@@ -19,6 +19,7 @@ ADMITTED = [
     ("t", FILLED, "COPIER MARKER"),
     ("t", RESTORED, "PRODUCER DELIVERY MARKER"),
     ("t", ROOM, "PRODUCER DELIVERY MARKER"),
+    ("t", ROOM | FILLED, "COPIER MARKER"),
     ("__consumer_offsets", {}, "COORDINATOR MARKER"),
 ]
 

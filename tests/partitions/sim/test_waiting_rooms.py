@@ -87,6 +87,14 @@ class Scene:
     def alter(self, topic: str, settings: dict[str, str | None]) -> None:
         self.run(configs.alter(self.client, configs.ResourceType.TOPIC, {topic: settings}))
 
+    def restart(self) -> None:
+        for broker in self.cluster.running():
+            broker.crash()
+        self.cluster.start()
+
+    def warnings(self) -> set[str]:
+        return {w.cause.value for each in self.cluster.running() for w in each.broker.warnings()}
+
     def leading(self, topic: str):
         self.until(lambda: self.cluster.leader(topic, 0) is not None)
         return self.cluster.replicas(topic, 0)[self.cluster.leader(topic, 0).node]
@@ -160,7 +168,7 @@ def test_a_transaction_times_out_though_a_clock_that_was_ahead_has_begun_it() ->
     assert scene.values() == [b"b"]
 
 
-def test_a_record_behind_an_open_transaction_can_be_cancelled() -> None:
+def test_a_record_behind_an_open_transaction_is_counted_listed_and_cancelled() -> None:
     scene = Scene()
     producer = scene.cluster.transactional_producer("p")
     scene.run(producer.start())
@@ -169,8 +177,10 @@ def test_a_record_behind_an_open_transaction_can_be_cancelled() -> None:
     batch = scene.batch(Record(value=b"a"), transactional=True, base_sequence=0, **fields)
     scene.run(producer.produce("r", 0, batch))
     scene.send(after("0s", b"gone"), after("1s", b"b"))
-    assert "offsets 0 to 2 are not counted" in scene.state().problem
-    assert scene.cancel(1) == [1]
+    state = scene.state()
+    assert "offsets 0 to 2 are not delivered" in state.problem
+    assert (state.waiting, state.overdue, [each.offset for each in state.records]) == (2, 1, [1, 2])
+    assert (scene.cancel(0, 1), scene.state().waiting) == ([1], 1)
     scene.run(producer.end(commits=True))
     scene.wait(2)
     assert (scene.values(), scene.state().waiting) == ([b"a", b"b"], 0)
@@ -188,12 +198,13 @@ def test_a_leader_takes_no_records_before_it_has_opened_the_room(monkeypatch) ->
 
 def test_refused_records_are_named_and_hold_up_no_other() -> None:
     rules = {"cleanup.policy": "compact", "confluent.value.schema.validation": "true"}
-    scene = Scene(target=rules | {"max.message.bytes": "1000"})
+    scene = Scene()
     scene.run(scene.client.create_topic("_schemas", 1, 3, {"cleanup.policy": "compact"}))
     scene.run(mirror(scene.cluster, schema("t-value", 1, SchemaValue(id=1, schema='"bytes"'))))
     good, unknown = b"\0\0\0\0\1", b"\0\0\0\0\2"
     values = [good + Random(1).randbytes(2000), b"plain", unknown, good + bytes(5000), good]
     scene.send(after("1s", good, None), *[after("1s", each) for each in values])
+    scene.alter("t", rules | {"max.message.bytes": "1000"})
     scene.wait(3)
     assert scene.values() == values[3:]
     scene.cluster.leader("r", 0).crash()
@@ -218,9 +229,7 @@ def test_records_outlast_retention_and_a_target_that_was_deleted() -> None:
     assert any(state.problem in w.text for w in scene.cluster.leader("r", 0).broker.warnings())
     scene.alter("r", ROOM)
     scene.until(lambda: scene.leading("r").log_start_offset == 2)
-    for broker in scene.cluster.running():
-        broker.crash()
-    scene.cluster.start()
+    scene.restart()
     scene.send(after("0s", b"third"))
     scene.wait(2)
     assert scene.values() == [b"second", b"third"]
@@ -248,7 +257,8 @@ def through_a_crash(monkeypatch, moment: str, topic: str, seed: int = 1) -> list
     reached, original = [], getattr(owner, moment)
 
     def noting(*args):
-        reached.append(moment)
+        if moment != "send" or args[3]:  # The first call only asks for the mark.
+            reached.append(moment)
         if moment == "_sent" and len(reached) == 1 and topic == "r":
             return None  # the answer comes too late for this leader
         return original(*args)
@@ -302,11 +312,9 @@ def test_a_late_call_adds_nothing_after_expiry_retention_and_restarts(monkeypatc
     scene.wait(5)
     behind.start()
     scene.wait(3)
-    for broker in scene.cluster.running():
-        broker.crash()
-    scene.cluster.start()
+    scene.restart()
     scene.wait(5)
-    _, room_id, number, *_ = calls[-1]
+    _, room_id, (number,), _ = calls[-1]
     tables = [each.log.producers for each in scene.cluster.replicas("t", 0).values()]
     assert [each.delivered(room_producer_id(room_id)) for each in tables] == [number] * 3
     answers: list[int] = []
@@ -354,11 +362,11 @@ def test_health_says_why_a_target_takes_no_records() -> None:
     scene = Scene(target={"min.insync.replicas": "3"})
     scene.cluster.brokers[3].crash()
     scene.wait(3)
-    scene.send(after("0s", b"a"))
+    scene.send(after("0s", b"a"), after("0s", b"gone"))
     scene.wait(12)
     (warning,) = scene.cluster.leader("r", 0).broker.warnings()
     assert warning.text.startswith("the records of r wait, because its target t takes no records")
-    assert (scene.state().overdue, scene.cancel(0)) == (1, [])
+    assert (scene.state().overdue, scene.cancel(1)) == (2, [1])
     scene.cluster.start()
     scene.wait(5)
     assert (scene.values(), scene.state().problem) == ([b"a"], None)

@@ -1,0 +1,136 @@
+"""What happens to a ledger's waiting room besides its producer's records."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from random import Random
+from typing import Final
+
+from jepsen.simulated.context import SimulatedContext
+from jepsen.simulated.swarm.findings import Findings
+from partitions.client import ClientError, configs, delays
+from partitions.delays.room import Room
+from partitions.errors import ErrorCode, KafkaError
+from partitions.records import Record, build_batch, iter_records, parse_header, split_batches
+from partitions.replicas.replica import PartitionReplica
+from partitions.testing.broker import SimBroker
+from partitions.testing.cluster import SimCluster
+from partitions.testing.copies import SETTLE_US, Violation
+from partitions.testing.network import US
+
+SIZE_LIMIT: Final = "max.message.bytes"
+_LOW_LIMIT: Final = "85"
+"""Most records of a ledger are larger."""
+_RECOVERED_KEY: Final = b"after the recovery"
+
+
+class RoomKeeper:
+    """Cancels records, makes the target refuse others for a while, and retries or drops those."""
+
+    def __init__(
+        self,
+        context: SimulatedContext,
+        room: str,
+        target: str,
+        size_limit: str | None,
+        random: Random,
+    ) -> None:
+        self.removed: set[int] = set()
+        """The records with these offsets were cancelled or dropped, and must not arrive."""
+        self.doubtful: set[int] = set()
+        """For these, that was asked for, so they need not arrive."""
+        self.retried: set[int] = set()
+        self._context, self._random = context, random
+        self._room, self._target, self._size_limit = room, target, size_limit
+        self._client = context.cluster.client()
+        self._client.patience_us = 4 * US
+
+    async def work(self) -> None:
+        """Act until the heal, and then have all kept records delivered."""
+        context, random = self._context, self._random
+        while not context.healed:
+            await context.pause(random.uniform(0, 0.8))
+            try:
+                await random.choice((self._cancel, self._refuse_for_a_while, self._decide))()
+            except ClientError as error:
+                if not error.retriable and error.code is not ErrorCode.UNSUPPORTED_VERSION:
+                    raise Violation("refused-command", f"{self._room}: {error}") from error
+        await self.settle()
+
+    async def settle(self) -> None:
+        """Give the target its own limit again, and retry until no record is kept."""
+        due_us, obstacle = self._context.now_us() + 2 * SETTLE_US, ""
+        while self._context.now_us() < due_us:
+            try:
+                await self._set_limit(self._size_limit)
+                await self._context.pause(0.5)
+                if not (offsets := await self._kept()):
+                    return
+                obstacle = str(await self._retry(offsets))
+            except ClientError as error:
+                obstacle = str(error)
+                await self._context.pause(0.2)
+        raise Violation("unsettled", f"{self._room} goes on keeping records: {obstacle}")
+
+    async def _set_limit(self, limit: str | None) -> None:
+        await configs.alter(
+            self._client, configs.ResourceType.TOPIC, {self._target: {SIZE_LIMIT: limit}}
+        )
+
+    async def _refuse_for_a_while(self) -> None:
+        await self._set_limit(_LOW_LIMIT)
+        await self._context.pause(0.5)
+        await self._set_limit(self._size_limit)
+
+    async def _cancel(self) -> None:
+        listed = (await delays.describe(self._client, self._room, 0, 3)).records
+        offsets = [each.offset for each in listed if self._random.random() < 0.6]
+        self.doubtful.update(offsets)
+        self.removed.update(await delays.cancel(self._client, self._room, 0, offsets))
+
+    async def _kept(self) -> list[int]:
+        return [each.offset for each in await delays.refused(self._client, self._room, 0)]
+
+    async def _retry(self, offsets: list[int]) -> dict[int, str]:
+        self.retried.update(offsets)
+        return await delays.retry(self._client, self._room, 0, offsets)
+
+    async def _decide(self) -> None:
+        offsets = [offset for offset in await self._kept() if self._random.random() < 0.6]
+        self.doubtful.update(offsets[:1])
+        self.removed.update(await delays.drop(self._client, self._room, 0, offsets[:1]))
+        await self._retry(offsets)
+
+
+def check_recovered_rooms(cluster: SimCluster, broker: SimBroker, findings: Findings) -> None:
+    """A record that a room takes after a forced recovery must not vanish, although the target may
+    have steps that the room has lost. Rooms whose target was not recovered too are left out."""
+    manager, reactor = broker.broker.manager, cluster.reactor
+    reactor.run_until(lambda: bool(broker.broker.rooms.led()), limit_us=reactor.now_us() + US)
+    for room in broker.broker.rooms.led():
+        with suppress(KafkaError):
+            target = manager.replicas.get(
+                broker.broker.services.deliveries.find(room.replica).group
+            )
+            if target is not None and target.is_leader:
+                _check_new_record(cluster, room, target, findings)
+
+
+def _check_new_record(
+    cluster: SimCluster, room: Room, target: PartitionReplica, findings: Findings
+) -> None:
+    reactor, offset, position = cluster.reactor, room.replica.end_offset, target.end_offset
+    record = Record(key=_RECOVERED_KEY, headers=(("deliver-after", b"0s"),))
+    batch = memoryview(build_batch([record], base_timestamp=reactor.wall_ms()))
+    room.replica.append(batch, parse_header(batch), acks=0, on_done=lambda outcome: None)
+    due_ms, limit_us = parse_header(batch).max_timestamp, reactor.now_us() + 2 * US
+    if not reactor.run_until(lambda: room.waiting.is_done(due_ms, offset), limit_us=limit_us):
+        return  # It still waits, as it does behind a transaction whose coordinator was lost.
+    findings.checked["recovered rooms"] += 1
+    kept, keys = room.leading().state.kept, []
+    while data := target.read(position, 2**20, at_least_one=True):
+        for header, each in split_batches(data):
+            keys += [found.key for found in iter_records(each)]
+            position = header.next_offset
+    if _RECOVERED_KEY not in keys and offset not in kept.rows | kept.undecided:
+        findings.add("lost-write", f"{room.replica.topic} drops a record after a forced recovery")

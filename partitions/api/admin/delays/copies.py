@@ -1,0 +1,85 @@
+"""DescribeRoomState and ImportRoomState: what a backup or a mirror needs besides the records."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from metadata.settings.kinds import Writer
+from partitions.api.admin.delays.request import RoomRequest, check_count
+from partitions.api.admin.services import AdminServices
+from partitions.api.framework.context import Answer, RequestContext
+from partitions.delays.notes import REASON_CHARACTERS_MAX, Refusal
+from partitions.delays.progress import NO_PROGRESS, STORED_STEPS_MAX
+from partitions.errors import ErrorCode, KafkaError
+from partitions.replicas.admission import check_writer
+from partitions.security import CLUSTER, Operation, topic_resource
+from partitions.wire import describe_room_state as describing
+from partitions.wire import import_room_state as importing
+
+CANCELLED_PER_PAGE: Final = 10_000
+
+
+def describe_state(
+    services: AdminServices, context: RequestContext, request: describing.DescribeRoomStateRequest
+) -> Answer[describing.DescribeRoomStateResponse]:
+    """Tell the committed progress, and a page of the cancellations that it has not passed."""
+    services.access.require(context, Operation.READ, topic_resource(request.topic))
+    asked = RoomRequest(services, context, request.topic, request.partition)
+    body, waiting = describing.DescribeRoomStateResponse(), asked.room.waiting
+
+    async def work() -> None:
+        await asked.state.committed()
+        waiting.follow()
+        after = (request.after_due_time, request.after_offset)
+        keys = waiting.cancellations.listed(after, CANCELLED_PER_PAGE)
+        body.cancelled_due_times = [due_ms for due_ms, _ in keys]
+        body.cancelled_offsets = [offset for _, offset in keys]
+        body.has_more = len(keys) == CANCELLED_PER_PAGE
+        body.refused_count = len(asked.state.kept.rows)
+        body.progress = [
+            describing.DoneRecords(horizon=horizon, due_time=due_ms, offset=offset)
+            for horizon, (due_ms, offset) in waiting.done.steps
+        ]
+
+    return asked.answer(body, work())
+
+
+def import_state(
+    services: AdminServices, context: RequestContext, request: importing.ImportRoomStateRequest
+) -> Answer[importing.ImportRoomStateResponse]:
+    """Merge a page of another room's state, and answer when that is committed."""
+    services.access.require(context, Operation.ALTER, CLUSTER)
+    services.access.require(context, Operation.WRITE, topic_resource(request.topic))
+    _check_page(request)
+    asked = RoomRequest(services, context, request.topic, request.partition)
+    asked.require_new_formats("copies of waiting rooms")
+    replica, state = asked.room.replica, asked.state
+    check_writer(replica.topic, replica.config.kind, replica.state, Writer.COPIER)
+    done = NO_PROGRESS
+    for step in request.progress:
+        done = done.with_step(step.horizon, (step.due_time, step.offset))
+
+    async def work() -> None:
+        in_log = range(replica.log_start_offset, replica.end_offset)
+        cancelled = zip(request.cancelled_offsets, request.cancelled_due_times, strict=True)
+        state.cancel({offset: due_ms for offset, due_ms in cancelled if offset in in_log})
+        rows = [
+            Refusal(each.offset, each.due_time, each.reason[:REASON_CHARACTERS_MAX], each.stored_at)
+            for each in request.refused
+        ]
+        state.merge_kept(rows, range(request.refused_from, request.refused_below), done)
+        if request.is_last:
+            state.merge_progress(done)
+        await state.committed()
+
+    return asked.answer(importing.ImportRoomStateResponse(), work())
+
+
+def _check_page(request: importing.ImportRoomStateRequest) -> None:
+    check_count("progress", request.progress, STORED_STEPS_MAX)
+    check_count("refused", request.refused)
+    check_count("cancelled_offsets", request.cancelled_offsets, CANCELLED_PER_PAGE)
+    times = request.cancelled_due_times
+    if len(times) != len(request.cancelled_offsets) or min(times, default=0) < 0:
+        text = "cancelled_due_times must have a time for each of cancelled_offsets"
+        raise KafkaError(ErrorCode.INVALID_REQUEST, text)

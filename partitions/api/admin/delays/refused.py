@@ -1,0 +1,100 @@
+"""ListRefused, RetryRefused and DropRefused: the records that a room keeps."""
+
+from __future__ import annotations
+
+from metadata.settings.kinds import Writer
+from partitions.api.admin.delays.request import RECORDS_MAX, RoomRequest, check_count
+from partitions.api.admin.services import AdminServices
+from partitions.api.framework.context import Answer, RequestContext
+from partitions.delays.index import Waiting
+from partitions.delays.moving import read_kept
+from partitions.delays.notes import Refusal
+from partitions.replicas.admission import check_writer
+from partitions.security import Operation, topic_resource
+from partitions.wire import drop_refused as dropping
+from partitions.wire import list_refused as listing
+from partitions.wire import retry_refused as retrying
+
+
+def list_refused(
+    services: AdminServices, context: RequestContext, request: listing.ListRefusedRequest
+) -> Answer[listing.ListRefusedResponse]:
+    """List a page of the kept records."""
+    operation = Operation.READ if request.with_contents else Operation.DESCRIBE
+    services.access.require(context, operation, topic_resource(request.topic))
+    asked = RoomRequest(services, context, request.topic, request.partition)
+    body = listing.ListRefusedResponse()
+
+    async def work() -> None:
+        rows = asked.state.kept.listed(request.after_offset, RECORDS_MAX)
+        found: dict[int, Waiting | None] = {}
+        if request.with_contents:
+            found = await read_kept(services.reactor, asked.state, asked.room.index, rows)
+            del rows[len(found) :]
+        await asked.state.committed()
+        body.records = [_shown(row, found.get(row.offset)) for row in rows]
+
+    return asked.answer(body, work())
+
+
+def _shown(row: Refusal, stored: Waiting | None) -> listing.KeptRecord:
+    shown = listing.KeptRecord(
+        offset=row.offset, due_time=row.due_ms, reason=row.reason, stored_at=row.stored_at
+    )
+    if stored is not None:
+        record = stored.record()
+        shown.key, shown.value = record.key, record.value
+        shown.headers = [
+            listing.KeptHeader(key=name.encode(), value=value) for name, value in record.headers
+        ]
+    return shown
+
+
+def retry_refused(
+    services: AdminServices, context: RequestContext, request: retrying.RetryRefusedRequest
+) -> Answer[retrying.RetryRefusedResponse]:
+    """Answer when each record has arrived, or was refused again."""
+    services.access.require(context, Operation.WRITE, topic_resource(request.topic))
+    check_count("offsets", request.offsets)
+    asked = RoomRequest(services, context, request.topic, request.partition)
+    asked.require_new_formats("retries of refused records")
+    replica, body = asked.room.replica, retrying.RetryRefusedResponse()
+    check_writer(replica.topic, replica.config.kind, replica.state, Writer.PRODUCER)
+
+    async def work() -> None:
+        rows = asked.state.kept.rows
+        offsets = sorted(rows.keys() & request.offsets, key=lambda at: (rows[at].due_ms, at))
+        retries = {offset: asked.delivery.retry(offset) for offset in offsets}
+        await asked.until_settled(
+            lambda: [each for each in retries.values() if each.obstacle is None]
+        )
+        await asked.state.committed()
+        body.delivered = [offset for offset, retry in retries.items() if not retry.obstacle]
+        body.kept = [
+            retrying.StillKept(offset=offset, reason=retry.obstacle)
+            for offset, retry in retries.items()
+            if retry.obstacle
+        ]
+        asked.audit(len(body.delivered))
+
+    return asked.answer(body, work())
+
+
+def drop_refused(
+    services: AdminServices, context: RequestContext, request: dropping.DropRefusedRequest
+) -> Answer[dropping.DropRefusedResponse]:
+    """Answer when it is committed that the records never arrive."""
+    services.access.require(context, Operation.DELETE, topic_resource(request.topic))
+    check_count("offsets", request.offsets)
+    asked = RoomRequest(services, context, request.topic, request.partition)
+    body, offsets = dropping.DropRefusedResponse(), set(request.offsets)
+
+    async def work() -> None:
+        await asked.until_settled(lambda: offsets & asked.delivery.being_retried())
+        dropped = sorted(asked.state.kept.rows.keys() & offsets)
+        asked.state.kept.change(removed=dropped)
+        await asked.state.committed()
+        body.dropped = dropped
+        asked.audit(len(dropped))
+
+    return asked.answer(body, work())

@@ -1,0 +1,130 @@
+"""A request to a room's leader, which may wait for the disk, for a commit or for a delivery."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Coroutine, Sized
+from typing import Any, Final, Protocol, TypeVar
+
+from metadata.cluster.errors import MetadataError
+from metadata.cluster.feature_levels import ROOM_STATE, require_level
+from partitions.api.admin.services import AdminServices
+from partitions.api.framework.context import Answer, RequestContext
+from partitions.api.framework.gather import Gather
+from partitions.delays.room import Room
+from partitions.errors import ErrorCode, KafkaError
+from partitions.replicas.offline import read_error, storage_error
+from raftlog import tasks
+from raftlog.errors import CorruptLog, ReadFailed
+
+RECORDS_MAX: Final = 1000
+"""One request lists or changes so many records."""
+TIMEOUT_US: Final = 20_000_000
+DELIVERY_WAIT_US: Final = 5_000_000
+"""A request waits so long for the outcome of a record that is on its way to the target."""
+_LOOK_AGAIN_US: Final = 10_000
+
+
+class _Response(Protocol):
+    error_code: int
+    error_message: str | None
+
+
+R = TypeVar("R", bound=_Response)
+T = TypeVar("T")
+
+
+def check_count(field: str, items: Sized, limit: int = RECORDS_MAX) -> None:
+    """Raise INVALID_REQUEST if a field has too many items."""
+    if len(items) > limit:
+        text = f"{field}: {len(items)} are given, at most {limit} are allowed"
+        raise KafkaError(ErrorCode.INVALID_REQUEST, text)
+
+
+class RoomRequest:
+    """One request. It ends with the leadership in which it has begun."""
+
+    def __init__(
+        self, services: AdminServices, context: RequestContext, topic: str, partition: int
+    ) -> None:
+        replica = services.leadership.leading_replica(services.image().topic(topic), partition)
+        if not isinstance(replica.room, Room):
+            if replica.config.delay_target_topic:
+                raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"{topic} is being opened")
+            text = f"{topic} is not a waiting room: it has no delay.target.topic"
+            raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, text)
+        self.room = replica.room
+        self.delivery = replica.room.leading()
+        self.state = self.delivery.state
+        self._services = services
+        self._context = context
+        self._answer = Gather[Any]()
+
+    def require_new_formats(self, what: str) -> None:
+        """Raise UNSUPPORTED_VERSION below feature level 9; `what` needs it, in plural."""
+        try:
+            require_level(self._services.image(), ROOM_STATE, what)
+        except MetadataError as error:
+            raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, error.message) from None
+
+    def answer(self, body: R, work: Coroutine[Any, Any, None]) -> Answer[R]:
+        """Respond when `work` has filled the body or raised an error, or at the time limit."""
+
+        def ended(error: Exception | None) -> None:
+            if isinstance(error, CorruptLog):
+                replica = self.room.replica
+                replica.group_handle.take_offline(str(error))
+                error = storage_error(replica.topic, replica.partition)
+            elif isinstance(error, ReadFailed):
+                error = read_error(error)
+            if error is None:
+                body.error_code = ErrorCode.NONE.value
+            elif isinstance(error, KafkaError):
+                body.error_code, body.error_message = error.code.value, error.message
+            else:
+                self._context.on_fault(self._context.api_key, error)
+            self._answer.arrived()
+
+        body.error_code = ErrorCode.REQUEST_TIMED_OUT.value
+        self._answer.expect()
+        tasks.run(work, ended, Exception)
+        due_us = self._context.received_us + TIMEOUT_US
+        return self._answer.start(body, self._services.timeouts, due_us)
+
+    def _check(self) -> None:
+        self.state.check_current()
+        if self._answer.done:
+            raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, "nobody waits for the answer any more")
+
+    async def read(self, read: Callable[[], T]) -> T:
+        """Repeat a read until it does not have to wait for the disk."""
+
+        async def attempt() -> T:
+            self._check()
+            return read()
+
+        return await tasks.unblocked(attempt)
+
+    async def pause(self, duration_us: int = 0) -> None:
+        """Let other work come first."""
+        await tasks.sleep(self._services.reactor, duration_us)
+        self._check()
+
+    async def until_settled(self, on_their_way: Callable[[], Sized]) -> None:
+        """Wait until none of the request's records is on its way to the target."""
+        reactor, count, due_us = self._services.reactor, 0, 0
+        while left := len(on_their_way()):
+            if left != count:
+                count, due_us = left, reactor.now_us() + DELIVERY_WAIT_US
+            if reactor.now_us() >= due_us:
+                raise KafkaError(
+                    ErrorCode.REQUEST_TIMED_OUT,
+                    f"{left} of the records are on their way, and the target has not said whether "
+                    "it has them: ask again later",
+                )
+            await self.pause(_LOOK_AGAIN_US)
+
+    def audit(self, count: int) -> None:
+        """Note in the audit log that so many records were changed."""
+        replica = self.room.replica
+        subject = f"topic:{replica.topic} partition:{replica.partition} records:{count}"
+        self._services.access.audit.changed(self._context, [(subject, ErrorCode.NONE.name)])

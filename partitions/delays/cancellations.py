@@ -1,0 +1,129 @@
+"""The cancelled records of a partition, and the notes that store them at a flat cost each.
+
+The cancelled records are the union of all these notes. New ones are added to the first of three
+*tiers*. A tier that would overflow passes its records on to the next, and the last one to a *page*.
+So a request writes one note, which is almost always small. A page is used again when most of its
+records have passed their time.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right, insort
+from collections.abc import Callable, Mapping
+from itertools import islice
+from typing import Final
+
+from partitions.delays import notes
+from partitions.delays.progress import FIRST_KEY, LAST_KEY, NO_PROGRESS, DeliveryProgress, Key
+from raftlog.thresholds import threshold
+
+CANCELLED_MAX: Final = 250_000
+"""A partition can have so many cancelled records whose time has not come."""
+FORMER_CANCELLED_MAX: Final = 10_000
+"""This is the limit below feature level 9, where one note has them all."""
+PASSED_MAX: Final = 1000
+"""So many are remembered after their time, so that a repeated request is answered alike."""
+TIER_FACTOR = threshold(16, tiny=(1, 2))
+_PAGE_RECORDS: Final = CANCELLED_MAX // len(notes.CANCELLED_PAGES) + 1
+"""There is always a page with fewer records that are still needed."""
+_INSERTED_MAX: Final = 256
+
+
+class Cancellations:
+    """The cancellations that a replica knows to be committed."""
+
+    def __init__(self) -> None:
+        self.due_by_offset: dict[int, int] = {}
+        self.passed: dict[int, int] = {}
+        """These have lately left `due_by_offset`, because deliveries or a trim went past them."""
+        self._keys: list[Key] = []
+        self._read: dict[int, bytes] = {}
+        self._done = NO_PROGRESS
+
+    def follow(self, committed: Mapping[int, bytes], done: DeliveryProgress) -> None:
+        """Read the notes that have changed, and forget the records that are done."""
+        if done != self._done:
+            self._forget(done)
+        for kind, note in committed.items():
+            if note is not self._read.get(kind) and kind in notes.CANCELLED_KINDS:
+                self._read[kind] = note
+                self._add(notes.decode_cancelled(kind, note))
+        for offset in list(islice(self.passed, max(0, len(self.passed) - PASSED_MAX))):
+            del self.passed[offset]
+
+    def _add(self, found: Mapping[int, int]) -> None:
+        new = []
+        for offset, due_ms in found.items():
+            if offset in self.due_by_offset:
+                continue
+            if self._done.is_done(due_ms, offset):
+                self.passed[offset] = due_ms
+            else:
+                self.due_by_offset[offset] = due_ms
+                new.append((due_ms, offset))
+        if len(new) > _INSERTED_MAX:
+            self._keys += new
+            self._keys.sort()
+        else:
+            for key in new:
+                insort(self._keys, key)
+
+    def _forget(self, done: DeliveryProgress) -> None:
+        reached = self._reached_by(done)
+        gone = _done_among(reached, done)
+        self._keys[: len(reached)] = [key for key in reached if key[1] not in gone]
+        for offset in gone:
+            del self.due_by_offset[offset]
+        self.passed |= gone
+        self._done = done
+
+    def _reached_by(self, done: DeliveryProgress) -> list[Key]:
+        """Return the first keys, among which are all that this later progress has passed."""
+        cursors = [step.cursor for step in done.steps if step not in self._done.steps]
+        return self._keys[: bisect_right(self._keys, max(cursors, default=FIRST_KEY))]
+
+    def count(self, done: DeliveryProgress, until: Key = LAST_KEY) -> int:
+        """Count the records up to a key that are not done."""
+        gone = _done_among([key for key in self._reached_by(done) if key <= until], done)
+        return bisect_right(self._keys, until) - len(gone)
+
+    def listed(self, after: Key, count: int) -> list[Key]:
+        """Return the next keys, in their order."""
+        start = bisect_right(self._keys, after)
+        return self._keys[start : start + count]
+
+
+def _done_among(keys: list[Key], done: DeliveryProgress) -> dict[int, int]:
+    return {offset: due_ms for due_ms, offset in keys if done.is_done(due_ms, offset)}
+
+
+class CancellationWriter:
+    """Decides for one leadership which note gets new cancellations."""
+
+    def __init__(self, committed: Mapping[int, bytes], is_needed: Callable[[int], bool]) -> None:
+        """`is_needed` tells whether the cancellation of an offset still has to be stored."""
+        self._notes = {kind: committed.get(kind) for kind in notes.CANCELLED_KINDS}
+        self._is_needed = is_needed
+
+    def add(self, new: Mapping[int, int], write: Callable[[int, bytes], None]) -> None:
+        """Write one note for these due times by offset. Nothing changes if `write` raises."""
+        rows = dict(new)
+        for level, kind in enumerate(notes.CANCELLED_TIERS, 1):
+            rows |= notes.decode_cancelled(kind, self._notes[kind])
+            if len(rows) <= TIER_FACTOR**level:
+                break
+        else:
+            kind, needed = self._page_with_room()
+            rows |= needed
+        note = notes.encode_cancelled(kind, rows)
+        write(kind, note)
+        self._notes[kind] = note
+        self._notes |= dict.fromkeys([tier for tier in notes.CANCELLED_TIERS if tier < kind])
+
+    def _page_with_room(self) -> tuple[int, dict[int, int]]:
+        for kind in notes.CANCELLED_PAGES:
+            rows = notes.decode_cancelled(kind, self._notes[kind])
+            needed = list(filter(self._is_needed, rows))
+            if len(needed) < _PAGE_RECORDS:
+                break
+        return kind, {offset: rows[offset] for offset in needed}

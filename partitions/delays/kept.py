@@ -1,0 +1,116 @@
+"""The records that the target has refused, which a room keeps until they are retried or dropped.
+
+Each has a row in one of several notes, the *pages*, and a change writes only the pages that it
+concerns. A row is written before the plan that leaves its record out. That plan may be lost or
+withdrawn, so the row only counts when the room's progress has passed the record.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from heapq import nsmallest
+from typing import Final
+
+from partitions.delays import notes
+from partitions.delays.notes import Refusal
+from partitions.delays.progress import LAST_KEY, DeliveryProgress
+from raftlog.thresholds import threshold
+
+KEPT_MAX: Final = 1000
+"""A partition that keeps so many records refuses producers."""
+ROWS_MAX: Final = 100_000
+"""Records that were acknowledged before can still be refused. At this number, deliveries wait."""
+PAGE_ROWS = threshold(64, tiny=(1, 2))
+"""A page gets no further rows while another one has fewer than this."""
+
+
+class KeptRecords:
+    """The rows as one leadership has found and changed them."""
+
+    def __init__(self, committed: Mapping[int, bytes], write: Callable[[int, bytes], None]) -> None:
+        self.rows: dict[int, Refusal] = {}
+        """These are the rows that count, by offset."""
+        self.undecided: dict[int, Refusal] = {}
+        """The records of these rows still wait."""
+        self._write = write
+        self._pages: dict[int, dict[int, Refusal]] = {}
+        self._page_of: dict[int, int] = {}
+        self._log_start = 0
+        for kind in notes.KEPT_KINDS:
+            page = {row.offset: row for row in notes.decode_kept(kind, committed.get(kind))}
+            self._pages[kind] = page
+            self._page_of |= dict.fromkeys(page, kind)
+            self.undecided |= page
+
+    def follow(self, done: DeliveryProgress, log_start: int) -> None:
+        """Count the rows whose records are done, and forget those that a trim has deleted."""
+        done = done.with_step(log_start, LAST_KEY)
+        for row in list(self.undecided.values()):
+            if done.is_done(row.due_ms, row.offset):
+                self.rows[row.offset] = self.undecided.pop(row.offset)
+        if log_start > self._log_start:
+            self._log_start = log_start
+            for row in [row for row in self.rows.values() if row.stored_at < log_start]:
+                del self.rows[row.offset], self._pages[self._page_of.pop(row.offset)][row.offset]
+
+    def listed(self, after: int, count: int) -> list[Refusal]:
+        """Return the next rows, in the order of their offsets."""
+        return nsmallest(count, [row for row in self.rows.values() if row.offset > after])
+
+    def change(self, stored: Iterable[Refusal] = (), removed: Iterable[int] = ()) -> None:
+        """Add, replace and remove rows. Raises KafkaError, maybe after some pages were written."""
+        changes: dict[int, dict[int, Refusal | None]] = {}
+        former, free = self._pages[notes.REFUSED], self._page_with_room()
+        stored, removed = list(stored), list(removed)
+        if former and (stored or removed):
+            self._replace_former_note(free)
+        for row in stored:
+            kind = self._page_of.get(row.offset, free)
+            if self._pages[kind].get(row.offset) != row:
+                changes.setdefault(kind, {})[row.offset] = row
+        for offset in removed:
+            if offset in self._page_of:
+                changes.setdefault(self._page_of[offset], {})[offset] = None
+        for kind, changed in changes.items():
+            self._change_page(kind, changed)
+
+    def _page_with_room(self) -> int:
+        return min(notes.KEPT_PAGES, key=lambda kind: len(self._pages[kind]) // PAGE_ROWS)
+
+    def _replace_former_note(self, kind: int) -> None:
+        """Release 857b1237 has named its latest refusals in a note that has no room for more."""
+        former = self._pages[notes.REFUSED].items()
+        rows = {at: row for at, row in former if self._page_of.get(at) == notes.REFUSED}
+        self._change_page(kind, rows)
+        self._write(notes.REFUSED, notes.NO_REFUSALS)
+        self._pages[notes.REFUSED] = {}
+
+    def _change_page(self, kind: int, changed: Mapping[int, Refusal | None]) -> None:
+        page = {at: row for at, row in {**self._pages[kind], **changed}.items() if row is not None}
+        self._write(kind, notes.encode_kept(page.values()))
+        self._pages[kind] = page
+        for offset, row in changed.items():
+            rows = self.rows if offset in self.rows else self.undecided
+            if row is None:
+                del rows[offset], self._page_of[offset]
+            else:
+                rows[offset], self._page_of[offset] = row, kind
+
+
+class FirstKept:
+    """Finds for any replica where its committed notes make retention stop."""
+
+    def __init__(self) -> None:
+        self._found: dict[int, tuple[bytes, int | None]] = {}
+
+    def offset(self, committed: Mapping[int, bytes], log_start: int, limit: int) -> int:
+        """Return the first offset at which a kept record is stored, or `limit` if that is less."""
+        for kind in committed.keys() & notes.KEPT_KINDS:
+            note, first = self._found.get(kind, (None, None))
+            if note is not committed[kind] or (first is not None and first < log_start):
+                offsets = [row.stored_at for row in notes.decode_kept(kind, committed[kind])]
+                first = min([each for each in offsets if each >= log_start], default=None)
+                self._found[kind] = committed[kind], first
+            if first is not None:
+                limit = min(limit, first)
+        return limit

@@ -1,0 +1,92 @@
+"""Moves kept records out of retention's way.
+
+The leader appends a copy of each to the room, in a batch that the index skips. When that is
+committed, the record's row points to the copy. A copy without a row is never read.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from metadata.settings.kinds import Writer
+from partitions.delays.batches import stamp_kept
+from partitions.delays.index import DueIndex, Waiting
+from partitions.delays.notes import Refusal
+from partitions.delays.packing import pack
+from partitions.delays.state import LeaderState
+from partitions.errors import KafkaError
+from partitions.replicas.interface import AppendOutcome
+from partitions.replicas.offline import storage_error
+from raftlog.errors import CorruptLog, ReadFailed
+from raftlog.seams import Reactor
+from raftlog.tasks import Call, sleep, unblocked
+
+READ_RECORDS_MAX: Final = 64
+READ_BYTES_MAX: Final = 512 * 1024
+
+
+async def read_kept(
+    reactor: Reactor, state: LeaderState, index: DueIndex, rows: Sequence[Refusal]
+) -> dict[int, Waiting | None]:
+    """Read the records of the first rows, at least one, by the offsets under which they are known.
+    None stands for a record that the log does not have. Raises KafkaError and ReadFailed."""
+    replica = state.replica
+
+    async def read(row: Refusal) -> Waiting | None:
+        state.check_current()
+        try:
+            record = index.stored_at(state.kept.rows.get(row.offset, row).stored_at)
+        except CorruptLog as error:
+            replica.group_handle.take_offline(str(error))
+            raise storage_error(replica.topic, replica.partition) from error
+        return None if record is None else record._replace(due_ms=row.due_ms, offset=row.offset)
+
+    found: dict[int, Waiting | None] = {}
+    size = 0
+    for row in rows[:READ_RECORDS_MAX]:
+        record = await unblocked(partial(read, row))
+        size += 0 if record is None else len(record.body)
+        if found and size > READ_BYTES_MAX:
+            break
+        found[row.offset] = record
+        await sleep(reactor, 0)
+    return found
+
+
+async def move_kept(reactor: Reactor, state: LeaderState, index: DueIndex, limit: int) -> None:
+    """Move the records below `limit`, and trim the log there. After a failure, the next check of
+    retention begins again."""
+    replica = state.replica
+    rows = sorted([row for row in state.kept.rows.values() if row.stored_at < limit])
+    if len(rows) >= limit - replica.log.files_start:
+        return  # The trim would free nothing else.
+    with suppress(KafkaError, ReadFailed):
+        while rows:
+            found = await read_kept(reactor, state, index, rows)
+            del rows[: len(found)]
+            await _move(reactor, state, [each for each in found.values() if each is not None])
+        await state.committed()
+        # The copies may have made the last segment young, so retention would not ask again.
+        replica.trim_to(min(limit, replica.kept_from()))
+
+
+async def _move(reactor: Reactor, state: LeaderState, records: list[Waiting]) -> None:
+    replica, first = state.replica, state.replica.end_offset
+    batches = [pack([record], replica.max_message_bytes).data for record in records]
+    for batch in batches:
+        stamp_kept(batch, reactor.wall_ms())
+    append = partial(replica.append_imported, batches, writer=Writer.DELIVERY)
+    outcome = await Call[AppendOutcome](append)
+    if outcome.error:
+        raise KafkaError(outcome.error, "the copies of kept records are not committed")
+    rows = state.kept.rows
+    state.keep(
+        [
+            rows[record.offset]._replace(stored_at=stored_at)
+            for stored_at, record in enumerate(records, first)
+            if record.offset in rows
+        ]
+    )

@@ -1,0 +1,199 @@
+"""The state of a room's partition as its leader changes it: steps, cancellations, kept records.
+
+A note counts here from its proposal on, because whatever depends on it is committed after it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
+
+from metadata.cluster.feature_levels import ROOM_STATE
+from metadata.settings.kinds import FILLING
+from partitions.delays import notes
+from partitions.delays.cancellations import CANCELLED_MAX, FORMER_CANCELLED_MAX, CancellationWriter
+from partitions.delays.kept import ROWS_MAX, KeptRecords
+from partitions.delays.notes import DeliveryStep, Refusal
+from partitions.delays.progress import STORED_STEPS_MAX, DeliveryProgress
+from partitions.delays.waiting import WaitingRecords
+from partitions.errors import ErrorCode, KafkaError
+from partitions.replicas.replica import PartitionReplica
+from raftlog.tasks import Call
+
+
+class LeaderState:
+    """One leadership of one partition. Methods that write raise KafkaError."""
+
+    def __init__(
+        self, *, replica: PartitionReplica, waiting: WaitingRecords, level: Callable[[], int]
+    ) -> None:
+        """All notes of the replica's log must be committed and applied."""
+        committed = replica.log.states.notes
+        self.replica = replica
+        self.step = notes.decode_step(committed.get(notes.STEP))
+        self._epoch = replica.leader_epoch
+        self._waiting = waiting
+        self._level = level
+        self._is_closed = False
+        self._kept = KeptRecords(committed, self._write)
+        self._cancelling: dict[int, int] = {}
+        """These cancellations are proposed, and `waiting` may not have them yet."""
+        self._cancellation_writer = CancellationWriter(committed, self.is_cancelled)
+        self._uncommitted = 0
+        self._after_last: list[Callable[[bool], None]] = []
+        """These are called with the outcome of the note that was proposed last."""
+
+    @property
+    def is_current(self) -> bool:
+        """Does the leadership last?"""
+        replica = self.replica
+        return not self._is_closed and replica.is_leader and replica.leader_epoch == self._epoch
+
+    @property
+    def has_new_formats(self) -> bool:
+        """Does the cluster's feature level allow what release 857b1237 cannot read?"""
+        return self._level() >= ROOM_STATE
+
+    @property
+    def kept(self) -> KeptRecords:
+        """The refused records, as of the last step and the log's present start."""
+        self._kept.follow(self.step.done, self.replica.log_start_offset)
+        return self._kept
+
+    def check_current(self) -> None:
+        """Raise NOT_LEADER_OR_FOLLOWER if the leadership has ended."""
+        if not self.is_current:
+            raise _deposed()
+
+    def close(self) -> None:
+        """The leadership has ended."""
+        self._is_closed = True
+
+    # --- writing
+
+    def _write(self, kind: int, note: bytes) -> None:
+        callbacks: list[Callable[[bool], None]] = []
+        self.replica.write_note(kind, note, partial(self._written, callbacks))
+        self._uncommitted += 1
+        self._after_last = callbacks
+
+    def _written(self, callbacks: list[Callable[[bool], None]], is_committed: bool) -> None:
+        self._uncommitted -= 1
+        if not is_committed:
+            self.close()
+        for callback in callbacks:
+            callback(is_committed)
+
+    def _when_committed(self, on_done: Callable[[bool], None]) -> None:
+        """Tell later whether all that was written so far is committed, and this node still led."""
+        if self._uncommitted:
+            self._after_last.append(on_done)
+        else:
+            self.replica.confirm(lambda leads: on_done(leads and self.is_current))
+
+    async def committed(self) -> None:
+        """Wait until all that was written so far is committed."""
+        if not await Call[bool](self._when_committed):
+            raise _deposed()
+
+    def write_step(self, step: DeliveryStep) -> None:
+        """Propose the note that says how far the room is."""
+        self._write(notes.STEP, notes.encode_step(step))
+        self.step = step
+
+    # --- cancelling
+
+    def is_cancelled(self, offset: int) -> bool:
+        """Must the next step leave this record out?"""
+        return offset in self._waiting.cancellations.due_by_offset or offset in self._cancelling
+
+    def was_cancelled(self, offset: int) -> bool:
+        """Is this record cancelled? That is also known for a while after its time."""
+        return self.is_cancelled(offset) or offset in self._waiting.cancellations.passed
+
+    def cancel(self, found: Mapping[int, int]) -> None:
+        """Cancel those of these records, due times by offset, that no step has taken."""
+        self._waiting.follow()
+        known, done, step = self._waiting.cancellations, self._waiting.done, self.step
+        self._cancelling = {
+            offset: due_ms
+            for offset, due_ms in self._cancelling.items()
+            if offset not in known.due_by_offset and not done.is_done(due_ms, offset)
+        }
+        taken = done.union(step.done if step.plan is None else step.plan.after)
+        new = {
+            offset: due_ms
+            for offset, due_ms in found.items()
+            if not taken.is_done(due_ms, offset) and not self.is_cancelled(offset)
+        }
+        if not new:
+            return
+        total = len(known.due_by_offset) + len(self._cancelling) + len(new)
+        limit = CANCELLED_MAX if self.has_new_formats else FORMER_CANCELLED_MAX
+        if self.replica.state is FILLING:
+            limit *= 2  # New cancellations are imported before the progress that ends old ones.
+        if total > limit:
+            raise KafkaError(
+                ErrorCode.POLICY_VIOLATION,
+                f"at this feature level, a partition can have {limit} cancelled records whose time "
+                f"has not come, and this would make {total}",
+            )
+        self._kept.change(removed=new.keys() & self.kept.undecided.keys())
+        if self.has_new_formats:
+            self._cancellation_writer.add(new, self._write)
+        else:
+            rows = known.passed | known.due_by_offset | self._cancelling | new
+            self._write(notes.CANCELLED, notes.encode_cancelled(notes.CANCELLED, rows))
+        self._cancelling |= new
+
+    # --- refused records
+
+    def keep(self, refused: Sequence[Refusal], accepted: Iterable[int] = ()) -> None:
+        """Store the rows of refused records, and remove those of the offsets in `accepted`."""
+        kept = self.kept
+        if len(kept.rows) >= ROWS_MAX and any(row.offset not in kept.rows for row in refused):
+            text = f"it keeps {len(kept.rows)} refused records already: retry or drop them"
+            raise KafkaError(ErrorCode.POLICY_VIOLATION, text)
+        kept.change(refused, accepted)
+
+    # --- the state of another room, of which this one is a copy
+
+    def merge_kept(self, theirs: Sequence[Refusal], offsets: range, done: DeliveryProgress) -> None:
+        """Take the rows that the original had among `offsets` when it had come as far as `done`.
+        An older state than this copy has seen brings back no record that was retried or dropped."""
+        kept = self.kept
+        ours = kept.rows | kept.undecided
+        in_log = range(self.replica.log_start_offset, self.replica.end_offset)
+        stored = []
+        for row in theirs:
+            own = ours.get(row.offset)
+            is_settled = row.offset in in_log and self.step.done.is_done(row.due_ms, row.offset)
+            places = [row.offset, row.stored_at, *([own.stored_at] if own else [])]
+            places = [each for each in places if each in in_log]
+            if places and (own or not is_settled) and done.is_done(row.due_ms, row.offset):
+                stored.append(row._replace(stored_at=max(places)))
+        named = {row.offset for row in theirs}
+        gone = [
+            row.offset
+            for row in ours.values()
+            if row.offset in offsets
+            and row.offset not in named
+            and done.is_done(row.due_ms, row.offset)
+        ]
+        self.keep(stored, gone)
+
+    def merge_progress(self, done: DeliveryProgress) -> None:
+        """Count as done what the original has done, as far as this copy has the records."""
+        merged = self.step.done
+        for horizon, cursor in done.steps:
+            merged = merged.with_step(min(horizon, self.replica.end_offset), cursor)
+        if len(merged.steps) > STORED_STEPS_MAX:
+            text = "this progress does not continue the one that the room has"
+            raise KafkaError(ErrorCode.INVALID_REQUEST, text)
+        if merged != self.step.done:
+            self.write_step(DeliveryStep(self.step.number, merged))
+
+
+def _deposed() -> KafkaError:
+    text = "the room's leadership has moved; what was asked for may still take effect"
+    return KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, text)

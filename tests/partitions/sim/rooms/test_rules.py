@@ -1,0 +1,51 @@
+"""A room refuses at once what its target would refuse."""
+
+from __future__ import annotations
+
+import pytest
+
+from partitions.client import ClientError
+from partitions.records import Codec, Record
+from partitions.registry.records import SchemaValue, schema
+from tests.partitions.registry.kit import mirror
+from tests.partitions.sim.test_waiting_rooms import Scene, after
+
+pytestmark = pytest.mark.sim
+CHECKS = {"confluent.value.schema.validation": "true"}
+
+
+@pytest.mark.parametrize("entrance", ["r", "outer"])
+def test_sizes_and_keys_are_checked_through_any_number_of_rooms(entrance):
+    scene = Scene(target={"cleanup.policy": "compact", "max.message.bytes": "1000"})
+    scene.run(scene.client.create_topic("outer", 1, 3, {"delay.target.topic": "r"}))
+    with pytest.raises(ClientError, match="no key, and the target"):
+        scene.send(Record(), topic=entrance)
+    with pytest.raises(ClientError, match="can deliver 1000"):
+        scene.send(after("0s", bytes(2000)), topic=entrance)
+    scene.send(after("0s", bytes(2_000_000)), topic=entrance, codec=Codec.ZSTD)
+    scene.wait(1)
+    assert scene.values() == [bytes(2_000_000)]
+
+
+@pytest.mark.parametrize(("target", "own"), [(CHECKS, {}), (CHECKS, CHECKS), ({}, CHECKS)])
+def test_schemas_are_those_of_the_target(target, own):
+    scene = Scene(target=target, room=own)
+    scene.run(scene.client.create_topic("_schemas", 1, 3, {"cleanup.policy": "compact"}))
+    scene.run(mirror(scene.cluster, schema("t-value", 1, SchemaValue(id=1, schema='"bytes"'))))
+    scene.run(mirror(scene.cluster, schema("r-value", 1, SchemaValue(id=2, schema='"string"'))))
+    scene.send(after("0s", b"\0\0\0\0\1"))
+    if target:
+        with pytest.raises(ClientError, match=r"t-value lacks.*give the serializer the name t"):
+            scene.send(after("0s", b"\0\0\0\0\2"))
+    else:
+        scene.send(after("0s", b"\0\0\0\0\2"))
+    scene.wait(1)
+    assert len(scene.values()) == (1 if target else 2)
+
+
+def test_health_warns_while_the_target_has_more_partitions():
+    scene = Scene()
+    scene.run(scene.client.create_partitions("t", 2))
+    scene.until(lambda: "waiting_room_splits_keys" in scene.warnings())
+    scene.run(scene.client.create_partitions("r", 2))
+    scene.until(lambda: not scene.warnings())

@@ -1,0 +1,122 @@
+"""A delivery changes only the time, whatever happens to its step."""
+
+from __future__ import annotations
+
+import pytest
+
+from metadata.cluster.feature_levels import LEVEL_FEATURE
+from metadata.quorum import controller
+from partitions.api.data.deliveries import Deliveries
+from partitions.client import ClientError
+from partitions.delays import notes
+from partitions.delays.delivery import Delivery
+from partitions.delays.index import limits
+from partitions.records import Codec, Record, split_batches
+from tests.partitions.sim.test_waiting_rooms import Scene, after
+
+pytestmark = pytest.mark.sim
+
+
+def at(time_ms, value):
+    return Record(value=value, headers=(("deliver-at", b"%d" % time_ms),))
+
+
+def forms(scene):
+    batches = split_batches(scene.run(scene.client.fetch("t", 0, 0)).records)
+    return [(header.records_count, header.codec) for header, _ in batches]
+
+
+def test_batches_stay_apart_with_their_codecs(monkeypatch):
+    monkeypatch.setattr(limits, "RUN_OFFSETS", 4)
+    scene = Scene()
+    due_ms, sent = scene.client.network.wall_ms() + 2000, [(1, Codec.NONE), *enumerate(Codec, 1)]
+    for count, codec in sent:
+        scene.send(*[at(due_ms, b"job")] * count, codec=codec)
+    scene.wait(3)
+    assert forms(scene) == sent
+    assert len({each.timestamp for each in scene.records()}) == 1
+
+
+def test_the_rest_of_a_step_arrives_once_after_a_trim_and_a_new_leader(monkeypatch):
+    scene, send = Scene(), Deliveries.send
+
+    def only_two(self, group, room_id, batches, time_ms, done):
+        first = dict(list(batches.items())[:2])
+        send(self, group, room_id, first, time_ms, (lambda mark: None) if first else done)
+
+    due_ms = scene.client.network.wall_ms() + 1000
+    with monkeypatch.context() as patch:
+        patch.setattr(Deliveries, "send", only_two)
+        for value in (b"a", b"b", b"c", b"d"):
+            scene.send(at(due_ms, value))
+        scene.wait(2)
+    scene.run(scene.client.delete_records("r", 0, 1))
+    with pytest.raises(ClientError, match="on their way"):
+        scene.cancel(3)
+    scene.cluster.leader("r", 0).crash()
+    scene.wait(4)
+    assert scene.values() == [b"a", b"b", b"c", b"d"]
+
+
+def test_a_step_that_the_target_turns_away_is_withdrawn():
+    scene = Scene()
+    scene.send(after("0s", b"first"))
+    scene.wait(1)
+    scene.send(after("1s", b"gone"), after("1s", b"last"))
+    disk = scene.cluster.leader("t", 0).broker.manager.disk
+    disk.set_minimum(disk.space().free + 1)
+    scene.wait(3)
+    assert [each.offset for each in scene.state().records] == [1, 2]
+    assert scene.cancel(1) == [1]
+    disk.set_minimum(0)
+    scene.wait(3)
+    assert scene.values() == [b"first", b"last"]
+
+
+@pytest.mark.parametrize("is_mutant", [False, True])
+def test_a_new_record_is_no_repetition_of_a_step_that_the_log_has_lost(monkeypatch, is_mutant):
+    async def not_asking(self, group):
+        pass
+
+    if is_mutant:
+        monkeypatch.setattr(Delivery, "_learn_mark", not_asking)
+    scene = Scene()
+    scene.send(after("1s", b"new"))
+    replica, targets = scene.leading("r"), scene.cluster.brokers[1].broker.services.deliveries
+    lost = {replica.log.last().index + 1: bytearray(scene.batch(Record(value=b"old")))}
+    now_ms = scene.client.network.wall_ms()
+    targets.send(scene.leading("t").group, replica.topic_id, lost, now_ms, lambda mark: None)
+    scene.wait(2)
+    assert scene.values() == ([b"old"] if is_mutant else [b"old", b"new"])
+
+
+def test_a_time_that_was_served_leaves_the_next_pause_on():
+    scene = Scene(room={"delay.default.ms": "3000"})
+    scene.run(scene.client.create_topic("outer", 1, 3, {"delay.target.topic": "r"}))
+    now_ms = scene.client.network.wall_ms()
+    scene.send(at(now_ms + 500, b"served"), topic="outer")
+    scene.send(at(now_ms + 500, b"own time"))
+    scene.wait(3)
+    assert scene.values() == [b"own time"]
+    scene.wait(1)
+    assert tuple(scene.records()[1].headers) == at(now_ms + 500, b"").headers
+
+
+def test_what_a_room_holds_at_level_8_arrives_once_at_level_9(monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(controller, "LEVEL_MAX", 8)
+        scene = Scene(room={"delay.default.ms": "9000"})
+    now_ms = scene.client.network.wall_ms()
+    scene.send(at(now_ms - 1, b"at once"), after("8s", b"gone"), after("8s", b"gone too"))
+    scene.send(at(now_ms + 1000, b"a"), Record(value=b"last"))
+    scene.send(at(now_ms + 1000, b"b"))
+    assert scene.cancel(1) == [1]
+    scene.wait(2)
+    assert forms(scene) == [(1, Codec.NONE), (2, Codec.NONE)]
+    assert scene.leading("r").log.states.notes.keys() == {notes.STEP, notes.CANCELLED}
+    scene.run(scene.client.update_features(LEVEL_FEATURE, 9))
+    scene.wait(0.5)
+    assert scene.cancel(2) == [2]
+    scene.restart()
+    scene.wait(10)
+    assert scene.values() == [b"at once", b"a", b"b", b"last"]
