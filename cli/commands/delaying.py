@@ -95,7 +95,10 @@ def room_for(topic: str, delay: Delay, target: Target, *, creates: bool = False)
         )
     if delay.length_ms < 0:
         ago = duration(-delay.length_ms)
-        note(f"quorate: warning: --at was {ago} ago, so the records are due at once")
+        note(
+            f"quorate: warning: --at was {ago} ago, so the records are due at once, unless the "
+            "room has a default delay"
+        )
     if room.target_partitions is None:
         note(f"quorate: warning: the target {room.target} is deleted, or hidden from you")
     elif room.target_partitions != room.partitions:

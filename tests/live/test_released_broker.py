@@ -1,8 +1,9 @@
-"""Today's commands against a broker of release b1acba00, which lacks our own requests."""
+"""Today's commands against brokers of earlier releases."""
 
 from __future__ import annotations
 
 import json
+import time
 
 import pytest
 
@@ -10,7 +11,7 @@ from cli.exits import ExitCode
 from tests.live.conftest import command
 from tests.live.waiting import wait_for
 from tests.releases import released_code
-from tests.releases.broker import PATIENCE_S, Broker
+from tests.releases.broker import PATIENCE_S, ROOT, Broker
 from tests.releases.write_directories import format_directory
 
 
@@ -44,3 +45,36 @@ def test_commands_take_the_former_ways_or_say_what_is_lacking(tmp_path):
         assert ask("topic restore old --as new")[0]["state"] == "restored"
         refused = command(str(broker.address), "mirror", "run", "--from", str(broker.address))
         assert refused.code == ExitCode.FAILED and "lacks ImportBatches" in refused.err
+
+
+@pytest.mark.guard
+def test_a_room_of_857b1237_delivers_what_it_holds_once(tmp_path):
+    broker = Broker(tmp_path / "data", 8, released_code("857b1237", tmp_path / "former"))
+    format_directory(broker, broker)
+    waiting = [str(number) for number in range(9000)]
+
+    def ask(line, *lines):
+        result = command(str(broker.address), *line.split(), stdin="\n".join(lines).encode())
+        assert result.code == ExitCode.OK, result
+        return result.out
+
+    def has(**counts):
+        return counts.items() <= json.loads(ask("delay describe t -o json"))[0].items()
+
+    with broker.running(now_s=time.time() - 3600):
+        ask("topic create t -p1 -c cleanup.policy=compact")
+        ask("delay create t")
+        ask("produce t --delay 0s", "without a key")
+        ask("produce t --delay 0s --key k", "delivered")
+        ask("produce t --delay 30m --key k", "cancelled", *waiting)
+        ask("delay cancel t --offset 2")
+        wait_for(lambda: has(waiting=len(waiting), refused=1), PATIENCE_S, "the first step")
+        wait_for(lambda: list(broker.data.rglob("*.due")), PATIENCE_S, "a file of the index")
+        ask("config set --topic t cleanup.policy=delete")
+    broker.code = ROOT
+    with broker.running():
+        wait_for(lambda: has(waiting=0, refused=1), PATIENCE_S, "the deliveries")
+        ask("cluster upgrade")
+        ask("delay retry t --all")
+        arrived = ask("consume t --until-end").splitlines()
+        assert arrived == ["delivered", *waiting, "without a key"]
