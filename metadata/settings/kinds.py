@@ -27,9 +27,9 @@ class Writer(Enum):
     """The ways into a partition."""
 
     PRODUCER = auto()
-    """A client produces, or a share group writes dead letters."""
+    """A client produces records."""
     DELIVERY = auto()
-    """A waiting room delivers the records that are due."""
+    """A broker passes records on: a waiting room those that are due, a share group dead letters."""
     COPIER = auto()
     """A restore or a mirror imports batches at their own offsets."""
     COORDINATOR = auto()

@@ -3,9 +3,9 @@
 The leader writes two times into a batch's header. The maximum timestamp is its clock
 (LogAppendTime), from which `deliver-after` counts. The base timestamp, which clients ignore in such
 a batch, differs from it by the room's default delay. So due times follow from the stored bytes
-alone, whatever the topic's settings are later. From feature level 9 on it is the earlier of the
-two, which says that a `deliver-at` in the past counts as served, and gets the default delay too.
-It is 0 in the copy of a kept record.
+alone, whatever the topic's settings are later. In a batch that a broker has passed on, it is the
+earlier of the two (feature level 9): a `deliver-at` in the past counts as served there, and gets
+the default delay too. It is 0 in the copy of a kept record.
 
 A record's *body* is its key, value and headers as they are encoded in a batch. Delivery copies it.
 """

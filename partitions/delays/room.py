@@ -11,7 +11,7 @@ from functools import partial
 
 from metadata.cluster.feature_levels import ROOM_STATE
 from metadata.settings import TopicConfig
-from metadata.settings.kinds import FILLING
+from metadata.settings.kinds import FILLING, Writer
 from partitions.delays.batches import stamp_times
 from partitions.delays.delivery import Delivery, Totals
 from partitions.delays.index import Indexes
@@ -170,7 +170,7 @@ class Room:
     def rules(self) -> TopicConfig:
         return self._targets.rules(self.replica)
 
-    def stamp(self, batch: memoryview) -> int:
+    def stamp(self, batch: memoryview, writer: Writer) -> int:
         replica, now_ms = self.replica, self._reactor.wall_ms()
         if (count := self.kept_count()) >= KEPT_MAX:
             raise KafkaError(
@@ -178,7 +178,7 @@ class Room:
                 f"{replica.topic}-{replica.partition} keeps {count} records that its target has "
                 f"refused, and takes new ones below {KEPT_MAX}: `quorate delay retry` or `drop`",
             )
-        past_is_served = self._targets.feature_level() >= ROOM_STATE
+        past_is_served = writer is Writer.DELIVERY and self._targets.feature_level() >= ROOM_STATE
         stamp_times(batch, now_ms, replica.config.delay_default_ms, past_is_served)
         return now_ms
 

@@ -104,7 +104,7 @@ class WaitingRoom(Protocol):
     def rules(self) -> TopicConfig:
         """Return the settings by which producers' records are checked: also the target's."""
 
-    def stamp(self, batch: memoryview) -> int:
+    def stamp(self, batch: memoryview, writer: Writer) -> int:
         """Write the leader's clock into a new batch, and return it. Raises KafkaError if the room
         keeps too many refused records."""
 

@@ -260,15 +260,15 @@ class PartitionReplica:
         self._guard.take(len(batch))
         append_time = NO_TIMESTAMP
         if self.room is not None or self.config.message_timestamp_type == "LogAppendTime":
-            append_time = self._set_time(batch)
+            append_time = self._set_time(batch, writer)
             header = parse_header(batch)
         outcome = self._write(batch, header, append_time, wanted, on_done if waits else None)
         self.traffic.came(header.last_offset_delta + 1, len(batch))
         return None if waits else outcome
 
-    def _set_time(self, batch: memoryview) -> int:
+    def _set_time(self, batch: memoryview, writer: Writer) -> int:
         if self.room is not None:
-            return self.room.stamp(batch)
+            return self.room.stamp(batch, writer)
         now_ms = self._reactor.wall_ms()
         set_append_time(batch, now_ms)
         return now_ms
@@ -284,7 +284,7 @@ class PartitionReplica:
             self._guard.take(sum(map(len, offered)))
             if self.room is not None or self.config.message_timestamp_type == "LogAppendTime":
                 for batch in offered:
-                    self._set_time(batch)
+                    self._set_time(batch, Writer.DELIVERY)
         for batch in new:
             header = parse_header(batch)
             self._write(batch, header, NO_TIMESTAMP, wanted, None)

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from metadata.rpc import Rpc
+from metadata.settings.kinds import Writer
 from partitions.api.data.produce import ALL, accepted
 from partitions.api.data.record_checks import RecordChecks
 from partitions.api.framework.controller_calls import ControllerCalls
@@ -105,4 +106,10 @@ class DeadLetterAccess:
         now_ms = self._services.reactor.wall_ms()
         records = memoryview(bytearray(batch))
         records, header = accepted(replica, records, RecordChecks(), now_ms, lambda: True)
-        replica.append(records, header, acks=ALL, on_done=lambda outcome: reply(appended(outcome)))
+        replica.append(
+            records,
+            header,
+            acks=ALL,
+            on_done=lambda outcome: reply(appended(outcome)),
+            writer=Writer.DELIVERY,
+        )

@@ -47,12 +47,14 @@ from . import describe_health as describe_health
 from . import describe_log_dirs as describe_log_dirs
 from . import describe_producers as describe_producers
 from . import describe_quorum as describe_quorum
+from . import describe_room_state as describe_room_state
 from . import describe_share_group_offsets as describe_share_group_offsets
 from . import describe_stored_topic as describe_stored_topic
 from . import describe_tiers as describe_tiers
 from . import describe_topic_partitions as describe_topic_partitions
 from . import describe_transactions as describe_transactions
 from . import describe_user_scram_credentials as describe_user_scram_credentials
+from . import drop_refused as drop_refused
 from . import elect_leaders as elect_leaders
 from . import end_quorum_epoch as end_quorum_epoch
 from . import end_txn as end_txn
@@ -66,6 +68,7 @@ from . import find_coordinator as find_coordinator
 from . import get_telemetry_subscriptions as get_telemetry_subscriptions
 from . import heartbeat as heartbeat
 from . import import_batches as import_batches
+from . import import_room_state as import_room_state
 from . import import_scram_credentials as import_scram_credentials
 from . import incremental_alter_configs as incremental_alter_configs
 from . import init_producer_id as init_producer_id
@@ -78,6 +81,7 @@ from . import list_config_resources as list_config_resources
 from . import list_groups as list_groups
 from . import list_offsets as list_offsets
 from . import list_partition_reassignments as list_partition_reassignments
+from . import list_refused as list_refused
 from . import list_stored_folders as list_stored_folders
 from . import list_transactions as list_transactions
 from . import metadata as metadata
@@ -94,6 +98,7 @@ from . import record_keys as record_keys
 from . import remove_raft_voter as remove_raft_voter
 from . import renew_delegation_token as renew_delegation_token
 from . import resume_tiering as resume_tiering
+from . import retry_refused as retry_refused
 from . import sasl_authenticate as sasl_authenticate
 from . import sasl_handshake as sasl_handshake
 from . import share_acknowledge as share_acknowledge

@@ -9,7 +9,7 @@ import pytest
 from partitions.delays.progress import (
     LAST_KEY,
     NO_PROGRESS,
-    STEPS_MAX,
+    STORED_STEPS_MAX,
     DeliveryProgress,
     ProgressStep,
     decode_progress,
@@ -45,7 +45,9 @@ def test_the_done_records_are_those_that_any_step_has_covered(seed):
         b"\x01short",
         encode_progress(DeliveryProgress((ProgressStep(5, (1, 1)), ProgressStep(9, (2, 2))))),
         encode_progress(
-            DeliveryProgress(tuple(ProgressStep(n + 1, (99 - n, 0)) for n in range(STEPS_MAX + 1)))
+            DeliveryProgress(
+                tuple(ProgressStep(n + 1, (99 - n, 0)) for n in range(STORED_STEPS_MAX + 1))
+            )
         ),
     ],
 )

@@ -48,7 +48,7 @@ def test_the_rows_are_complete():
 
 @pytest.mark.parametrize(
     "name, own",
-    [("t", ROOM | FILLED), ("t", ROOM | RESTORED), ("t", FILLED | RESTORED)]
+    [("t", ROOM | RESTORED), ("t", FILLED | RESTORED)]
     + [("__consumer_offsets", own) for own in (ROOM, FILLED, RESTORED)],
 )
 def test_what_cannot_be_combined(name, own):

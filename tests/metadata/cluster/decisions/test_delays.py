@@ -82,7 +82,7 @@ def test_a_change_is_refused(topic, configs, words) -> None:
 def test_a_new_room_is_refused() -> None:
     with pytest.raises(MetadataError, match="need feature level 8"):
         created(cluster(7), "r", {DELAY_TARGET: "t"})
-    with pytest.raises(MetadataError, match="cannot be filled"):
+    with pytest.raises(MetadataError, match="need feature level 9"):
         created(cluster(), "r", {DELAY_TARGET: "t", "import.source": "a backup"})
 
 

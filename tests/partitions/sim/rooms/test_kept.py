@@ -43,6 +43,7 @@ def drop(scene, *offsets):
 def test_they_outlast_retention_without_holding_it_back():
     scene = refusing(room={"retention.ms": "1000"})
     scene.until(lambda: scene.leading("r").log.files_start > 3)
+    scene.wait(60)  # A checkpoint takes the trimmed segment off the disk.
     end = scene.leading("r").end_offset
     scene.restart()
     scene.wait(8)

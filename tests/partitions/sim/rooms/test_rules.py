@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.client import ClientError
+from partitions.client import ClientError, topics
 from partitions.records import Codec, Record
 from partitions.registry.records import SchemaValue, schema
 from tests.partitions.registry.kit import mirror
@@ -45,7 +45,7 @@ def test_schemas_are_those_of_the_target(target, own):
 
 def test_health_warns_while_the_target_has_more_partitions():
     scene = Scene()
-    scene.run(scene.client.create_partitions("t", 2))
+    scene.run(topics.grow(scene.client, "t", 2))
     scene.until(lambda: "waiting_room_splits_keys" in scene.warnings())
-    scene.run(scene.client.create_partitions("r", 2))
+    scene.run(topics.grow(scene.client, "r", 2))
     scene.until(lambda: not scene.warnings())

@@ -6,6 +6,7 @@ import pytest
 
 from metadata.cluster.feature_levels import LEVEL_FEATURE
 from metadata.quorum import controller
+from partitions.api.admin.delays import request
 from partitions.api.data.deliveries import Deliveries
 from partitions.client import ClientError
 from partitions.delays import notes
@@ -26,15 +27,18 @@ def forms(scene):
     return [(header.records_count, header.codec) for header, _ in batches]
 
 
-def test_batches_stay_apart_with_their_codecs(monkeypatch):
-    monkeypatch.setattr(limits, "RUN_OFFSETS", 4)
+@pytest.mark.parametrize("is_on_disk", [False, True])
+def test_batches_stay_apart_with_their_codecs(monkeypatch, is_on_disk):
+    if is_on_disk:
+        monkeypatch.setattr(limits, "RUN_OFFSETS", 4)
     scene = Scene()
     due_ms, sent = scene.client.network.wall_ms() + 2000, [(1, Codec.NONE), *enumerate(Codec, 1)]
     for count, codec in sent:
         scene.send(*[at(due_ms, b"job")] * count, codec=codec)
     scene.wait(3)
     assert forms(scene) == sent
-    assert len({each.timestamp for each in scene.records()}) == 1
+    if not is_on_disk:  # A step ends where it would have to wait for the disk.
+        assert len({each.timestamp for each in scene.records()}) == 1
 
 
 def test_the_rest_of_a_step_arrives_once_after_a_trim_and_a_new_leader(monkeypatch):
@@ -51,6 +55,7 @@ def test_the_rest_of_a_step_arrives_once_after_a_trim_and_a_new_leader(monkeypat
             scene.send(at(due_ms, value))
         scene.wait(2)
     scene.run(scene.client.delete_records("r", 0, 1))
+    monkeypatch.setattr(request, "DELIVERY_WAIT_US", 500_000)
     with pytest.raises(ClientError, match="on their way"):
         scene.cancel(3)
     scene.cluster.leader("r", 0).crash()
@@ -59,17 +64,19 @@ def test_the_rest_of_a_step_arrives_once_after_a_trim_and_a_new_leader(monkeypat
 
 
 def test_a_step_that_the_target_turns_away_is_withdrawn():
-    scene = Scene()
+    scene = Scene(target={"min.insync.replicas": "3"})
     scene.send(after("0s", b"first"))
     scene.wait(1)
-    scene.send(after("1s", b"gone"), after("1s", b"last"))
-    disk = scene.cluster.leader("t", 0).broker.manager.disk
-    disk.set_minimum(disk.space().free + 1)
-    scene.wait(3)
+    scene.send(after("40s", b"gone"), after("40s", b"last"))
+    leaders = [scene.cluster.leader(topic, 0) for topic in "rt"]
+    follower = next(each for each in scene.cluster.running() if each not in leaders)
+    follower.crash()
+    scene.wait(42)
+    assert scene.leading("r").room.leading().state.step.plan is None
     assert [each.offset for each in scene.state().records] == [1, 2]
     assert scene.cancel(1) == [1]
-    disk.set_minimum(0)
-    scene.wait(3)
+    follower.start()
+    scene.wait(5)
     assert scene.values() == [b"first", b"last"]
 
 
@@ -95,11 +102,11 @@ def test_a_time_that_was_served_leaves_the_next_pause_on():
     scene.run(scene.client.create_topic("outer", 1, 3, {"delay.target.topic": "r"}))
     now_ms = scene.client.network.wall_ms()
     scene.send(at(now_ms + 500, b"served"), topic="outer")
-    scene.send(at(now_ms + 500, b"own time"))
+    scene.send(at(now_ms + 500, b"own time"), at(now_ms - 500, b"never served"))
     scene.wait(3)
-    assert scene.values() == [b"own time"]
+    assert scene.values() == [b"never served", b"own time"]
     scene.wait(1)
-    assert tuple(scene.records()[1].headers) == at(now_ms + 500, b"").headers
+    assert tuple(scene.records()[2].headers) == at(now_ms + 500, b"").headers
 
 
 def test_what_a_room_holds_at_level_8_arrives_once_at_level_9(monkeypatch):
