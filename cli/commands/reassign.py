@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -35,6 +35,7 @@ COLUMNS = {
     "bytes_left": "BYTES LEFT",
     "bytes_per_s": "BYTES/S",
     "seconds_left": "S LEFT",
+    "problem": "PROBLEM",
 }
 _ACTIONS = (
     "one of --brokers, --cancel and --list is needed, or --export, or --reassignment-json-file "
@@ -108,7 +109,7 @@ def reassign(
     printed.
     """
     from cli.kafka.connecting import run
-    from cli.kafka.reassignments import moving
+    from cli.kafka.reassignments import balance, moving
     from cli.kafka.reassignments.files import read_plan, to_document
 
     moves = not (cancel or listing or export or verify)
@@ -130,6 +131,8 @@ def reassign(
         plan = {p: _turned(nodes, p[1]) if nodes else [*there.replicas[p]] for p in places}
     else:
         _require_existing(plan, there, with_brokers=moves)
+    if moves:
+        run(target, balance.require_room, plan, there)
     if export:
         emit_json(to_document(plan))
     elif listing:
@@ -230,13 +233,39 @@ def _finish(places: set[Place], target: Target, wait_s: float, output: str) -> N
     from cli.kafka.reassignments import moving
 
     left = run(target, moving.wait, places, wait_s)
-    if left or output == "json":
-        emit_rows(output, run(target, moving.list_moving, left) if left else [], COLUMNS)
+    rows = _show_left(left, target, output)
     if left:
+        problems = (f"{x['topic']}-{x['partition']}: {x['problem']}" for x in rows if x["problem"])
         raise TimedOut(
-            f"{len(left)} of {len(places)} partitions have not moved after {wait_s:g} s. They move "
-            "when the brokers to add are running"
+            f"{len(left)} of {len(places)} partitions have not moved after {wait_s:g} s",
+            next(problems, "they keep moving"),
         )
+
+
+def _show_left(left: set[Place], target: Target, output: str) -> list[dict[str, Any]]:
+    from cli.kafka.connecting import run
+    from cli.kafka.reassignments import moving
+
+    rows = run(target, moving.list_moving, left, with_waiting=True) if left else []
+    if rows or output == "json":
+        emit_rows(output, rows, COLUMNS)
+    return rows
+
+
+def _fulfil(
+    kind: str, broker: int, target: Target, wait_s: float, output: str, successor: int = -1
+) -> None:
+    """State a wish and wait for it. A broker that leaves must also have left the store."""
+    from cli.kafka import voters
+    from cli.kafka.connecting import run
+    from cli.kafka.reassignments import wishes
+
+    left, failure = run(target, wishes.fulfil, kind, broker, wait_s, successor)
+    if failure is None and kind != wishes.REFILL:
+        run(target, voters.wait_for_store, broker, wait_s)
+    _show_left(left, target, output)
+    if failure is not None:
+        raise failure
 
 
 @click.command(epilog="Example: quorate broker decommission 4")
@@ -249,28 +278,22 @@ def decommission(broker: int, wait_s: float, dry_run: bool, output: str, target:
     """Move partitions and vote of a broker to others.
 
     Then it can be stopped, and removed with `quorate broker remove`. It may also be lost already.
-    It gets nothing new from now on; to keep it after all, run `quorate broker drain --undo`.
+    It gets nothing new from now on. The controller does the work, also if this command ends; to
+    keep the broker after all, run `quorate cluster wishes cancel`.
 
     Exits with 0 when the broker has no partitions and the brokers' store can do without it, and
     with 4 when that is not so after --wait: the partitions are printed.
     """
-    from cli.kafka import draining, voters
     from cli.kafka.connecting import run
-    from cli.kafka.reassignments import balance, moving
+    from cli.kafka.reassignments import balance, moving, wishes
 
     there = run(target, moving.layout_with, broker)
-    seen = run(target, balance.ask_all)
-    plan = balance.without(broker, there, seen)
-    if dry_run:
-        _show_moves(plan, there, output)
-        return
-    live = moving.locations(there, without=broker)
-    candidates = [node for node in live if node not in seen or not seen[node].is_draining]
-    run(target, voters.hand_over, broker, live, candidates)
-    run(target, draining.set_draining, broker)
-    run(target, moving.reassign, plan)
-    run(target, voters.wait_for_store, broker, wait_s)
-    _finish({*plan, *there.moving_away(broker)}, target, wait_s, output)
+    if dry_run or not run(target, wishes.is_stated, wishes.DECOMMISSION, broker):
+        plan = balance.without(broker, there, run(target, balance.ask_all))
+        if dry_run:
+            _show_moves(plan, there, output)
+            return
+    _fulfil(wishes.DECOMMISSION, broker, target, wait_s, output)
 
 
 @click.command(epilog="Example: quorate broker replace 3 --with 6")
@@ -294,58 +317,68 @@ def replace(
     """Replace a broker whose machine is lost by a new one.
 
     The new broker gets all partitions, and the vote in the metadata quorum if there was one. Then
-    the lost one is removed from the cluster.
+    the lost one is removed from the cluster. The controller does the work, also if this command
+    ends.
 
     Exits with 0 when the new broker has everything, and with 4 when partitions are missing after
-    --wait: they are printed. Repeat the command then.
+    --wait: they are printed. Repeat the command to go on waiting.
     """
-    from cli.kafka import voters
     from cli.kafka.connecting import run
-    from cli.kafka.reassignments import moving
+    from cli.kafka.reassignments import balance, moving, wishes
 
-    there = run(target, moving.layout_with, broker)
-    plan = moving.replacing(broker, successor, there)
-    if dry_run:
-        _show_moves(plan, there, output)
-        return
-    live = moving.locations(there, without=broker)
-    run(target, voters.hand_over, broker, live, [successor])
-    run(target, moving.reassign, plan)
-    run(target, voters.wait_for_store, broker, wait_s)
-    _finish({*plan, *there.moving_away(broker)}, target, wait_s, output)
-    run(target, moving.unregister, broker)
+    if dry_run or not run(target, wishes.is_stated, wishes.REPLACE, broker, [successor]):
+        there = run(target, moving.layout_with, broker)
+        plan = moving.replacing(broker, successor, there)
+        run(target, balance.require_room, plan, there)
+        if dry_run:
+            _show_moves(plan, there, output)
+            return
+    _fulfil(wishes.REPLACE, broker, target, wait_s, output, successor)
 
 
 @click.command(epilog="Example: quorate broker refill 3")
 @click.argument("broker", type=click.IntRange(0), metavar="ID", shell_complete=complete_brokers)
+@click.option(
+    "--recreate-lost",
+    is_flag=True,
+    help="Give up the records of partitions whose only replica was in the lost directory. They "
+    "begin again, empty and at offset 0, unless they are tiered or moving.",
+)
 @until_moved
 @dry_run_option("Only show the partitions that the broker is to have.")
 @output_option
 @target_options
-def refill(broker: int, wait_s: float, dry_run: bool, output: str, target: Target) -> None:
+def refill(
+    broker: int, recreate_lost: bool, wait_s: float, dry_run: bool, output: str, target: Target
+) -> None:
     """Copy lost partitions to a broker again.
 
     They were lost with its data directory, or their files are damaged and the replicas offline.
 
     If the directory was lost, start the broker first with a new one (`quorate storage format
-    --directory-id new`). The files of offline replicas are deleted.
+    --directory-id new`). The files of offline replicas are deleted, where a majority of the
+    replicas is healthy. The controller does the work, also if this command ends.
 
     Exits with 0 when the broker has all its partitions, and with 4 when some are missing after
-    --wait: they are printed.
+    --wait: they are printed. It exits with 1 if these have no majority to copy from.
     """
     from cli.kafka.connecting import run
-    from cli.kafka.reassignments import moving
+    from cli.kafka.reassignments import moving, wishes
+    from partitions.client.wishes import state
 
     there = run(target, moving.layout_with, broker)
     plan = {place: nodes for place, nodes in there.replicas.items() if broker in nodes}
+    offline = run(target, moving.replicas_on, broker)
+    for topic, number in sorted(at for at in plan if len(plan[at]) == 1 and at not in offline):
+        note(f"quorate: {topic}-{number} has lost its only replica; --recreate-lost gives it up")
     if dry_run:
         _show_moves(plan, there, output, unchanged=True)
-        for topic, number in sorted(run(target, moving.offline_on, broker)):
+        for topic, number in sorted(place for place in offline if offline[place]):
             note(f"quorate: the files of the offline replica {topic}-{number} would be deleted")
         return
-    run(target, moving.remove_offline, broker, there.replicas, wait_s)
-    run(target, moving.reassign, plan)
-    _finish(set(plan), target, wait_s, output)
+    if recreate_lost:
+        run(target, state, "recreate", broker)
+    _fulfil(wishes.REFILL, broker, target, wait_s, output)
 
 
 @click.command(epilog="Example: quorate broker remove 4")

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
-
-from cli.errors import Failed, NotFound, TimedOut
+from cli.errors import Failed, NotFound, TimedOut, Unavailable
 from cli.kafka import health, store
 from cli.kafka.quorum import describe, voters
 from cli.kafka.survey import require_view, survey
 from cli.terminal.output import note
-from metadata.cluster.decisions import Location, choose_voter
+from metadata.cluster.decisions.balance import has_majority
 from partitions import wire
 from partitions.client import CONTROLLER, Client
 
@@ -25,6 +23,8 @@ async def change(client: Client, broker: int, *, vote: bool) -> None:
     found = next((each for each in members if each["id"] == broker), None)
     if found is None:
         raise NotFound(f"broker {broker} is not in the metadata quorum, and not registered")
+    if vote and found["role"] == "observer" and broker not in await client.brokers():
+        raise Unavailable(f"broker {broker} is not running; nothing was changed")
     directory = bytes.fromhex(found["directory"])
     add = wire.add_raft_voter.AddRaftVoterRequest(
         cluster_id=None, voter_id=broker, voter_directory_id=directory, timeout=TIMEOUT_MS
@@ -43,26 +43,10 @@ async def check_removal(client: Client, broker: int) -> list[int]:
         raise NotFound(f"broker {broker} has no vote")
     if len(present) == 1:
         raise Failed(f"broker {broker} is the only voter: give another broker a vote first")
-    return sorted(present - {broker})
-
-
-async def hand_over(
-    client: Client, broker: int, live: Mapping[int, Location], candidates: Collection[int]
-) -> None:
-    """Take the vote of a broker, if it has one, and give it to one of the candidates. `live` has
-    the other brokers that run.
-
-    Of an even number of votes, one is only taken: the quorum tolerates as many losses without it.
-    So nobody else gets a vote if this was interrupted and is repeated.
-    """
-    present = voters(await describe(client))
-    if broker not in present:
-        return
-    successor = choose_voter(present, live, candidates) if len(present) % 2 else None
-    if successor is not None:
-        note(f"quorate: broker {successor} gets the vote of broker {broker}")
-        await change(client, successor, vote=True)
-    await change(client, broker, vote=False)
+    others = present - {broker}
+    if not has_majority(others, await client.brokers()):
+        raise Failed(f"without broker {broker} the running voters would have no majority")
+    return sorted(others)
 
 
 async def wait_for_store(client: Client, broker: int, wait_s: float) -> None:

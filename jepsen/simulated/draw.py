@@ -69,6 +69,7 @@ ACTIVITIES: Final = {
     "operators": levels.IMPORTS,
     "moves": 1,
     "refill": 1,
+    "healing": 1,
     "trims": 1,
     "store": levels.STORE_MEMBERS,
     "backup": 1,

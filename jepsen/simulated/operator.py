@@ -21,6 +21,7 @@ from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.mistakes import kept_down, until
 from metadata.cluster.decisions.balance import Load, Member, Share, balance, evacuate
 from metadata.cluster.image import MetadataImage, Partition
+from metadata.cluster.records import WishKind
 from metadata.settings.delays import DELAY_TARGET
 from partitions import wire
 from partitions.client import (
@@ -33,6 +34,7 @@ from partitions.client import (
     imports,
     results,
     topics,
+    wishes,
 )
 from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch, stamp
@@ -111,6 +113,7 @@ ROOM: Final = "room"
 PARTITIONS_MAX: Final = 3
 GONE: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
 UNPLACED: Final = (ErrorCode.INVALID_REPLICA_ASSIGNMENT, ErrorCode.INVALID_REPLICATION_FACTOR)
+NO_SUBJECT: Final = (ErrorCode.BROKER_ID_NOT_REGISTERED, ErrorCode.RESOURCE_NOT_FOUND)
 
 Plan = Mapping[TopicPartition, Sequence[int] | None]
 Operation = Callable[[SimClient], Awaitable[bool]]
@@ -166,6 +169,7 @@ class _Operators:
             "refill": (3, self._refill, UNPLACED),
             "balance": (1, self._balance, UNPLACED),
             "decommission": (1, self._decommission, (*UNPLACED, *invalid, *in_use)),
+            "wish": (2, self._wish, NO_SUBJECT),
             "drain": (2, self._drain, invalid),
             "change voters": (2, self._change_voters, invalid),
             "elect": (2, self._elect, ()),
@@ -308,6 +312,18 @@ class _Operators:
             return True
         finally:
             self._usable = sorted([*self._usable, node])
+
+    async def _wish(self, client: SimClient) -> bool:
+        """Have the controller refill or empty a broker, or take that back. Only a broker without a
+        vote is emptied, because the operators keep enough voters themselves."""
+        node = self._random.choice(self._usable)
+        if any(each.broker_id == node for each in await wishes.listed(client)):
+            await wishes.cancel(client, node)
+        else:
+            await wishes.state(
+                client, "refill" if node in self._image.voters else "decommission", node
+            )
+        return True
 
     def _is_empty(self, node: int) -> bool:
         image = self._image
@@ -493,10 +509,15 @@ class _Operators:
         any_number = {name: {"min.insync.replicas": None} for name in (TOPIC, *self._own())}
         await configs.alter(client, configs.ResourceType.TOPIC, any_number)
         due_us = cluster.reactor.now_us() + TIDY_US
-        while await self._reassign(client, self._refills()) or self._moving():
+        while (
+            await self._reassign(client, self._refills()) or self._moving() or self._is_refilling()
+        ):
             if cluster.reactor.now_us() > due_us:
                 raise Violation("unsettled", f"moves do not end: {self._moving()}")
             await self._context.pause(0.2)
+
+    def _is_refilling(self) -> bool:
+        return any(kind is WishKind.REPLICAS for kind, _ in self._image.wishes)
 
     def _are_registered(self) -> bool:
         brokers = self._cluster.brokers.values()

@@ -115,6 +115,11 @@ class Row(NamedTuple):
 
 
 _FENCING = (("node", NODE), ("epoch", EPOCH))
+WISH_FIELDS: tuple[tuple[str, Kind], ...] = (
+    ("kind", OneOf(r.WishKind)),
+    ("subject", EPOCH),
+    ("nodes", Maybe(Items(NODE, REPLICAS_MAX))),
+)
 
 ROWS: tuple[Row, ...] = (
     Row(1, 1, r.ClusterCreated, (("cluster_id", Text(64, low=1)), ("feature_level", LEVEL))),
@@ -198,6 +203,13 @@ ROWS: tuple[Row, ...] = (
     ),
     Row(18, 1, r.StoreFoundersSet, (("founders", Items(REPLICA, VOTERS_MAX)),)),
     Row(19, 1, r.RemoteTopicSet, (("topic_id", UUID), ("name", NAME), ("exists", BOOL))),
+    Row(25, 1, r.WishSet, WISH_FIELDS),
+    Row(
+        26,
+        1,
+        r.PartitionRecreated,
+        (("topic_id", UUID), ("partition", NODE), ("first_term", EPOCH)),
+    ),
 )
 
 

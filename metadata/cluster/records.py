@@ -186,6 +186,43 @@ class PartitionHistory:
 
 
 @dataclass(frozen=True, slots=True)
+class PartitionRecreated:
+    """The partition's only replica was lost, and its group is founded again in this term."""
+
+    topic_id: bytes
+    partition: int
+    first_term: int
+
+
+class WishKind(IntEnum):
+    """What is wanted of a broker or a partition."""
+
+    DECOMMISSION = 1
+    """The broker is to have no replicas and no vote."""
+    REPLACE = 2
+    """The broker's successor is to have them, and then the broker is removed."""
+    REFILL = 3
+    """The broker's lost and damaged replicas are to be made anew."""
+    REPLICAS = 4
+    """The partition is to have these brokers again, when a damaged replica has been deleted."""
+
+
+WishKey = tuple[WishKind, int]
+"""The kind of a wish, and its subject."""
+
+
+@dataclass(frozen=True, slots=True)
+class WishSet:
+    """A wish was stated, or has ended when `nodes` is None."""
+
+    kind: WishKind
+    subject: int
+    """A node id, or for REPLICAS the partition's group."""
+    nodes: tuple[int, ...] | None
+    """The broker's successor if it has one, or the partition's brokers."""
+
+
+@dataclass(frozen=True, slots=True)
 class ConfigSet:
     """A dynamic configuration was set, or deleted when `value` is None."""
 
@@ -292,6 +329,8 @@ Record = (
     | RemoteTopicSet
     | PartitionAssigned
     | PartitionHistory
+    | PartitionRecreated
+    | WishSet
     | ConfigSet
     | AclSet
     | ScramCredentialSet

@@ -14,6 +14,7 @@ from typing import Any, NamedTuple, TypeVar
 
 from metadata.cluster import decisions as decide
 from metadata.cluster.decisions import Capacity, Sessions, TopicDefaults
+from metadata.cluster.decisions.lost_partitions import recreate_lost
 from metadata.cluster.decisions.tiering import is_tiered, store_url
 from metadata.cluster.errors import MetadataError
 from metadata.cluster.feature_levels import FORMER_FEATURES, LEVEL_MAX
@@ -36,6 +37,7 @@ from metadata.quorum.controller_operations import (
     FOUND_STORE,
     HEARTBEAT,
     REASSIGN,
+    RECREATE_LOST,
     REGISTER,
     REGISTER_FEATURES,
     REMOVE_BROKER,
@@ -49,6 +51,7 @@ from metadata.quorum.members import QuorumMembers
 from metadata.quorum.object_store_proofs import ObjectStoreProofs
 from metadata.quorum.proposals import Proposals
 from metadata.quorum.replica import MetadataReplica
+from metadata.quorum.wishes import Wishes
 from metadata.rpc import UNREACHABLE, Answer, OnAnswer, Rpc, contain_call
 from metadata.settings import BrokerLayers
 from metadata.settings.tiering import URL
@@ -105,7 +108,10 @@ class Controller:
         self._settings = settings
         self._hears = hears
         self._deciding = Proposals(reactor, app)
-        self._members = QuorumMembers(reactor, app, self._deciding)
+        self._members = QuorumMembers(reactor, app, self._deciding, hears)
+        self.wishes = Wishes(reactor, rpc, app, self._deciding)
+        self.full_disks = frozenset[int]()
+        """The brokers that get no new replicas. The reconciler keeps this up to date."""
         self._proofs = ObjectStoreProofs(reactor, rpc, lambda: app.image, hears)
         self._sessions = Sessions(settings.session_timeout_us)
         self._active = False
@@ -137,11 +143,27 @@ class Controller:
             (ALLOT_PRODUCER_IDS, self._allot_producer_ids),
         ):
             rpc.serve(operation, ARGUMENTS[operation], self._when_active(handler))
+        self.serve_decisions(RECREATE_LOST, _recreate_lost)
 
     @property
     def active(self) -> bool:
         """Whether this broker is the controller."""
         return self._active
+
+    def serve_decisions(
+        self,
+        operation: str,
+        decision: Callable[[Mapping[str, Any], MetadataImage], decide.Decision[dict[str, Any]]],
+    ) -> None:
+        """Serve an operation with one decision for each item, whose result is the outcome."""
+
+        def work(item: Mapping[str, Any], gather: _ItemOutcome) -> None:
+            self.wishes.decide(partial(decision, item), gather.done, gather.failed)
+
+        def handle(arguments: Any, on_answer: OnAnswer) -> None:
+            self._each(arguments["items"], on_answer, work)
+
+        self._rpc.serve(operation, ARGUMENTS[operation], self._when_active(handle))
 
     # --- leadership
 
@@ -246,6 +268,7 @@ class Controller:
                     self._settings.defaults(),
                     validate_only=is_trial,
                     capacity=self._settings.capacity,
+                    full=self.full_disks,
                     broker=self._settings.layers(),
                 ),
                 lambda made: gather.done(
@@ -300,9 +323,13 @@ class Controller:
             first = 0 if topic is None else len(topic.partitions)
             given = enumerate(item["assignments"] or (), start=first)
             request = decide.NewPartitions(item["name"], item["count"], dict(given))
-            self._deciding.decide(
+            self.wishes.decide(
                 lambda image: decide.create_partitions(
-                    image, request, validate_only=validate_only, capacity=self._settings.capacity
+                    image,
+                    request,
+                    validate_only=validate_only,
+                    capacity=self._settings.capacity,
+                    full=self.full_disks,
                 ),
                 lambda total: gather.done({} if topic is None else {"topic_id": topic.topic_id}),
                 gather.failed,
@@ -319,8 +346,8 @@ class Controller:
         outcomes = _Outcomes(len(items), self._app, on_answer)
         for start in range(0, len(items), MOVES_PER_ENTRY):
             some = items[start : start + MOVES_PER_ENTRY]
-            self._deciding.decide(
-                partial(decide.reassign_all, moves=some),
+            self.wishes.decide(
+                partial(decide.reassign_all, moves=some, full=self.full_disks),
                 partial(_tell_errors, outcomes, start),
                 partial(_fail_all, outcomes, start, len(some)),
             )
@@ -570,6 +597,12 @@ def _to_prove(
     if is_tiered(present):
         return {}
     return {c.name: c.value for c in changes if c.operation is decide.ConfigOperation.SET}
+
+
+def _recreate_lost(
+    item: Mapping[str, Any], image: MetadataImage
+) -> decide.Decision[dict[str, Any]]:
+    return decide.Decision(recreate_lost(image, item["node"]).records, {})
 
 
 def _tell_errors(outcomes: _Outcomes, start: int, errors: Sequence[MetadataError | None]) -> None:

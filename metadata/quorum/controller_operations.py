@@ -12,7 +12,14 @@ from metadata import rpc
 from metadata.cluster.access_rules import AclFilter
 from metadata.cluster.codec import FEATURE
 from metadata.cluster.decisions import ConfigOperation
-from metadata.cluster.records import Acl, Listener, QuotaEntity, ResourceType, ScramCredential
+from metadata.cluster.records import (
+    Acl,
+    Listener,
+    QuotaEntity,
+    ResourceType,
+    ScramCredential,
+    WishKind,
+)
 from metadata.rpc import TEXT
 from raftlog.cbor_schema import (
     BOOL,
@@ -63,11 +70,16 @@ REMOVE_VOTER: Final = "remove_voter"
 """Answered when the broker does not vote any more."""
 UPDATE_FEATURES: Final = "update_features"
 REPLACE_VOTER: Final = "replace_voter"
-"""Gives the vote of a lost broker to another one; answered when that one votes."""
+"""Gives the vote of a lost broker to another one. Only earlier releases send it."""
 FOUND_STORE: Final = "found_store"
 """A broker wants a store, and the cluster has none yet. -> null"""
 FORGET_REMOTE_TOPIC: Final = "forget_remote_topic"
 """The objects of a deleted topic are gone. -> null"""
+ALTER_WISHES: Final = "alter_wishes"
+"""An item without a kind takes wishes back."""
+RECREATE_LOST: Final = "recreate_lost_partitions"
+LIST_WISHES: Final = "list_wishes"
+"""Values of an outcome: wishes."""
 SETTLE: Final = "settle_partition"
 """A leader has completed a reassignment. -> null"""
 
@@ -123,6 +135,16 @@ ARGUMENTS: Final[dict[str, Kind]] = {
     ADD_VOTER: _items(validate_only=False, node=_INT, directory=_ID),
     REPLACE_VOTER: _items(validate_only=False, node=_INT, successor=_INT),
     REMOVE_VOTER: _items(validate_only=False, node=_INT, directory=_ID),
+    ALTER_WISHES: _items(
+        validate_only=False,
+        kind=Maybe(OneOf(WishKind)),
+        node=_INT,
+        successor=_INT,
+        topic=TEXT,
+        partition=_INT,
+    ),
+    RECREATE_LOST: _items(validate_only=False, node=_INT),
+    LIST_WISHES: _items(),
     FOUND_STORE: tuple_of(),
     FORGET_REMOTE_TOPIC: tuple_of(topic_id=_ID),
     UPDATE_FEATURES: _items(level=_INT),

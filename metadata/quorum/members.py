@@ -21,7 +21,7 @@ from metadata.rpc import UNREACHABLE, Answer, OnAnswer
 from raftlog.engine.reconfiguration import Reconfiguration
 from raftlog.logs import get_logger
 from raftlog.seams import Reactor
-from raftlog.types import Role
+from raftlog.types import ReplicaId, Role
 
 log = get_logger()
 
@@ -34,7 +34,14 @@ _Wait = tuple[Callable[[set[int]], bool], Callable[[], None]]
 class QuorumMembers:
     """The members as one broker knows them; it changes them while it is the controller."""
 
-    def __init__(self, reactor: Reactor, replica: MetadataReplica, proposals: Proposals) -> None:
+    def __init__(
+        self,
+        reactor: Reactor,
+        replica: MetadataReplica,
+        proposals: Proposals,
+        hears: Callable[[ReplicaId], bool],
+    ) -> None:
+        self._hears = hears
         self._reactor = reactor
         self._replica = replica
         self._proposals = proposals
@@ -81,7 +88,11 @@ class QuorumMembers:
         self, node: int, directory: bytes, done: Callable[[], None], failed: OnAnswer
     ) -> None:
         """Take the vote from a broker; `done` when it has lost it."""
-        self._change(lambda image: decide.remove_voter(image, node, directory), node, done, failed)
+        brokers = self._replica.image.brokers.values()
+        down = [each.node for each in brokers if not self._hears(each.replica)]
+        self._change(
+            lambda image: decide.remove_voter(image, node, directory, down), node, done, failed
+        )
 
     def replace(
         self, lost: int, successor: int, done: Callable[[], None], failed: OnAnswer

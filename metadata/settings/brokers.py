@@ -646,8 +646,8 @@ BALANCE: tuple[ConfigDef, ...] = (
         "false",
         Scope.BROKER,
         Boolean(),
-        "Move partitions to other brokers when a broker has joined or come back, until all have "
-        "equally many. Use the same value on all brokers: set it for the cluster.",
+        "Give a broker that has joined its share of the partitions, replace lost and damaged "
+        "replicas, and relieve disks that are filling. Use the same value on all brokers.",
         dynamic=True,
         kafka=False,
     ),
@@ -660,6 +660,27 @@ BALANCE: tuple[ConfigDef, ...] = (
         "With auto.replica.rebalance.enable, the replicas of a broker that has been down for this "
         "long are replaced by new ones on other brokers, and its vote is given to another one. -1: "
         "never. The time starts again when another broker becomes the controller.",
+        dynamic=True,
+        kafka=False,
+    ),
+    ConfigDef(
+        "auto.replica.rebalance.disk.percent.max",
+        ConfigType.INT,
+        "80",
+        Scope.BROKER,
+        Whole(20, 100),
+        "With auto.replica.rebalance.enable, replicas leave a disk that is fuller than this, or "
+        "close to log.dirs.free.bytes.min, for disks that stay ten points below it.",
+        dynamic=True,
+        kafka=False,
+    ),
+    ConfigDef(
+        "auto.replica.rebalance.missing.brokers.max",
+        ConfigType.INT,
+        "1",
+        Scope.BROKER,
+        Whole(0, 255),
+        "No move for space begins while more registered brokers than this are down.",
         dynamic=True,
         kafka=False,
     ),

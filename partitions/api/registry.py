@@ -31,6 +31,7 @@ from partitions.api.admin import (
     tiering,
     topics,
     update_features,
+    wishes,
 )
 from partitions.api.admin.services import AdminServices
 from partitions.api.consumer_groups import (
@@ -280,6 +281,8 @@ ADMIN: list[Api[AdminServices]] = [
     _api(ApiKey.DESCRIBE_STORED_TOPIC, 0, 0, tiering.describe_stored),
     _api(ApiKey.DESCRIBE_TIERS, 0, 0, tiering.describe),
     _api(ApiKey.RESUME_TIERING, 0, 0, tiering.resume),
+    _api(ApiKey.ALTER_WISHES, 0, 0, wishes.alter),
+    _api(ApiKey.LIST_WISHES, 0, 0, wishes.show),
     _api(ApiKey.COMPACT_TOPIC, 0, 0, compaction.compact),
     _api(ApiKey.DESCRIBE_COMPACTION, 0, 0, compaction.describe),
     _api(ApiKey.DESCRIBE_DELAYS, 0, 0, delays.describe),

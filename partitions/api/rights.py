@@ -157,6 +157,8 @@ RIGHTS: Final[Mapping[ApiKey, tuple[Right, ...]]] = {
     ApiKey.IMPORT_ROOM_STATE: ((Op.ALTER, Kind.CLUSTER), (Op.WRITE, Kind.TOPIC)),
     ApiKey.CANCEL_DELAYED: ((Op.DELETE, Kind.TOPIC),),
     ApiKey.DESCRIBE_HEALTH: ((Op.DESCRIBE_CONFIGS, Kind.CLUSTER),),
+    ApiKey.ALTER_WISHES: ((Op.ALTER, Kind.CLUSTER),),
+    ApiKey.LIST_WISHES: ((Op.DESCRIBE, Kind.CLUSTER),),
     ApiKey.COMPACT_TOPIC: ((Op.ALTER_CONFIGS, Kind.TOPIC),),
     ApiKey.DESCRIBE_COMPACTION: ((Op.DESCRIBE_CONFIGS, Kind.TOPIC),),
 }

@@ -54,11 +54,13 @@ from partitions.ops.warnings import (
     of_addresses,
     of_certificates,
     of_disk,
+    of_moves,
     of_refusals,
     of_room_contents,
     of_rooms,
 )
 from partitions.replicas.compaction import Compactor
+from partitions.replicas.disk_reports import serve_disk_reports
 from partitions.replicas.draining import Draining
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.reassignment import Reassignments
@@ -212,6 +214,7 @@ class Broker:
             fail=fail,
         )
         self._reassignments = Reassignments(reactor, rpc, engine, manager, control.client)
+        serve_disk_reports(rpc, engine, manager, control.client)
         self.upkeep = LogUpkeep(
             settings=settings,
             live=live,
@@ -385,6 +388,7 @@ class Broker:
             *of_disk(
                 node, hangs=self.slow_disk.hangs, is_behind=self.engine.write_back.is_held_back
             ),
+            *of_moves(self.control.reconciler.stuck(), self.control.reconciler.incomplete()),
             *of_certificates(node, self.certificates(), now_s),
             *of_addresses(node, self.peers.outdated()),
             *of_rooms(self.rooms.problems()),

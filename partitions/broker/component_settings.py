@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from metadata.cluster.decisions import TopicDefaults
 from metadata.cluster.live_settings import LiveSettings
-from metadata.quorum.balancer import BalancerSettings
+from metadata.cluster.reconciling.situation import BalancingSettings
 from metadata.settings import BrokerSettings
 from metadata.settings.tiering import READS_MAX
 from partitions.replicas.catch_up import CatchUpSettings
@@ -93,10 +93,12 @@ def topic_defaults(live: LiveSettings) -> TopicDefaults:
     return TopicDefaults(live.integer("num.partitions"), live.integer("default.replication.factor"))
 
 
-def balancer_settings(live: LiveSettings) -> BalancerSettings:
+def balancing_settings(live: LiveSettings) -> BalancingSettings:
     """The current settings of automatic balancing."""
-    return BalancerSettings(
+    return BalancingSettings(
         live.switch("auto.replica.rebalance.enable"),
         live.integer("auto.replica.rebalance.broker.failure.threshold.ms") * 1000,
         live.switch("auto.replica.refill.enable"),
+        live.integer("auto.replica.rebalance.disk.percent.max"),
+        live.integer("auto.replica.rebalance.missing.brokers.max"),
     )

@@ -11,7 +11,6 @@ from metadata.cluster.decisions import Capacity
 from metadata.cluster.feature_levels import FEATURES, FORMER_FEATURES
 from metadata.cluster.live_settings import LiveSettings
 from metadata.cluster.records import Listener
-from metadata.quorum.balancer import Balancer
 from metadata.quorum.client import BrokerLifecycle, ControllerClient, Registration
 from metadata.quorum.controller import Controller, ControllerSettings
 from metadata.quorum.controller_placement import ControllerPlacement
@@ -21,12 +20,13 @@ from metadata.quorum.fetch import MetadataSource
 from metadata.quorum.first_users import read_first_users
 from metadata.quorum.leader_notices import LeaderNotices
 from metadata.quorum.position import CatchUps, serve_position
+from metadata.quorum.reconciler import Reconciler
 from metadata.quorum.replica import MetadataReplica
 from metadata.quorum.visibility import TopicVisibility
 from metadata.rpc import Rpc
 from metadata.settings import BrokerSettings
 from metadata.settings.consistency import leaves_peers_open
-from partitions.broker.component_settings import balancer_settings, topic_defaults
+from partitions.broker.component_settings import balancing_settings, topic_defaults
 from partitions.broker.controller_access import ControllerAccess, serve_mutations
 from partitions.security.quotas import ClientQuotas
 from raftlog.disk.properties import Properties
@@ -84,7 +84,6 @@ class ControlPlane:
             timeout_us=session_us,
             on_fatal=fail,
         )
-        self._balancer = Balancer(reactor, metadata, client, partial(balancer_settings, live))
         wanted = ControllerSettings(
             properties.cluster_id,
             partial(topic_defaults, live),
@@ -95,6 +94,15 @@ class ControlPlane:
             capacity,
         )
         self._controller = Controller(reactor, rpc, metadata, wanted, engine.reachability.hears)
+        self.reconciler = Reconciler(
+            reactor=reactor,
+            rpc=rpc,
+            app=metadata,
+            controller=self._controller,
+            settings=partial(balancing_settings, live),
+            hears=reach.hears,
+            restart_us=session_us,
+        )
         source = MetadataSource(reactor, rpc, metadata)
         self._describer = QuorumDescriber(reactor, rpc, metadata, source)
         self._placement = ControllerPlacement(reactor, rpc, engine, metadata)

@@ -22,6 +22,8 @@ class Cause(Enum):
     CERTIFICATE = "certificate_expires"
     FORMER_ADDRESS = "former_address"
     OLD_COPY = "old_copy"
+    MOVE = "move_stuck"
+    TOO_FEW_REPLICAS = "too_few_replicas"
     TWIN = "duplicate_node_id"
     DISK = "disk_hangs"
     DISK_BEHIND = "disk_behind"
@@ -96,6 +98,12 @@ def of_room_contents(keeping: Iterable[str], narrow: Iterable[str]) -> Iterator[
             f"{topic} has fewer partitions than its target, so a key's delayed records reach "
             f"another partition than its others; add partitions to {topic}",
         )
+
+
+def of_moves(stuck: Iterable[str], incomplete: Iterable[str]) -> Iterator[HealthWarning]:
+    """For the moves that cannot end, and the partitions with fewer replicas than wanted."""
+    yield from [HealthWarning(Cause.MOVE, text) for text in stuck]
+    yield from [HealthWarning(Cause.TOO_FEW_REPLICAS, text) for text in incomplete]
 
 
 def of_refusals(refusals: Iterable[tuple[int, Refusal]]) -> Iterator[HealthWarning]:

@@ -236,6 +236,16 @@ class ReplicaManager:
         return self._guard.low
 
     @property
+    def is_deleting(self) -> bool:
+        """Are the files of removed replicas still being deleted?"""
+        return bool(self._removing)
+
+    @property
+    def is_unmounted(self) -> bool:
+        """Are replicas offline because the start has found the directory of none?"""
+        return bool(self._unmounted) and not self._unmounted.isdisjoint(self.offline)
+
+    @property
     def disk(self) -> DiskGuard:
         """The guard of the free space."""
         return self._guard
@@ -459,11 +469,11 @@ class ReplicaManager:
         if not is_founder:
             creation = creation._replace(voters=(), joined_after=partition.settled_term)
         first_vote = HardState(partition.settled_term + 1, self._me)
-        hard_state = NO_HARD_STATE if is_founder else first_vote
+        hard_state = HardState(partition.first_term, None) if is_founder else first_vote
         wanted = PostponedReplica(creation, config, hard_state)
         wal = self._engine.wal
         wal.stage_create(group, creation.encode())
-        if not is_founder:
+        if hard_state != NO_HARD_STATE:
             wal.stage_hard_state(group, hard_state)
         if not wal.last_round:
             # The first entry of an observer's log: existing partition directories show whether the
@@ -504,7 +514,7 @@ class ReplicaManager:
         """Create the replica's files, and start it when its creation is durable; False if it has
         to wait for its disk."""
         creation, config, hard_state = wanted
-        if self._unmounted and not self._unmounted.isdisjoint(self.offline):
+        if self.is_unmounted:
             self._postpone(group, wanted, _UNMOUNTED)
             return False
         if not self._guard.takes_replicated(REPLICA_BYTES):

@@ -123,6 +123,8 @@ class ApiKey(IntEnum):
     DROP_REFUSED = 21032
     DESCRIBE_ROOM_STATE = 21033
     IMPORT_ROOM_STATE = 21034
+    ALTER_WISHES = 21060
+    LIST_WISHES = 21061
 
     @property
     def is_own(self) -> bool:

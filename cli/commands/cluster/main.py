@@ -8,6 +8,7 @@ import click
 
 from cli.commands.cluster.balance import balance
 from cli.commands.cluster.recover import recover
+from cli.commands.cluster.wishes import wishes
 from cli.errors import Denied, Failed, Invalid, LoginFailed, error_fields
 from cli.exits import ExitCode, exit_code
 from cli.input.completion import complete_brokers
@@ -26,6 +27,7 @@ def cluster() -> None:
 
 cluster.add_command(balance)
 cluster.add_command(recover)
+cluster.add_command(wishes)
 
 
 @cluster.command(
@@ -136,7 +138,7 @@ def add(broker: int, output: str, target: Target) -> None:
 @voters.command(epilog="Example: quorate cluster voters remove 1")
 @click.argument("broker", type=click.IntRange(0), metavar="ID", shell_complete=complete_brokers)
 @wait_option("How long to wait until the brokers' store can do without it.", 600.0)
-@dry_run_option("Only check that it has a vote, and not the only one.")
+@dry_run_option("Only check that it has a vote, and that the others can do without it.")
 @output_option
 @target_options
 def remove(broker: int, wait_s: float, dry_run: bool, output: str, target: Target) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from cli.errors import Failed
@@ -27,6 +27,7 @@ from metadata.cluster.decisions.balance import (
 from partitions.client import Address, Client, ClientError
 
 _MEASURES = ("replicas", "bytes", "leaders", "traffic")
+_FREE_MIN, _WAL_PART = "log.dirs.free.bytes.min", "wal.part.bytes"
 
 
 class Situation(NamedTuple):
@@ -41,6 +42,8 @@ class Seen(NamedTuple):
 
     is_draining: bool
     sizes: Mapping[Place, int]
+    room_bytes: int | None = None
+    """The free space above its minimum, if it tells that."""
 
 
 def situation(
@@ -54,7 +57,9 @@ def situation(
         size = sizes.get(place, 0)
         grown = max(0, size - former.get(place, size))  # it shrinks when segments are deleted
         rate = round(grown / sample_s) if sample_s else 0
-        return Load(nodes, size, rate, is_fixed=not has_majority(nodes, live))
+        return Load(
+            nodes, size, rate, is_fixed=place in there.leaving or not has_majority(nodes, live)
+        )
 
     return Situation(
         tuple(_members(there, seen)),
@@ -68,22 +73,50 @@ def without(broker: int, there: Layout, seen: Mapping[int, Seen]) -> dict[Place,
         each._replace(share=Share.NOTHING) if each.node == broker else each
         for each in _members(there, seen)
     ]
-    plan = evacuate(members, {place: Load(nodes) for place, nodes in there.replicas.items()})
+    sizes = _sizes(seen)
+    loads = {place: Load(nodes, sizes.get(place, 0)) for place, nodes in there.replicas.items()}
+    plan = evacuate(members, loads)
     for place, nodes in sorted(there.replicas.items()):
         if broker in plan.get(place, nodes):
             raise Failed(
-                f"{place[0]}-{place[1]} has a replica on every other broker that is running and "
-                "not drained: add a broker first, or reduce the replicas with `quorate topic "
-                "reassign`"
+                f"{place[0]}-{place[1]} has a replica on every other broker that is running, is "
+                "not drained and has room: add a broker first, or reduce the replicas with "
+                "`quorate topic reassign`"
             )
     return plan
 
 
+async def require_room(client: Client, plan: Mapping[Place, Sequence[int]], there: Layout) -> None:
+    """Fail if an operator's plan gives a broker more than its disk can take."""
+    seen = await ask_all(client)
+    sizes = _sizes(seen)
+    for node, room in sorted(_rooms(there, seen).items()):
+        new = [at for at in plan if node in plan[at] and node not in there.replicas[at]]
+        needed = sum(sizes.get(place, 0) for place in new if place not in seen[node].sizes)
+        if needed > max(0, room):
+            raise Failed(
+                f"broker {node} would get {needed} bytes, and has room for {max(0, room)} above "
+                f"{_FREE_MIN}; nothing was moved"
+            )
+
+
+def _rooms(there: Layout, seen: Mapping[int, Seen]) -> dict[int, int]:
+    """What the known disks can take when the present moves have ended."""
+    rooms = {node: each.room_bytes for node, each in seen.items() if each.room_bytes is not None}
+    sizes = _sizes(seen)
+    for place in there.leaving:
+        for node in rooms.keys() & there.replicas.get(place, ()):
+            rooms[node] -= sizes.get(place, 0) - seen[node].sizes.get(place, 0)
+    return rooms
+
+
 def _members(there: Layout, seen: Mapping[int, Seen]) -> Iterator[Member]:
-    """Brokers that are down or drained keep what they have."""
+    """Brokers that are down, drained or full keep what they have."""
+    rooms = _rooms(there, seen)
     for node, each in there.nodes.items():
         is_fair = each.is_live and node in seen and not seen[node].is_draining
-        yield Member(node, each.host, each.rack, Share.FAIR if is_fair else Share.PRESENT)
+        share = Share.FAIR if is_fair and rooms.get(node, 0) >= 0 else Share.PRESENT
+        yield Member(node, each.host, each.rack, share, rooms.get(node))
 
 
 async def ask_all(client: Client) -> dict[int, Seen]:
@@ -91,9 +124,14 @@ async def ask_all(client: Client) -> dict[int, Seen]:
     addresses = await brokers(client)
 
     async def ask(single: Client, address: Address) -> Seen:
-        sizes = log_dirs.sizes(await log_dirs.ask(single, address))
-        own = await own_settings(single, address, [n for n in addresses if addresses[n] == address])
-        return Seen(own.get(DRAINING) == "true", sizes)
+        answer = await log_dirs.ask(single, address)
+        nodes = [node for node in addresses if addresses[node] == address]
+        own = await own_settings(single, address, nodes, (DRAINING, _FREE_MIN, _WAL_PART))
+        free = log_dirs.row(nodes[0], address, answer, set())["free_bytes"]
+        minimum = max(int(own.get(_FREE_MIN) or 0), 2 * int(own.get(_WAL_PART) or 0))
+        # A disk that was full only takes writes again at an eighth above its minimum.
+        room = None if free is None else free - minimum - minimum // 8
+        return Seen(own.get(DRAINING) == "true", log_dirs.sizes(answer), room)
 
     answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), ask)
     return {node: each for node, each in answers.items() if not isinstance(each, ClientError)}
@@ -162,18 +200,22 @@ async def plan(client: Client, sample_s: float) -> Plan:
 
 
 async def carry_out(client: Client, plan: Plan, batch: int, wait_s: float) -> int:
-    """Change some partitions after the others until the time is up; how many have changed."""
+    """Change `batch` partitions at a time until the time is up; how many have changed. Those that
+    cannot end hold up no others."""
     now_s = client.network.now_s
-    due, places, moved = now_s() + wait_s, sorted(plan.changes), 0
-    while moved < len(places):
-        some = places[moved : moved + batch]
+    due, places = now_s() + wait_s, sorted(plan.changes)
+    begun: set[Place] = set()
+    for start in range(0, len(places), batch):
+        some = places[start : start + batch]
         if len(places) > batch:
-            note(f"quorate: partitions {moved + 1} to {moved + len(some)} of {len(places)}")
+            note(f"quorate: partitions {start + 1} to {start + len(some)} of {len(places)}")
         await moving.reassign(client, {place: plan.changes[place] for place in some})
-        left = await moving.wait(client, set(some), max(0, due - now_s()))
-        moved += len(some) - len(left)
-        if left:
-            return moved
-    if places:
+        begun.update(some)
+        if len(begun) < len(places):
+            left = await moving.wait(client, set(some), max(0, due - now_s()), unless_stuck=True)
+            if left and now_s() >= due:
+                break
+    left = await moving.wait(client, begun, max(0, due - now_s())) if begun else set()
+    if begun and not left:
         await moving.elect_preferred(client)
-    return moved
+    return len(begun) - len(left)

@@ -6,21 +6,21 @@ from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
-from cli.errors import Failed, TimedOut, Unavailable
+from cli.errors import Failed, Unavailable
 from cli.kafka import log_dirs, quorum
 from cli.kafka.cluster_description import brokers, describe, metadata
 from cli.kafka.configs import no_broker
 from cli.kafka.connecting import doing
-from cli.kafka.reassignments.progress import Sample, in_words, leaders, pace, sample
-from cli.terminal.output import note
-from metadata.cluster.decisions import Location
+from cli.kafka.reassignments.progress import ProgressNotes, pace, sample
 from metadata.cluster.decisions.balance import Place
 from partitions import wire
 from partitions.client import ALL_ERRORS, CONTROLLER, Client, ClientError, TopicPartition, topics
+from partitions.client.errors import unless_lacking
+from partitions.client.wishes import listed as listed_wishes
 
 LOOK_S = 0.5
-PROGRESS_S = 5.0
-"""How often the bytes are counted while a command waits."""
+REPLICAS = "replicas"
+"""The kind of a wish for a partition's brokers."""
 RATE_S = 1.0
 """Time between two looks at the bytes, for a rate."""
 PER_REQUEST_MAX = 1_000
@@ -43,9 +43,15 @@ class Layout(NamedTuple):
     leaving: Mapping[Place, frozenset[int]] = MappingProxyType({})
     """Nodes that partitions are just moving away from."""
 
-    def moving_away(self, broker: int) -> set[Place]:
-        """The partitions that have not left this broker yet."""
-        return {place for place, nodes in self.leaving.items() if broker in nodes}
+    def held_by(self, broker: int) -> set[Place]:
+        """The partitions that this broker has or will have, also if they are moving away."""
+        assigned = {place for place, nodes in self.replicas.items() if broker in nodes}
+        return assigned | {place for place, nodes in self.leaving.items() if broker in nodes}
+
+
+async def wishes(client: Client) -> Sequence[wire.list_wishes.Wish]:
+    """The controller's wishes and problems. Kafka and earlier releases have none."""
+    return await unless_lacking(listed_wishes(client)) or ()
 
 
 async def layout(client: Client) -> Layout:
@@ -60,6 +66,10 @@ async def layout(client: Client) -> Layout:
         for topic in (await metadata(client)).topics
         for part in topic.partitions
     }
+    for wish in await wishes(client):
+        if wish.kind == REPLICAS and (place := (wish.topic, wish.partition)) in replicas:
+            leaving[place] = frozenset(replicas[place]).difference(wish.brokers)
+            replicas[place] = wish.brokers
     return Layout(
         {each.broker_id: Node(each.host, each.rack, not each.is_fenced) for each in nodes},
         {
@@ -77,12 +87,6 @@ async def layout_with(client: Client, broker: int) -> Layout:
         raise no_broker(broker, found.nodes)
     await log_dirs.require_all_topics_visible(client, {topic for topic, _ in found.replicas})
     return found
-
-
-def locations(there: Layout, *, without: int) -> dict[int, Location]:
-    """Where the other live brokers run."""
-    live = [(id, each) for id, each in there.nodes.items() if each.is_live and id != without]
-    return {id: Location(each.host, each.rack) for id, each in live}
 
 
 def replacing(broker: int, successor: int, there: Layout) -> dict[Place, list[int]]:
@@ -125,26 +129,23 @@ async def reassign(client: Client, plan: Mapping[Place, Sequence[int] | None]) -
                     raise ClientError.of(part.error_code, text)
 
 
-async def wait(client: Client, places: set[Place], wait_s: float) -> set[Place]:
+async def wait(
+    client: Client, places: set[Place], wait_s: float, *, unless_stuck: bool = False
+) -> set[Place]:
     """Wait until these partitions have moved, or `wait_s` have passed; returns those that have not.
 
-    Progress is printed on stderr.
+    Progress is printed on stderr. With `unless_stuck`, moves that cannot end are not waited for.
     """
-    due, told = client.network.now_s() + wait_s, -1
-    last: Sample | None = None
+    due, notes = client.network.now_s() + wait_s, ProgressNotes(client, places)
     while True:
-        moving = await _adding(client, places)
-        words = [f"{len(places) - len(moving)} of {len(places)} partitions are in place"]
-        is_time = last is None or client.network.now_s() >= last.at_s + PROGRESS_S
-        if any(moving.values()) and is_time:
-            now = await sample(client, moving)
-            words.append(in_words(pace(last, now, places)))
-            last = now
-        if len(moving) != told or len(words) > 1:
-            told = len(moving)
-            note(f"quorate: {', '.join(words)}")
-        if not moving or client.network.now_s() >= due:
-            return set(moving)
+        moving = await adding(client, places)
+        listed = [each for each in await wishes(client) if (each.topic, each.partition) in places]
+        left = {*moving, *[(x.topic, x.partition) for x in listed if x.kind == REPLICAS]}
+        problems = (f"{x.topic}-{x.partition}: {x.problem}" for x in listed if x.problem)
+        await notes.tell(len(left), moving, next(problems, ""))
+        stuck = {(x.topic, x.partition) for x in listed if x.problem and unless_stuck}
+        if left <= stuck or client.network.now_s() >= due:
+            return left
         await client.network.sleep(LOOK_S)
 
 
@@ -157,84 +158,56 @@ async def elect_preferred(client: Client) -> None:
         raise ClientError.of(code, "the leaders were not changed")
 
 
-async def _adding(client: Client, places: set[Place]) -> dict[Place, Sequence[int]]:
+async def adding(client: Client, places: set[Place]) -> dict[Place, Sequence[int]]:
     """The new brokers of those of these partitions that are moving."""
     moving = await topics.reassignments(client)
     return {place: part.adding_replicas for place, part in moving.items() if place in places}
 
 
-async def list_moving(client: Client, places: set[Place]) -> list[dict[str, Any]]:
-    """Those of these partitions that move now, and how far they are. Takes a second."""
-    found = await topics.reassignments(client)
-    moving = {place: part for place, part in found.items() if place in places}
-    if not moving:
+async def list_moving(
+    client: Client, places: set[Place], *, with_waiting: bool = False
+) -> list[dict[str, Any]]:
+    """Those of these partitions that move now, and how far they are. Takes a second.
+    `with_waiting`: the others have a row too."""
+    moving: dict[Place, Any] = {
+        place: part
+        for place, part in (await topics.reassignments(client)).items()
+        if place in places
+    }
+    shown = sorted(places if with_waiting else moving)
+    if not shown:
         return []
-    adding: dict[Place, Sequence[int]] = {p: part.adding_replicas for p, part in moving.items()}
-    before = await sample(client, adding)
+    added = {place: part.adding_replicas for place, part in moving.items()}
+    before = await sample(client, added)
     await client.network.sleep(RATE_S)
-    now = await sample(client, adding)
+    now = await sample(client, added)
+    problems = {(each.topic, each.partition): each.problem for each in await wishes(client)}
     return [
         {
             "topic": place[0],
             "partition": place[1],
-            "adding": list(part.adding_replicas),
-            "removing": list(part.removing_replicas),
-            **pace(before, now, [place])._asdict(),
+            "adding": list(added.get(place, ())),
+            "removing": list(moving[place].removing_replicas) if place in moving else [],
+            **pace(before if place in now.left else None, now, [place])._asdict(),
+            "problem": problems.get(place) or None,
         }
-        for place, part in sorted(moving.items())
+        for place in shown
     ]
 
 
-async def offline_on(client: Client, broker: int) -> set[Place]:
-    """The partitions whose replica on this broker is offline. Fails without an answer."""
+async def replicas_on(client: Client, broker: int) -> dict[Place, bool]:
+    """The replicas of a broker, and whether each is offline. Fails without an answer."""
     address = (await brokers(client))[broker]
     with doing(f"broker {broker}", takes="this broker"):
         answer = await log_dirs.ask(client, address)
     copies = log_dirs.row(broker, address, answer, set())["partitions"]
-    return {(each["topic"], each["partition"]) for each in copies if each["offline"]}
-
-
-async def remove_offline(
-    client: Client, broker: int, there: Mapping[Place, Sequence[int]], wait_s: float
-) -> None:
-    """Remove the offline replicas of a broker from their partitions, and begin to add new ones.
-
-    A replica that was removed comes back without its past (docs/internals/design.md). Until then
-    its partition has one replica less, but needs as many of the others as before: the offline one
-    did not answer either.
-    """
-    offline = await offline_on(client, broker)
-    damaged = {place for place in offline if broker in there.get(place, ())}
-    if not damaged:
-        return
-    led = await leaders(client)
-    for topic, number in sorted(damaged):
-        if led.get((topic, number), -1) < 0:
-            raise Failed(
-                f"{topic}-{number} has no leader, so there is nothing to replicate: see "
-                "docs/operate/recovery.md"
-            )
-    note(f"quorate: offline replicas to remove from broker {broker}: {len(damaged)}")
-    await reassign(
-        client, {place: [node for node in there[place] if node != broker] for place in damaged}
-    )
-    try:
-        left = await wait(client, damaged, wait_s)
-    finally:  # also when the user interrupts this
-        await reassign(client, {place: there[place] for place in damaged})
-    if left:
-        raise TimedOut(
-            f"{len(left)} offline replicas could not be removed after {wait_s:g} s: run this again "
-            "when `quorate cluster status` shows that the other brokers are running"
-        )
+    return {(each["topic"], each["partition"]): each["offline"] for each in copies}
 
 
 async def check_removal(client: Client, broker: int) -> None:
     """Raise why the controller would refuse `unregister`."""
     there = await layout_with(client, broker)
-    held = sum(broker in nodes for nodes in there.replicas.values()) + len(
-        there.moving_away(broker)
-    )
+    held = len(there.held_by(broker))
     if held or broker in quorum.voters(await quorum.describe(client)):
         has = f"replicas of {held} partitions" if held else "a vote"
         raise Failed(f"broker {broker} has {has}", "see `quorate broker decommission`")

@@ -13,10 +13,13 @@ from cli.kafka import log_dirs
 from cli.kafka.cluster_description import brokers, metadata
 from cli.kafka.connecting import ask_each
 from cli.target import step_s
+from cli.terminal.output import note
 from metadata.cluster.decisions.balance import Place
 from partitions.client import Client
 
 ASK_S = 5.0
+PROGRESS_S = 5.0
+"""How often the bytes are counted while a command waits."""
 
 Sizes = Mapping[int, Mapping[Place, int]]
 """Bytes of each partition, by broker."""
@@ -99,3 +102,25 @@ def in_words(found: Pace) -> str:
         if found.seconds_left is not None:
             words.append(f"{found.seconds_left} s")
     return ", ".join(words)
+
+
+class ProgressNotes:
+    """Tells on stderr how far some partitions are, while a command waits for them."""
+
+    def __init__(self, client: Client, places: set[Place]) -> None:
+        self._client = client
+        self._places = places
+        self._last: Sample | None = None
+        self._told = (-1, "")
+
+    async def tell(self, left: int, adding: Mapping[Place, Iterable[int]], problem: str) -> None:
+        """Print a line if something has changed, or if it is time to count the bytes."""
+        total, last = max(left, len(self._places)), self._last
+        words = [f"{total - left} of {total} partitions are in place"]
+        is_time = last is None or self._client.network.now_s() >= last.at_s + PROGRESS_S
+        if any(adding.values()) and is_time:
+            self._last = await sample(self._client, adding)
+            words.append(in_words(pace(last, self._last, self._places)))
+        if (left, problem) != self._told or len(words) > 1:
+            self._told = left, problem
+            note(f"quorate: {', '.join(words)}" + (f"; {problem}" if problem else ""))

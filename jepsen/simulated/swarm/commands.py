@@ -11,11 +11,11 @@ from typing import Final, TypeVar
 
 from cli import errors
 from cli.kafka import health, survey
-from cli.kafka.reassignments import moving
+from cli.kafka.reassignments import moving, wishes
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.mistakes import until
 from jepsen.simulated.operator import LEADER_RATE, RATES
-from jepsen.simulated.swarm.findings import STUCK_MOVE, Findings
+from jepsen.simulated.swarm.findings import Findings
 from metadata.cluster.image import MetadataImage
 from partitions.client import ClientError, configs
 from partitions.copy.model import CopyError
@@ -83,29 +83,9 @@ async def move(context: SimulatedContext, random: Random) -> None:
     await throttle(None)
 
 
-async def end_moves(cluster: SimCluster, findings: Findings) -> None:
-    """Wait for the moves, and cancel those that stand because their new replica is damaged."""
-
-    def under_way() -> list[tuple[str, int]]:
-        return [
-            (name, number)
-            for node, name, number in sorted(cluster.damaged)
-            if (topic := newest_image(cluster).topic(name)) is not None
-            and any(each.node == node for each in topic.partitions[number].adding)
-        ]
-
-    await cluster.sleep(US)
-    await until(cluster, lambda: not under_way(), SETTLE_US // 2)
-    for name, number in under_way():
-        if cluster.offline(name, number):
-            findings.add(STUCK_MOVE, f"{name}-{number}")
-            await cluster.client().reassign(name, number, None)
-
-
 async def refill(cluster: SimCluster, topic: str, random: Random, findings: Findings) -> None:
     """A replica of a healthy partition goes offline. `refill` is killed at later and later points,
-    and repeated until it succeeds. Then the partition must be as it was. Even seeds only kill it
-    at its first request, so that a known fault hides no other."""
+    and repeated until it succeeds. Then the partition must be as it was."""
     before = cluster.replicas(topic, 0)
     if len(before) < 3:
         return
@@ -115,19 +95,16 @@ async def refill(cluster: SimCluster, topic: str, random: Random, findings: Find
     await cluster.sleep(US // 2)
 
     async def work(command: SimCommand) -> bool:
-        client = command.client(cluster)
-        there = (await moving.layout_with(client, node)).replicas
-        await moving.remove_offline(client, node, {(topic, 0): there[topic, 0]}, 10)
-        return not await moving.wait(client, {(topic, 0)}, 10)
+        left, failure = await wishes.fulfil(command.client(cluster), wishes.REFILL, node, 10)
+        # The storm may have damaged a replica that has no other copy.
+        return failure is None or (bool(left) and all(name != topic for name, _ in left))
 
     killed_at = 1
     while not await attempt(SimCommand(cluster), work, killed_at):
-        killed_at += random.randint(1, 2) if cluster.seed % 2 else 100
-        if killed_at > 500:
+        killed_at += random.randint(1, 1 + killed_at // 3)
+        if killed_at > 1000:
             raise Violation("refused-command", f"the refill of broker {node} never succeeds")
     findings.checked["refills"] += 1
-    await settle(cluster, topic, 1)
     if node not in cluster.replicas(topic, 0):
-        is_known = cluster.seed % 2 and not cluster.offline(topic, 0)
-        name = "killed-refill-drops-replica" if is_known else "false-success"
-        findings.add(name, f"after its refill, broker {node} has no replica of {topic}-0")
+        findings.add("false-success", f"after its refill, broker {node} lacks {topic}-0")
+    await settle(cluster, topic, 1)

@@ -7,11 +7,8 @@ from typing import Final
 
 from jepsen.checkers.verdict import Verdict
 
-STUCK_MOVE: Final = "move-to-damaged-replica-stands"
 KNOWN: Final = {
-    STUCK_MOVE: "a move never ends if its new replica is damaged before it votes",
     "full-disks-are-healthy": "health does not ask whether the disks have room",
-    "killed-refill-drops-replica": "only the process of `refill` knows that a replica is to return",
 }
 """These are counted, and leave a run valid. For each, a test of its own is expected to
 fail. Once it passes, the row has to go."""

@@ -13,12 +13,12 @@ from jepsen.simulated import background_tasks, delays, operator, store, tiering
 from jepsen.simulated.client import TOPIC
 from jepsen.simulated.context import CLIENT_POOLS, ClientPool, SimulatedContext
 from jepsen.simulated.draw import FEATURES, STORM_S, UNSYNCED_BYTES, Draw
-from jepsen.simulated.mistakes import until
 from jepsen.simulated.plan import Plan
 from jepsen.simulated.run import LIMIT_US, REPLICAS, Run
 from jepsen.simulated.swarm import commands, lone_faults, recovering
 from jepsen.simulated.swarm.copying import Backups, Copying, Mirroring
 from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.swarm.healing import Healing
 from jepsen.simulated.swarm.ledgers import Ledger
 from jepsen.simulated.swarm.watches import RedundancyWatch, check_rest
 from jepsen.workloads import WORKLOADS, judging
@@ -88,6 +88,9 @@ class SwarmRun(Run):
                 self.cluster.start()
                 self.cluster.run(self.cluster.all_alive(), limit_us=LIMIT_US)
             super().run()
+            if "healing" in self._draw.activities:
+                settings = dict(self._draw.settings)
+                Healing(self._plan.seed, self._plan.random("healing"), settings).run(self._findings)
 
     async def _prepare(self) -> None:
         client, draw = self.cluster.client(), self._draw
@@ -122,14 +125,8 @@ class SwarmRun(Run):
             yield recovering.rehearse(context, random("recovery"), self._findings)
         if self._copying is not None:
             yield self._copying.follow()
-        if context.has_planned("rot"):
-            yield self._end_moves()
         if self._draw.level < LEVEL_MAX:
             yield self._raise_level()
-
-    async def _end_moves(self) -> None:
-        await until(self.cluster, lambda: self.context.healed, LIMIT_US)
-        await commands.end_moves(self.cluster, self._findings)
 
     async def _raise_level(self) -> None:
         """It is refused while a broker is missing."""

@@ -39,7 +39,6 @@ from metadata.cluster.decisions.partitions import (
     NewPartitions,
     create_partitions,
     reassign,
-    reassign_all,
     settle,
 )
 from metadata.cluster.decisions.placement import Candidate, place
@@ -64,6 +63,7 @@ from metadata.cluster.decisions.voters import (
     remove_voter,
     replace_voter,
 )
+from metadata.cluster.decisions.wishes import reassign_all
 
 __all__ = [
     "BLOCK_SIZE",

@@ -8,6 +8,8 @@ In this order, and never to the disadvantage of what came before:
 3. Brokers exchange replicas while one has TOLERANCE more or less bytes or traffic than the mean.
 4. Preferred leaders change by reordering replicas, which copies nothing.
 
+No broker gets more than its disk has room for.
+
 Each step improves a measure, and ends when no further change would. So a plan for what a plan leads
 to is empty.
 """
@@ -63,6 +65,9 @@ class Member(NamedTuple):
     rack: str | None
     """None: the machine is a separate rack."""
     share: Share = Share.FAIR
+    room_bytes: int | None = None
+    """What its disk can take, if that is known. Replicas that leave it add nothing, because they
+    are deleted last."""
 
 
 class Load(NamedTuple):
@@ -81,12 +86,14 @@ def has_majority(replicas: Collection[object], live: Collection[object]) -> bool
     return 2 * sum(node in live for node in replicas) > len(replicas)
 
 
-def balance(members: Iterable[Member], partitions: Mapping[Place, Load]) -> dict[Place, Nodes]:
-    """New replicas of the partitions that have to change."""
-    layout = _Layout(members, partitions)
+def balance(
+    members: Iterable[Member], partitions: Mapping[Place, Load], *, by_load: bool = True
+) -> dict[Place, Nodes]:
+    """New replicas of the partitions that have to change. Step 3 is only made `by_load`."""
+    layout = Layout(members, partitions)
     layout.empty()
     layout.spread()
-    while layout.even_replicas() or layout.even_loads():
+    while layout.even_replicas() or (by_load and layout.even_loads()):
         layout.spread()  # they may have made room in a rack
     layout.even_leaders()
     return layout.changes()
@@ -95,12 +102,12 @@ def balance(members: Iterable[Member], partitions: Mapping[Place, Load]) -> dict
 def evacuate(members: Iterable[Member], partitions: Mapping[Place, Load]) -> dict[Place, Nodes]:
     """Only what is needed for the members that are to have nothing. Their replicas stay where no
     other broker can take them."""
-    layout = _Layout(members, partitions)
+    layout = Layout(members, partitions)
     layout.empty()
     return layout.changes()
 
 
-class _Layout:
+class Layout:
     """The replicas of all partitions, while they change."""
 
     def __init__(self, members: Iterable[Member], partitions: Mapping[Place, Load]) -> None:
@@ -113,6 +120,7 @@ class _Layout:
         self._leaving = [each.node for each in ordered if each.share is Share.NOTHING]
         self._fair = [each.node for each in ordered if each.share is Share.FAIR]
         self._partitions = partitions
+        self._room = {x.node: x.room_bytes for x in ordered if x.room_bytes is not None}
         self._weights = {place: (x.size_bytes, x.bytes_per_s) for place, x in partitions.items()}
         self._weights[_NONE] = (0, 0)
         self._replicas = {place: list(load.replicas) for place, load in partitions.items()}
@@ -154,15 +162,26 @@ class _Layout:
         for at, weight in enumerate(self._weights[place]):
             self._loads[node][at] += times * weight
 
-    def _move(self, place: Place, source: int, target: int) -> None:
+    def move(self, place: Place, source: int, target: int) -> None:
+        """Give the replica on one broker to another."""
         nodes = self._replicas[place]
         nodes[nodes.index(source)] = target
+        load = self._partitions[place]
+        for node, change in ((source, load.size_bytes), (target, -load.size_bytes)):
+            if node in self._room and node not in load.replicas:
+                self._room[node] += change
         self._hold(place, source, -1)
         self._hold(place, target)
 
-    def _may_move(self, place: Place, source: int, target: int) -> bool:
+    def _fits(self, place: Place, node: int) -> bool:
+        load = self._partitions[place]
+        return (
+            node not in self._room or node in load.replicas or load.size_bytes <= self._room[node]
+        )
+
+    def may_move(self, place: Place, source: int, target: int) -> bool:
         """Would the partition still be on as many machines and in as many racks, as evenly?"""
-        if place in self._held[target] or place in self._fixed:
+        if place in self._held[target] or place in self._fixed or not self._fits(place, target):
             return False
         crowds = self._crowds[place]
         for here, there in zip(self._domains[source], self._domains[target], strict=True):
@@ -171,7 +190,7 @@ class _Layout:
                 return fewer > 1
         return True
 
-    def _others(self, place: Place, source: int, node: int) -> tuple[int, int]:
+    def others(self, place: Place, source: int, node: int) -> tuple[int, int]:
         """How many replicas of the partition, without that on `source`, are on the machine of
         `node`, and in its rack."""
         crowds = self._crowds[place]
@@ -180,13 +199,17 @@ class _Layout:
         return crowds.get(own, 0) - (own == source_own), crowds.get(rack, 0) - (rack == source_rack)
 
     def _takers(self, place: Place, source: int) -> list[tuple[tuple[int, int], int, int]]:
-        """Brokers that could get the replica on `source`, the best first: what `_others` says, how
+        """Brokers that could get the replica on `source`, the best first: what `others` says, how
         many replicas they have, and the node id."""
         return sorted(
-            (self._others(place, source, node), len(self._held[node]), node)
+            (self.others(place, source, node), len(self._held[node]), node)
             for node in self._fair
-            if place not in self._held[node]
+            if place not in self._held[node] and self._fits(place, node)
         )
+
+    def takers(self, place: Place, source: int) -> list[int]:
+        """The brokers that could get the replica on `source`, the best first."""
+        return [node for _, _, node in self._takers(place, source)]
 
     # --- 1. brokers that are to be emptied, and racks
 
@@ -195,7 +218,7 @@ class _Layout:
         for source in self._leaving:
             for place in sorted(self._held[source].keys() - self._fixed):
                 if takers := self._takers(place, source):
-                    self._move(place, source, takers[0][-1])
+                    self.move(place, source, takers[0][-1])
 
     def spread(self) -> None:
         """Put each partition on as many machines, and into as many racks, as possible."""
@@ -206,14 +229,14 @@ class _Layout:
 
     def _leave_crowd(self, place: Place) -> bool:
         movable = [
-            (self._others(place, node, node), len(self._held[node]), node)
+            (self.others(place, node, node), len(self._held[node]), node)
             for node in self._replicas[place]
             if node in self._fair
         ]
         for crowd, _, source in sorted(movable, reverse=True):
             takers = self._takers(place, source)
             if takers and takers[0][0] < crowd:
-                self._move(place, source, takers[0][-1])
+                self.move(place, source, takers[0][-1])
                 return True
         return False
 
@@ -234,7 +257,7 @@ class _Layout:
         for _ in range(2):
             while left and len(found) < limit:
                 place = left.pop()
-                if place in self._held[source] and self._may_move(place, source, target):
+                if place in self._held[source] and self.may_move(place, source, target):
                     found.append(place)
             if found:
                 break
@@ -245,7 +268,7 @@ class _Layout:
     def _give(self, source: int, target: int) -> bool:
         choices = self._movable(source, target, CHOICES)
         if choices:
-            self._move(min(choices, key=self._fitness(source, target)), source, target)
+            self.move(min(choices, key=self._fitness(source, target)), source, target)
         return bool(choices)
 
     def _fitness(self, source: int, target: int) -> Callable[[Place], tuple[float, float]]:
@@ -325,9 +348,9 @@ class _Layout:
 
     def _swap(self, given: Place, full: int, taken: Place, light: int, means: list[float]) -> bool:
         """Exchange two replicas if the racks allow it and it is worth the copying."""
-        if not self._may_move(given, full, light):
+        if not self.may_move(given, full, light):
             return False
-        if taken != _NONE and not self._may_move(taken, light, full):
+        if taken != _NONE and not self.may_move(taken, light, full):
             return False
         there, back, gain = self._weights[given], self._weights[taken], 0.0
         for at, mean in enumerate(means):
@@ -341,9 +364,9 @@ class _Layout:
         copied = (there[0] + back[0]) / (means[0] or 1)
         if gain <= max(COPYING_COST * copied, GAIN_MIN):
             return False
-        self._move(given, full, light)
+        self.move(given, full, light)
         if taken != _NONE:
-            self._move(taken, light, full)
+            self.move(taken, light, full)
         return True
 
     # --- 4. preferred leaders

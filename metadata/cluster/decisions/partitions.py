@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping
 from types import MappingProxyType
 from typing import NamedTuple
 
@@ -14,6 +14,7 @@ from metadata.cluster.decisions.topics import (
     assigned,
     check_amount,
     check_capacity,
+    check_disks,
     explicit,
     placed,
     require_topic,
@@ -21,7 +22,7 @@ from metadata.cluster.decisions.topics import (
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.feature_levels import REASSIGNMENTS, require_level
 from metadata.cluster.image import MetadataImage, Partition, Topic
-from metadata.cluster.records import PartitionAssigned, PartitionHistory, Record
+from metadata.cluster.records import PartitionAssigned, PartitionHistory
 
 _NO_ASSIGNMENTS: Mapping[int, tuple[int, ...]] = MappingProxyType({})
 
@@ -41,6 +42,7 @@ def create_partitions(
     *,
     validate_only: bool = False,
     capacity: Capacity | None = None,
+    full: Collection[int] = (),
 ) -> Decision[int]:
     """Add partitions, with as many replicas as partition 0 has; the new total.
 
@@ -59,7 +61,7 @@ def create_partitions(
     check_amount(image, added)
     configs = image.topic_config(topic.name)
     check_room_partitions(image, configs, request.total, ErrorCode.INVALID_PARTITIONS)
-    factor = len(topic.partitions[0].replicas)
+    factor = image.wanted_replicas(topic.partitions[0])
     if request.assignments:
         layout = explicit(image, request.assignments, present)
         if len(layout) != added or len(layout[0]) != factor:
@@ -68,7 +70,8 @@ def create_partitions(
                 f"assignments: {added} new partitions need {factor} replicas each",
             )
     else:
-        layout = placed(image, added, factor)
+        layout = placed(image, added, factor, full)
+    check_disks(layout, full)
     check_capacity(image, layout, capacity)
     records = tuple(assigned(image, topic.topic_id, present, layout))
     return Decision(() if validate_only else records, request.total)
@@ -87,7 +90,7 @@ def reassign(
     """
     require_level(image, REASSIGNMENTS, "reassignments of partitions")
     found = require_topic(image, topic)
-    present = _require_partition(image, found, partition)
+    present = require_partition(image, found, partition)
     replicas = _former(present) if nodes is None else _on(image, partition, nodes)
     if replicas == present.replicas:
         return Decision((), present.assignment_epoch)
@@ -96,22 +99,8 @@ def reassign(
     return Decision((record,), epoch)
 
 
-def reassign_all(
-    image: MetadataImage, moves: Sequence[tuple[str, int, tuple[int, ...] | None]]
-) -> Decision[list[MetadataError | None]]:
-    """`reassign` for several partitions, with one entry; the error of each."""
-    records: list[Record] = []
-    errors: list[MetadataError | None] = []
-    for topic, number, nodes in moves:
-        try:
-            records += reassign(image, topic, number, nodes).records
-            errors.append(None)
-        except MetadataError as error:
-            errors.append(error.with_traceback(None))  # it would hold the request
-    return Decision(tuple(records), errors)
-
-
-def _require_partition(image: MetadataImage, topic: Topic, number: int) -> Partition:
+def require_partition(image: MetadataImage, topic: Topic, number: int) -> Partition:
+    """The partition of this number, or UNKNOWN_TOPIC_OR_PARTITION."""
     found = image.partition(topic.topic_id, number)
     if found is None:
         raise MetadataError(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from types import MappingProxyType
 from typing import NamedTuple
 
@@ -27,6 +27,7 @@ from metadata.cluster.feature_levels import (
     SCHEMA_CHECKS,
     SHARE_BACKOFF,
     WAITING_ROOMS,
+    WISHES,
     require_level,
 )
 from metadata.cluster.image import MetadataImage, Topic
@@ -63,6 +64,11 @@ _COMPACT_NOW = "compaction.requested.ms"
 _NAME = re.compile(r"[a-zA-Z0-9._-]+")
 _NO_ASSIGNMENTS: Mapping[int, tuple[int, ...]] = MappingProxyType({})
 _NO_CONFIGS: Mapping[str, str | None] = MappingProxyType({})
+DRAIN = "broker.drain.enable"
+_SPACE_SETTINGS = (
+    "auto.replica.rebalance.disk.percent.max",
+    "auto.replica.rebalance.missing.brokers.max",
+)
 
 
 class NewTopic(NamedTuple):
@@ -110,9 +116,10 @@ def create_topic(
     validate_only: bool = False,
     capacity: Capacity | None = None,
     broker: BrokerLayers = NO_LAYERS,
+    full: Collection[int] = (),
 ) -> Decision[CreatedTopic]:
     """Create a topic with `topic_id`, 16 random bytes that the caller drew. `broker`: the settings
-    of the controller.
+    of the controller. `full` are the brokers whose disks take nothing.
 
     Raises INVALID_TOPIC_EXCEPTION, TOPIC_ALREADY_EXISTS, INVALID_PARTITIONS,
     INVALID_REPLICATION_FACTOR, INVALID_REPLICA_ASSIGNMENT, INVALID_CONFIG, INVALID_REQUEST or
@@ -131,7 +138,8 @@ def create_topic(
     of_store = tier_topic(image, request.name, None, configs, broker)
     if (target := target_of(image, configs)) is not None:
         defaults = defaults._replace(partitions=len(target.partitions))
-    layout = _layout(image, request, defaults)
+    layout = _layout(image, request, defaults, full)
+    check_disks(layout, full)
     check_room_partitions(image, configs, len(layout), ErrorCode.INVALID_CONFIG)
     if request.name not in INTERNAL_TOPICS:
         check_capacity(image, layout, capacity)
@@ -188,10 +196,13 @@ def assigned(
     ]
 
 
-def placed(image: MetadataImage, partitions: int, factor: int) -> list[Replicas]:
+def placed(
+    image: MetadataImage, partitions: int, factor: int, full: Collection[int] = ()
+) -> list[Replicas]:
     """Replicas for new partitions: on live brokers, and not on draining ones if there are enough
     others. If the live ones are too few, or on too few machines, a minority of each partition's
-    replicas goes to brokers that are down.
+    replicas goes to brokers that are down. A broker whose disk is `full` counts as down: it creates
+    such a replica when it has room.
 
     Such a replica is a founder like the others, in the directory that its broker has registered.
     It has neither voted nor acknowledged anything when that directory returns, however late. A
@@ -205,7 +216,7 @@ def placed(image: MetadataImage, partitions: int, factor: int) -> list[Replicas]
         candidate = Candidate(
             broker.replica, broker.registration.peer_host, broker.registration.rack
         )
-        (down if broker.fenced else live).append(candidate)
+        (down if broker.fenced or broker.node in full else live).append(candidate)
     if factor > len(image.brokers):
         raise MetadataError(
             ErrorCode.INVALID_REPLICATION_FACTOR,
@@ -218,9 +229,10 @@ def placed(image: MetadataImage, partitions: int, factor: int) -> list[Replicas]
         reason = f"{len(live)} of {len(image.brokers)} brokers"
         if 2 * len(live) > factor:
             reason = f"{_machines(live)} of {machines} machines"
+        state = f"live and have room ({_full_disks(full)})" if full else "live"
         raise MetadataError(
             ErrorCode.INVALID_REPLICATION_FACTOR,
-            f"replication factor {factor} cannot be met now: only {reason} are live, and a new "
+            f"replication factor {factor} cannot be met now: only {reason} are {state}, and a new "
             "partition needs a live majority of its replicas",
         )
     present = factor - absent
@@ -232,6 +244,18 @@ def placed(image: MetadataImage, partitions: int, factor: int) -> list[Replicas]
     if _machines(live + staying) >= min(factor, machines):
         down = staying
     return extend(layout, live, down, absent, start)
+
+
+def check_disks(layout: list[Replicas], full: Collection[int]) -> None:
+    """INVALID_REPLICA_ASSIGNMENT unless a majority of each partition's replicas has room."""
+    for replicas in layout if full else ():
+        nodes = [replica.node for replica in replicas if replica.node in full]
+        if 2 * len(nodes) >= len(replicas):
+            raise _misassigned(_full_disks(nodes))
+
+
+def _full_disks(nodes: Collection[int]) -> str:
+    return ", ".join([f"the disk of broker {node} is full" for node in sorted(nodes)])
 
 
 def _staying(
@@ -250,7 +274,7 @@ def is_draining(image: MetadataImage, node: int) -> bool:
     """Whether the broker's dynamic configuration says that it drains. The setting in its file is
     not known here."""
     own = image.config(ConfigResource(ResourceType.BROKER, str(node)))
-    return own.get("broker.drain.enable") == "true"
+    return own.get(DRAIN) == "true"
 
 
 def explicit(
@@ -387,6 +411,7 @@ def require_readable(
     if configs.get(IMPORT_SOURCE) is not None:
         require_level(image, IMPORTS, "topics that are filled from a backup or another cluster")
     require_tiering_level(image, configs)
+    _require_space_level(image, configs)
     if "" in policies:
         require_level(image, KAFKAS_VALUES, "topics without a cleanup policy")
     for name, value in configs.items():
@@ -394,7 +419,14 @@ def require_readable(
             require_level(image, KAFKAS_VALUES, f"values like this one of {name}")
 
 
-def _layout(image: MetadataImage, request: NewTopic, defaults: TopicDefaults) -> list[Replicas]:
+def _require_space_level(image: MetadataImage, configs: Mapping[str, str | None]) -> None:
+    if any(configs.get(name) is not None for name in _SPACE_SETTINGS):
+        require_level(image, WISHES, "the dynamic settings of moves for space")
+
+
+def _layout(
+    image: MetadataImage, request: NewTopic, defaults: TopicDefaults, full: Collection[int]
+) -> list[Replicas]:
     if request.assignments:
         if request.partitions != -1 or request.replication_factor != -1:
             raise MetadataError(
@@ -414,7 +446,7 @@ def _layout(image: MetadataImage, request: NewTopic, defaults: TopicDefaults) ->
     )
     check_amount(image, partitions)
     _check_width(factor, ErrorCode.INVALID_REPLICATION_FACTOR)
-    return placed(image, partitions, factor)
+    return placed(image, partitions, factor, full)
 
 
 def _number(given: int, default: int, code: ErrorCode, what: str) -> int:

@@ -48,8 +48,13 @@ def add_voter(image: MetadataImage, node: int, directory: bytes) -> Decision[Vot
     return _set(image, (*image.voters, node))
 
 
-def remove_voter(image: MetadataImage, node: int, directory: bytes) -> Decision[Voters]:
-    """Take the vote from a broker. It may be gone for good, and not be registered any more."""
+def remove_voter(
+    image: MetadataImage, node: int, directory: bytes, down: Collection[int] = ()
+) -> Decision[Voters]:
+    """Take the vote from a broker. It may be gone for good, and not be registered any more.
+
+    The others need a majority without those that are `down`. Otherwise the change would wait, and
+    take effect when nobody expects it."""
     require_level(image, VOTERS, "changes of the voters")
     if node not in image.voters or _directory(image, node) not in (None, directory):
         raise MetadataError(
@@ -57,7 +62,14 @@ def remove_voter(image: MetadataImage, node: int, directory: bytes) -> Decision[
         )
     if len(image.voters) == 1:
         raise _invalid(f"broker {node} is the only voter: give another broker a vote first")
-    return _set(image, tuple([voter for voter in image.voters if voter != node]))
+    others = tuple([voter for voter in image.voters if voter != node])
+    missing = [f"broker {voter} is down" for voter in others if voter in down]
+    if 2 * len(missing) >= len(others):
+        raise _invalid(
+            f"without broker {node} the voters would have no majority, because "
+            f"{' and '.join(missing)}; nothing was changed"
+        )
+    return _set(image, others)
 
 
 def replace_voter(image: MetadataImage, lost: int, successor: int) -> Decision[Voters]:

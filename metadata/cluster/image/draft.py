@@ -85,6 +85,7 @@ class _Draft:
         self._acls = _DraftMap(image.acls)
         self._credentials = _DraftMap(image.credentials)
         self._quotas = _DraftMap(image.quotas)
+        self._wishes = _DraftMap(image.wishes)
         self._remote_topics = _DraftMap(image.remote_topics)
         self._partitions: dict[bytes, list[Partition]] = {}
         """Partitions of topics touched; folded into tuples once, at the end."""
@@ -125,6 +126,7 @@ class _Draft:
             acls=self._acls.result(),
             credentials=self._credentials.result(),
             quotas=self._quotas.result(),
+            wishes=self._wishes.result(),
             remote_topics=self._remote_topics.result(),
             users_bytes=self._users_bytes,
             voters=self._voters,
@@ -250,6 +252,16 @@ class _Draft:
             present, former=record.former, settled_term=record.settled_term
         )
 
+    def partition_recreated(self, record: r.PartitionRecreated) -> None:
+        partitions = self._partitions_of(self._topic(record.topic_id))
+        if record.partition >= len(partitions):
+            raise ImageError(f"the topic has only {len(partitions)} partitions: {record}")
+        present = partitions[record.partition]
+        partitions[record.partition] = replace(present, first_term=record.first_term)
+
+    def wish_set(self, record: r.WishSet) -> None:
+        _set(self._wishes, (record.kind, record.subject), record.nodes)
+
     def _add_partition(
         self, record: r.PartitionAssigned, partitions: list[Partition], assigned: Partition
     ) -> None:
@@ -351,6 +363,8 @@ _APPLY: Mapping[type[Any], Callable[[_Draft, Any], None]] = {
     r.RemoteTopicSet: _Draft.remote_topic_set,
     r.PartitionAssigned: _Draft.partition_assigned,
     r.PartitionHistory: _Draft.partition_history,
+    r.PartitionRecreated: _Draft.partition_recreated,
+    r.WishSet: _Draft.wish_set,
     r.ConfigSet: _Draft.config_set,
     r.AclSet: _Draft.acl_set,
     r.ScramCredentialSet: _Draft.scram_credential_set,

@@ -97,6 +97,22 @@ def snapshot_records(image: MetadataImage) -> Iterator[r.Record]:
     yield from _member_records(image)
     for _, topic in sorted(image.topics.items()):
         yield r.TopicCreated(topic.topic_id, topic.name)
+    yield from _partition_records(image)
+    for resource, settings in sorted(image.configs.items(), key=lambda item: item[0]):
+        for key, value in sorted(settings.items()):
+            yield r.ConfigSet(resource.type, resource.name, key, value)
+    for topic_id, name in sorted(image.remote_topics.items()):
+        yield r.RemoteTopicSet(topic_id, name, True)
+    yield from [r.WishSet(*key, nodes) for key, nodes in sorted(image.wishes.items())]
+    yield from _security_records(image)
+    yield r.CountersSet(image.next_group_id, image.next_producer_id, image.next_broker_epoch)
+
+
+def _frames(image: MetadataImage) -> Iterator[bytes]:
+    return encode_entries(snapshot_records(image), RECORDS_PER_FRAME, FRAME_BYTES)
+
+
+def _partition_records(image: MetadataImage) -> Iterator[r.Record]:
     for group, ref in sorted(image.groups.items(), key=lambda item: item[0]):
         partition = image.topics[ref.topic_id].partitions[ref.partition]
         yield r.PartitionAssigned(
@@ -110,17 +126,8 @@ def snapshot_records(image: MetadataImage) -> Iterator[r.Record]:
                 partition.former,
                 partition.settled_term,
             )
-    for resource, settings in sorted(image.configs.items(), key=lambda item: item[0]):
-        for key, value in sorted(settings.items()):
-            yield r.ConfigSet(resource.type, resource.name, key, value)
-    for topic_id, name in sorted(image.remote_topics.items()):
-        yield r.RemoteTopicSet(topic_id, name, True)
-    yield from _security_records(image)
-    yield r.CountersSet(image.next_group_id, image.next_producer_id, image.next_broker_epoch)
-
-
-def _frames(image: MetadataImage) -> Iterator[bytes]:
-    return encode_entries(snapshot_records(image), RECORDS_PER_FRAME, FRAME_BYTES)
+        if partition.first_term:
+            yield r.PartitionRecreated(ref.topic_id, ref.partition, partition.first_term)
 
 
 def _member_records(image: MetadataImage) -> Iterator[r.Record]:

@@ -14,6 +14,8 @@ from metadata.cluster.records import (
     QuotaEntity,
     ResourceType,
     ScramCredential,
+    WishKey,
+    WishKind,
 )
 from metadata.settings.internal_topics import COMPACTED_TOPICS
 from raftlog.types import ZERO_POSITION, LogPosition, ReplicaId
@@ -69,6 +71,8 @@ class Partition:
     """The last assignment that was complete, while the partition is moving; otherwise empty."""
     settled_term: int = 0
     """The term in which the last reassignment was completed; 0 if there was none."""
+    first_term: int = 0
+    """The term with which its founders begin; above 0 if it was lost and created again."""
 
     @property
     def founders(self) -> tuple[ReplicaId, ...]:
@@ -144,6 +148,8 @@ class MetadataImage:
     remote_topics: Mapping[bytes, str] = field(default_factory=dict)
     """Names by id of the topics that were ever tiered. A deleted one stays until the controller has
     removed its objects."""
+    wishes: Mapping[WishKey, tuple[int, ...]] = field(default_factory=dict)
+    """The `nodes` of each wish that the controller works towards."""
     users_bytes: int = 0
     """Bytes of the text and keys in `configs`, `acls`, `credentials` and `quotas`; derived, for
     their limit."""
@@ -172,6 +178,10 @@ class MetadataImage:
             return None
         topic = self.topics[ref.topic_id]
         return topic, ref.partition, topic.partitions[ref.partition]
+
+    def wanted_replicas(self, partition: Partition) -> int:
+        """How many replicas it is to have. It has fewer while a damaged one is replaced."""
+        return len(self.wishes.get((WishKind.REPLICAS, partition.group), partition.replicas))
 
     def config(self, resource: ConfigResource) -> Mapping[str, str]:
         """The resource's dynamic configuration, possibly empty."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 from collections import Counter
 from itertools import count
+from random import Random
 
 import pytest
 
@@ -18,8 +19,8 @@ from jepsen.simulated import draw as tables
 from jepsen.simulated.draw import Draw, draw
 from jepsen.simulated.faults import FAULTS
 from jepsen.simulated.schedule import Step
-from jepsen.simulated.swarm.commands import end_moves
-from jepsen.simulated.swarm.findings import CHECKED, EXPECTED, KNOWN, STUCK_MOVE, Findings
+from jepsen.simulated.swarm.findings import CHECKED, EXPECTED, KNOWN, Findings
+from jepsen.simulated.swarm.healing import Healing
 from jepsen.simulated.swarm.ledgers import ROOM_CONFIGS
 from jepsen.simulated.swarm.watches import check_rest
 from jepsen.simulated.sweep import sweep, sweep_for
@@ -29,7 +30,6 @@ from metadata.settings.delays import DELAY_TARGET
 from metadata.settings.effective import TopicConfig
 from metadata.settings.topics import IMPORT_SOURCE
 from partitions.testing import SimCluster, Violation
-from partitions.testing.copies import settle
 
 NOT_DRAWN = {
     "brokers set it": "compaction.requested.ms delay.target.id errors.deadletterqueue.group.enable",
@@ -173,26 +173,17 @@ def test_a_fault_that_the_swarm_has_shown_is_gone(name):
 
 
 def test_every_known_fault_has_a_test():
-    assert KNOWN.keys() <= {*SHOWN_BY, STUCK_MOVE}
+    assert KNOWN.keys() <= SHOWN_BY.keys()
 
 
-@pytest.mark.xfail(STUCK_MOVE in KNOWN, **STILL_THERE.kwargs)
-def test_a_move_ends_although_its_new_replica_is_damaged():
-    cluster, findings = SimCluster(1), Findings()
-    cluster.start()
-    cluster.run(cluster.client().create_topic("t", 1, 2))
-    cluster.run(settle(cluster, "t", 1))
-    (node,) = cluster.brokers.keys() - cluster.replicas("t", 0)
-    manager = cluster.brokers[node].broker.manager
-    cluster.spawn(cluster.client().reassign("t", 0, [1, 2, 3]))
-    assert cluster.reactor.run_until(lambda: any(manager.running()), limit_us=20_000_000)
-    cluster.replicas("t", 0)[node].group_handle.take_offline("it is damaged")
-    cluster.damaged.add((node, "t", 0))
-    cluster.run(end_moves(cluster, findings))
-    cluster.run(settle(cluster, "t", 1))
-    verdict = findings.verdict()
-    if STUCK_MOVE in verdict.figures[EXPECTED] | verdict.anomalies:
-        raise Violation(STUCK_MOVE, "it had to be cancelled")
+@pytest.mark.sim
+@pytest.mark.parametrize(
+    "seed", [1, 2, *[pytest.param(seed, marks=pytest.mark.soak) for seed in range(3, 20)]]
+)
+def test_five_brokers_heal_without_an_operator(seed):
+    findings = Findings()
+    Healing(seed, Random(seed), {}).run(findings)
+    assert findings.checked["healings"]
 
 
 KILLS = tuple(Step(at_s, "kill:one learner", 1.5) for at_s in (1, 3))

@@ -108,9 +108,9 @@ def test_a_duty_is_tried_again(monkeypatch, where, duty):
     cluster.run(produce(cluster, client))
 
 
-@pytest.mark.parametrize("where", ["Balancer._members", "next_moves"])
+@pytest.mark.parametrize("where", ["Reconciler._make_plan", "Plan"])
 def test_balancing_is_tried_again(monkeypatch, where):
-    calls = plant(monkeypatch, f"metadata.quorum.balancer.{where}")
+    calls = plant(monkeypatch, f"metadata.quorum.reconciler.{where}")
     with watching(expected="duty balancing") as seen:
         cluster, _ = started()
         wait(cluster, 12)

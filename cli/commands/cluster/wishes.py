@@ -1,0 +1,76 @@
+"""`quorate cluster wishes`: lists what the controller works towards, and takes it back."""
+
+from __future__ import annotations
+
+import click
+
+from cli.errors import Invalid
+from cli.input.completion import complete_brokers, complete_topics
+from cli.shared_options import Target, dry_run_option, output_option, target_options
+from cli.terminal.output import emit_rows
+
+_SUBJECT = {key: key.upper() for key in ("kind", "broker", "topic", "partition", "brokers")}
+_STATE = {"state": "STATE", "partitions_left": "PARTITIONS LEFT", "problem": "PROBLEM"}
+
+
+@click.group()
+def wishes() -> None:
+    """List and take back what `broker decommission`, `replace` and `refill` have asked for."""
+
+
+@wishes.command("list", epilog="Example: quorate cluster wishes list")
+@output_option
+@target_options
+def list_wishes(output: str, target: Target) -> None:
+    """Show what the controller works towards, and why something cannot end.
+
+    The kinds decommission, replace and refill are those commands. replicas: a partition gets these
+    brokers again, after the deletion of a damaged replica. move and space: a partition cannot move,
+    or a filling disk cannot be relieved.
+    """
+    from cli.kafka.connecting import run
+    from cli.kafka.reassignments.wishes import rows
+
+    emit_rows(output, run(target, rows), _SUBJECT | _STATE)
+
+
+@wishes.command(epilog="Example: quorate cluster wishes cancel 4")
+@click.argument(
+    "broker",
+    type=click.IntRange(0),
+    metavar="[ID]",
+    required=False,
+    shell_complete=complete_brokers,
+)
+@click.option("--topic", help="The topic of --partition.", shell_complete=complete_topics)
+@click.option("--partition", "-p", type=click.IntRange(0), help="A partition, instead of a broker.")
+@dry_run_option("Only show the wishes that would be taken back.")
+@output_option
+@target_options
+def cancel(
+    broker: int | None,
+    topic: str | None,
+    partition: int | None,
+    dry_run: bool,
+    output: str,
+    target: Target,
+) -> None:
+    """Take back the wishes for a broker, or for a partition.
+
+    A broker that was leaving is no longer drained, and keeps what it still has. A refill deletes no
+    further replica, and those that it has deleted come back. A partition keeps its present
+    assignment, even if that has fewer replicas.
+    """
+    from cli.kafka.connecting import run
+    from cli.kafka.reassignments.wishes import cancel as take_back
+
+    subject: int | tuple[str, int]
+    if broker is not None and topic is None and partition is None:
+        subject = broker
+    elif broker is None and topic is not None and partition is not None:
+        subject = topic, partition
+    else:
+        raise Invalid("either the id of a broker is needed, or --topic and --partition")
+    found = run(target, take_back, subject, dry_run=dry_run)
+    rows = [row | {"cancelled": not dry_run} for row in found]
+    emit_rows(output, rows, _SUBJECT | {"cancelled": "CANCELLED"})

@@ -1,0 +1,154 @@
+"""States a wish for a broker, and watches the controller meet it. Nothing depends on the watch."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from cli.errors import Failed, NotFound, TimedOut
+from cli.kafka.reassignments import moving
+from cli.kafka.reassignments.progress import ProgressNotes
+from metadata.cluster.decisions.balance import Place
+from metadata.cluster.reconciling.moves import NO_MAJORITY
+from partitions.client import Client, ClientError, wishes
+from partitions.errors import ErrorCode
+from partitions.wire import list_wishes
+
+DECOMMISSION, REPLACE, REFILL = "decommission", "replace", "refill"
+COUNTING_S = 3.0
+"""However short the wait is, the controller gets so long to find that nothing has to move."""
+HOPELESS_S = 5.0
+"""A refill fails when all that is left has had no majority for so long."""
+
+
+class Outcome(NamedTuple):
+    """How a watch has ended."""
+
+    left: set[Place]
+    failure: Failed | None = None
+
+
+async def rows(client: Client) -> list[dict[str, Any]]:
+    """The wishes that matter to an operator. A replaced broker is gone, so it has no row."""
+    return [
+        {
+            "kind": each.kind,
+            "broker": None if each.topic else each.broker_id,
+            "topic": each.topic or None,
+            "partition": each.partition if each.topic else None,
+            "brokers": list(each.brokers),
+            "state": "done" if each.is_done else "stuck" if each.problem else "working",
+            "partitions_left": None if each.partitions_left < 0 else each.partitions_left,
+            "problem": each.problem or None,
+        }
+        for each in await wishes.listed(client)
+        if not (each.kind == REPLACE and each.is_done)
+    ]
+
+
+async def cancel(client: Client, subject: int | Place, *, dry_run: bool) -> list[dict[str, Any]]:
+    """Take back the wishes for a broker or a partition, and return their rows."""
+    found = [
+        row
+        for row in await rows(client)
+        if subject in (row["broker"], (row["topic"], row["partition"]))
+        and row["kind"] in (DECOMMISSION, REPLACE, REFILL, moving.REPLICAS)
+    ]
+    if not found:
+        name = f"broker {subject}" if isinstance(subject, int) else f"{subject[0]}-{subject[1]}"
+        raise NotFound(f"there is no wish for {name}", "see `quorate cluster wishes list`")
+    if dry_run:
+        return found
+    if isinstance(subject, int):
+        await wishes.cancel(client, subject)
+    else:
+        await wishes.cancel(client, topic=subject[0], partition=subject[1])
+    return found
+
+
+async def is_stated(client: Client, kind: str, broker: int, successors: Sequence[int] = ()) -> bool:
+    """Has the controller this very wish already?"""
+    wanted = kind, broker, list(successors)
+    return any(
+        (x.kind, x.broker_id, list(x.brokers)) == wanted for x in await moving.wishes(client)
+    )
+
+
+async def fulfil(
+    client: Client, kind: str, broker: int, wait_s: float, successor: int = -1
+) -> Outcome:
+    """State the wish, and wait until it is met or `wait_s` have passed."""
+    places = (await moving.layout(client)).held_by(broker)
+    try:
+        await wishes.state(client, kind, broker, successor)
+    except ClientError as error:
+        if error.code is not ErrorCode.UNSUPPORTED_VERSION:
+            raise
+        raise Failed(
+            f"this cluster cannot {kind} a broker yet: {error.message}",
+            "until it is upgraded, use the command of the brokers' release",
+        ) from error
+    wish, is_hopeless = await _watch(client, kind, broker, places, wait_s)
+    if wish is not None and wish.is_done:
+        return Outcome(set())
+    left = await _left(client, kind, broker, places, must_know=wish is None)
+    if wish is None:
+        text = f"the wish to {kind} broker {broker} was taken back, or replaced by a reassignment"
+        return Outcome(left, Failed(text) if left or kind != REFILL else None)
+    advice = f"the controller goes on, unless you run `quorate cluster wishes cancel {broker:d}`"
+    if is_hopeless:
+        return Outcome(left, Failed(f"there is nothing to copy for {wish.problem}", advice))
+    text = f"broker {broker} is not done after {wait_s:g} s"
+    if left:
+        text = f"{len(left)} of {len(places | left)} partitions have not moved after {wait_s:g} s"
+    return Outcome(left, TimedOut(f"{text}: {wish.problem}" if wish.problem else text, advice))
+
+
+async def _watch(
+    client: Client, kind: str, broker: int, places: set[Place], wait_s: float
+) -> tuple[list_wishes.Wish | None, bool]:
+    """The wish as it was last seen, or None if it has ended; and whether waiting is hopeless."""
+    now_s, notes = client.network.now_s, ProgressNotes(client, places)
+    began_s = hopeful_s = now_s()
+    kinds = (REFILL,) if kind == REFILL else (DECOMMISSION, REPLACE)
+    while True:
+        try:
+            listed = await wishes.listed(client)
+            wish = next((x for x in listed if x.broker_id == broker and x.kind in kinds), None)
+            if wish is None:
+                return None, False
+            if wish.partitions_left >= 0:
+                adding = await moving.adding(client, places)
+                await notes.tell(wish.partitions_left, adding, wish.problem)
+        except ClientError as error:
+            if not error.retriable or now_s() >= began_s + wait_s:
+                raise
+        else:
+            is_stuck = wish.partitions_left == wish.partitions_stuck
+            if not (kind == REFILL and is_stuck and NO_MAJORITY in wish.problem):
+                hopeful_s = now_s()
+            is_hopeless = now_s() >= hopeful_s + HOPELESS_S
+            patience_s = wait_s if wish.partitions_left > 0 else max(wait_s, COUNTING_S)
+            if wish.is_done or is_hopeless or now_s() >= began_s + patience_s:
+                return wish, is_hopeless
+        await client.network.sleep(moving.LOOK_S)
+
+
+async def _left(
+    client: Client, kind: str, broker: int, places: set[Place], *, must_know: bool
+) -> set[Place]:
+    """The partitions that have yet to leave the broker, or to come back to it."""
+    there = await moving.layout(client)
+    if kind != REFILL:
+        return there.held_by(broker)
+    assigned = {place for place in places if broker in there.replicas.get(place, ())}
+    arriving = {
+        at for at, nodes in (await moving.adding(client, places)).items() if broker in nodes
+    }
+    try:
+        offline = await moving.replicas_on(client, broker)
+    except Failed:
+        if must_know:
+            raise
+        return assigned
+    return arriving | {place for place in assigned if offline.get(place, True)}

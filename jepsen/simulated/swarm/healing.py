@@ -1,0 +1,145 @@
+"""With automatic balancing and no operator, the cluster regains its full redundancy.
+
+Five brokers lose one for good, fill a disk and rot a replica, in any order, while a client writes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from random import Random
+from typing import Final
+
+from jepsen.simulated.mistakes import until
+from jepsen.simulated.swarm.commands import newest_image
+from jepsen.simulated.swarm.findings import Findings
+from metadata.cluster.image import Partition
+from partitions.client import ClientError
+from partitions.records import Record, build_batch
+from partitions.testing.cluster import SimCluster
+from partitions.testing.copies import Violation, check_copies, settle
+from partitions.testing.network import US
+
+BROKERS: Final = 5
+TOPIC: Final = "healing"
+PARTITIONS: Final = 5
+REPLICAS: Final = 3
+SETTINGS: Final = {
+    "auto.replica.rebalance.enable": "true",
+    "auto.replica.rebalance.broker.failure.threshold.ms": "2000",
+    "log.scrub.interval.ms": "1000",
+}
+QUIET_US: Final = 3 * US
+HEAL_US: Final = 90 * US
+
+
+class Healing:
+    """It has a cluster of its own, since the other checks of a run need all brokers back."""
+
+    def __init__(self, seed: int, random: Random, settings: dict[str, str]) -> None:
+        self._random = random
+        self._cluster = SimCluster(
+            seed, BROKERS, voters=(1, 2, 3), settings=settings | SETTINGS, whole_trace=False
+        )
+        self._lost, self._full, self._rotten = random.sample(sorted(self._cluster.brokers), 3)
+        self._acknowledged: dict[tuple[int, int], bytes] = {}
+        self._is_writing = True
+
+    def run(self, findings: Findings) -> None:
+        """Raises Violation unless it heals, keeps all records, and otherwise moves nothing."""
+        self._cluster.start()
+        self._cluster.run(self._story(), limit_us=4 * HEAL_US)
+        findings.checked["healings"] += 1
+
+    async def _story(self) -> None:
+        cluster = self._cluster
+        await cluster.all_alive()
+        await cluster.client().create_topic(TOPIC, PARTITIONS, REPLICAS, {"segment.bytes": "1024"})
+        writers = [cluster.spawn(self._write(number)) for number in range(PARTITIONS)]
+        await self._require_rest()
+        for fault in self._random.sample([self._lose, self._fill, self._rot], 3):
+            await fault()
+            await cluster.sleep(self._random.randrange(2 * US))
+        await self._require(self._is_healed)
+        self._is_writing = False
+        for writer in writers:
+            await writer
+        await settle(cluster, TOPIC, PARTITIONS)
+        await self._require_rest()
+        check_copies(cluster, TOPIC, PARTITIONS)
+        client = cluster.client()
+        for (number, offset), value in self._acknowledged.items():
+            found = await client.fetch(TOPIC, number, offset)
+            if value not in bytes(found.records):
+                raise Violation("lost", f"{TOPIC}-{number} lacks the record of offset {offset}")
+
+    async def _write(self, number: int) -> None:
+        client = self._cluster.client()
+        while self._is_writing:
+            value = self._random.randbytes(600)
+            batch = build_batch([Record(value=value)], base_timestamp=client.network.wall_ms())
+            try:
+                offset = await client.produce(TOPIC, number, bytes(batch))
+                self._acknowledged[number, offset] = value
+            except ClientError as error:
+                if not error.retriable:
+                    raise
+            await self._cluster.sleep(US // 2)
+
+    def _partitions(self) -> tuple[Partition, ...]:
+        topic = newest_image(self._cluster).topic(TOPIC)
+        assert topic is not None
+        return topic.partitions
+
+    async def _require(self, condition: Callable[[], bool]) -> None:
+        if not await until(self._cluster, condition, HEAL_US):
+            stuck = [
+                x for b in self._cluster.running() for x in b.broker.control.reconciler.stuck()
+            ]
+            nodes = [[replica.node for replica in each.replicas] for each in self._partitions()]
+            faults = f"lost {self._lost}, full {self._full}, rotten {self._rotten}"
+            raise Violation("unsettled", f"no healing ({faults}): {nodes} {stuck}")
+
+    async def _require_rest(self) -> None:
+        """Only preferred leaders may change."""
+        before = [set(each.replicas) for each in self._partitions()]
+
+        def has_moved() -> bool:
+            return before != [set(each.replicas) for each in self._partitions()]
+
+        if await until(self._cluster, has_moved, QUIET_US):
+            raise Violation("growth-at-rest", "a healthy cluster moves replicas")
+
+    async def _lose(self) -> None:
+        self._cluster.brokers[self._lost].crash()
+
+    async def _fill(self) -> None:
+        """The disk refuses clients' writes, and stays so when its small replicas have left."""
+        broker = self._cluster.brokers[self._full]
+        free = broker.broker.manager.disk_space().minimum * 9 // 10
+        broker.disk.capacity_bytes = broker.disk.root.used_bytes() + free
+
+    async def _rot(self) -> None:
+        """Two faults would take a partition's majority, so it is one without the lost broker."""
+        cluster = self._cluster
+        choices = [
+            (replica.node, number)
+            for number, each in enumerate(self._partitions())
+            if all(replica.node != self._lost for replica in each.replicas + each.former)
+            for replica in each.replicas
+            if replica.node != self._full and replica not in each.adding
+        ]
+        self._rotten, number = self._random.choice(choices)
+        path = cluster.replicas(TOPIC, number)[self._rotten].log.path
+        disk = cluster.brokers[self._rotten].disk
+        first = min(name for name in disk.listdir(path) if name.endswith(".log"))
+        disk.flip_bit(f"{path}/{first}", self._random.randrange(100, 600), 0)
+        await self._require(lambda: bool(cluster.offline(TOPIC, number)))
+
+    def _is_healed(self) -> bool:
+        cluster, image = self._cluster, newest_image(self._cluster)
+        healthy = cluster.brokers.keys() - {self._lost, self._full}
+        has_votes = self._lost not in image.voters and len(image.voters) == REPLICAS
+        return (has_votes and not image.wishes) and all(
+            not each.former and cluster.replicas(TOPIC, number).keys() == healthy
+            for number, each in enumerate(self._partitions())
+        )

@@ -1,0 +1,137 @@
+"""Operators state wishes, take them back, or replace them by reassignments.
+
+A broker that is to leave is drained by the same entry, and its wish only holds while it is drained.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+
+from metadata.cluster.decisions.balance import Nodes
+from metadata.cluster.decisions.decision import Decision
+from metadata.cluster.decisions.partitions import reassign, require_partition
+from metadata.cluster.decisions.topics import DRAIN, is_draining, require_topic
+from metadata.cluster.errors import ErrorCode, MetadataError
+from metadata.cluster.feature_levels import REASSIGNMENTS, require_level
+from metadata.cluster.image import MetadataImage, Partition
+from metadata.cluster.records import ConfigSet, Record, ResourceType, WishKind, WishSet
+
+LEAVING = (WishKind.DECOMMISSION, WishKind.REPLACE)
+CANCELLED_MAX = 1_000
+"""Taking back a wish cancels so many moves. The reconciler begins far fewer at a time."""
+
+
+def is_void(image: MetadataImage, kind: WishKind, subject: int) -> bool:
+    """Has a recorded wish lost its meaning?"""
+    if kind is WishKind.REPLICAS:
+        return subject not in image.groups
+    if subject in image.brokers:
+        return kind in LEAVING and not is_draining(image, subject)
+    return not any(successor in image.brokers for successor in image.wishes[kind, subject])
+
+
+def leaving_brokers(image: MetadataImage) -> dict[int, int | None]:
+    """The brokers that operators want empty, each with its successor if one was named."""
+    return {
+        node: next(iter(successors), None)
+        for (kind, node), successors in image.wishes.items()
+        if kind in LEAVING and not is_void(image, kind, node)
+    }
+
+
+def state_wish(image: MetadataImage, kind: WishKind, node: int, successor: int) -> Decision[None]:
+    """Record a wish for a broker, unless it is there already. Only REPLACE has a successor."""
+    require_level(image, REASSIGNMENTS, "reassignments of partitions")
+    nodes = (successor,) if kind is WishKind.REPLACE else ()
+    if image.wishes.get((kind, node)) == nodes and not is_void(image, kind, node):
+        return Decision((), None)
+    for each in (node, *nodes):
+        if each not in image.brokers:
+            text = f"there is no broker with node id {each}"
+            raise MetadataError(ErrorCode.BROKER_ID_NOT_REGISTERED, text)
+    if kind is WishKind.REPLACE and not image.brokers[node].fenced:
+        text = f"broker {node} is alive: use `quorate broker decommission`"
+        raise MetadataError(ErrorCode.POLICY_VIOLATION, text)
+    if kind is WishKind.REPLACE and (successor == node or successor in leaving_brokers(image)):
+        text = f"broker {successor} is leaving, so it cannot be the successor"
+        raise MetadataError(ErrorCode.POLICY_VIOLATION, text)
+    records: list[Record] = []
+    if kind in LEAVING:
+        records += _ended(image, (*LEAVING, WishKind.REFILL), node)
+        records.append(ConfigSet(ResourceType.BROKER, str(node), DRAIN, "true"))
+    return Decision((*records, WishSet(kind, node, nodes)), None)
+
+
+def cancel_for_broker(image: MetadataImage, node: int) -> Decision[None]:
+    """Take back a broker's wishes. If it was leaving and runs, it keeps what it still has."""
+    records: list[Record] = [*_ended(image, (*LEAVING, WishKind.REFILL), node)]
+    if not records:
+        raise MetadataError(ErrorCode.RESOURCE_NOT_FOUND, f"there is no wish for broker {node}")
+    broker = image.brokers.get(node)
+    if broker is not None and node in (leaving := leaving_brokers(image)):
+        records.append(ConfigSet(ResourceType.BROKER, str(node), DRAIN, None))
+        moving_away = [
+            (topic.topic_id, number)
+            for topic in image.topics.values()
+            for number, each in enumerate(topic.partitions)
+            if each.former and broker.replica in each.removing and not broker.fenced
+            if (WishKind.REPLICAS, each.group) not in image.wishes
+            and all(other.node == node or other.node not in leaving for other in each.removing)
+        ]
+        for topic_id, number in moving_away[:CANCELLED_MAX]:
+            records += reassign(image, topic_id, number, None).records
+    return Decision(tuple(records), None)
+
+
+def cancel_for_partition(image: MetadataImage, topic: str, number: int) -> Decision[None]:
+    """Take back a partition's wish. It keeps the assignment that it has now."""
+    partition = require_partition(image, require_topic(image, topic), number)
+    records = tuple(_ended(image, [WishKind.REPLICAS], partition.group))
+    if not records:
+        raise MetadataError(ErrorCode.RESOURCE_NOT_FOUND, f"there is no wish for {topic}-{number}")
+    return Decision(records, None)
+
+
+def reassign_all(
+    image: MetadataImage,
+    moves: Sequence[tuple[str, int, Nodes | None]],
+    full: Collection[int] = (),
+) -> Decision[list[MetadataError | None]]:
+    """An operator's reassignments, with one entry; the error of each. `full` are the brokers
+    whose disks take nothing."""
+    records: list[Record] = []
+    errors: list[MetadataError | None] = []
+    for topic, number, nodes in moves:
+        try:
+            assigned = reassign(image, topic, number, nodes).records
+            partition = require_topic(image, topic).partitions[number]
+            _require_room(partition, nodes or (), full)
+            records += [*assigned, *_replaced(image, partition, nodes)]
+            errors.append(None)
+        except MetadataError as error:
+            errors.append(error.with_traceback(None))  # it would hold the request
+    return Decision(tuple(records), errors)
+
+
+def _require_room(partition: Partition, nodes: Nodes, full: Collection[int]) -> None:
+    for node in nodes:
+        if node in full and all(
+            each.node != node for each in partition.replicas + partition.former
+        ):
+            raise MetadataError(
+                ErrorCode.INVALID_REPLICA_ASSIGNMENT,
+                f"the disk of broker {node} is full (log.dirs.free.bytes.min)",
+            )
+
+
+def _replaced(image: MetadataImage, partition: Partition, nodes: Nodes | None) -> Iterator[WishSet]:
+    """End the partition's wish, and those of the brokers that would undo the reassignment."""
+    own = [*_ended(image, [WishKind.REPLICAS], partition.group)]
+    yield from own
+    for node in nodes or [each.node for each in partition.former]:
+        if all(each.node != node for each in partition.replicas):
+            yield from _ended(image, (*LEAVING, WishKind.REFILL) if own else LEAVING, node)
+
+
+def _ended(image: MetadataImage, kinds: Collection[WishKind], subject: int) -> Iterator[WishSet]:
+    return (WishSet(kind, subject, None) for kind in kinds if (kind, subject) in image.wishes)

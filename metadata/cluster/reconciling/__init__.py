@@ -1,0 +1,10 @@
+"""Compares what is wanted with what is there, and plans the next steps. All of it is pure.
+
+- `situation`: the metadata, the brokers' reports and the settings that a plan is based on.
+- `moves`: the next changes of the partitions' replicas, and why others cannot be made.
+- `plan`: these with the votes and the ends of wishes, as one decision.
+- `history`: what the controller remembers between plans.
+- `listing`: the wishes and their problems, for operators.
+
+`metadata.quorum.reconciler` collects the reports, and proposes the decisions.
+"""

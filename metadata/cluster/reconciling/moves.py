@@ -1,0 +1,503 @@
+"""The next changes of the partitions' replicas, in this order:
+
+1. Repairs. Replicas leave the brokers that are to have nothing, and lost or damaged ones are made
+   anew. A destination that has died or is full is replaced.
+2. Replicas leave the disks that are filling.
+3. When nothing else moves, the brokers get equally many replicas and preferred leaders.
+
+A broker holds one replica of a partition, so a damaged one has to go before the new one can come.
+The entry that removes it also records the partition's brokers as a wish.
+
+A move that cannot end has a problem, and takes none of the MOVES_MAX places.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable
+from functools import cached_property
+
+from metadata.cluster.decisions.balance import (
+    Layout,
+    Load,
+    Member,
+    Nodes,
+    Place,
+    Share,
+    balance,
+    has_majority,
+)
+from metadata.cluster.image import Partition
+from metadata.cluster.reconciling.situation import LedPartition, Situation
+from metadata.cluster.records import WishKind
+from raftlog.thresholds import threshold
+from raftlog.types import ReplicaId
+
+MOVES_MAX = threshold(50, tiny=(1, 3))
+"""So many partitions are copied at the same time."""
+CHANGES_MAX = threshold(1_000, tiny=(3,))
+"""So many partitions change in one entry, also without copying."""
+GAP_PERCENT = 10
+"""A move that is not urgent leaves its destination so far below the limit of the disks. Otherwise
+the replica would soon have to leave again."""
+REFILLS_MAX = 3
+"""After so many refills of a partition within a short time, the fault is not in the files."""
+NO_MAJORITY = "it has no majority of its replicas"
+
+
+def nodes_of(replicas: Iterable[ReplicaId]) -> Nodes:
+    """The brokers of these replicas, in their order."""
+    return tuple([replica.node for replica in replicas])
+
+
+def may_delete_copy(led: LedPartition, damaged: Collection[int], replicas: int) -> bool:
+    """Is a majority of so many replicas healthy, and has it caught up?"""
+    return 2 * len(set(led.in_sync).difference(damaged)) > replicas
+
+
+class Moves:
+    """Plans when it is made. The public attributes are the result."""
+
+    def __init__(self, situation: Situation) -> None:
+        self._situation, self._image = situation, situation.image
+        self._settings = situation.settings
+        self._live_replicas = {broker.replica for broker in self._image.unfenced()}
+        self.partitions = {
+            (topic.name, number): partition
+            for topic in self._image.topics.values()
+            for number, partition in enumerate(topic.partitions)
+        }
+        self.assignments: dict[Place, Nodes] = {}
+        self.wishes: dict[Place, Nodes | None] = {}
+        """The partitions' wishes that change. None ends one."""
+        self.problems: dict[Place, str] = {}
+        self.disk_problems: dict[int, str] = {}
+        self.deletions: list[Place] = []
+        """The partitions that lose a damaged replica."""
+        self.lacking = defaultdict[int, dict[int, int]](dict)
+        """The bytes that each broker has yet to receive, by group."""
+        self.is_even = not (self._settings.is_enabled and situation.may_be_uneven)
+        self.has_work = False
+        """A later plan may differ, even if the metadata and the disks stay as they are."""
+        self._copying: set[Place] = set()
+        self._own_copying: set[Place] = set()
+        """Moves through Kafka's API are not among these, so that they delay no repair."""
+        self._survey_moves()
+        self._repair_all()
+        for node in self._filling:
+            self._make_space(node)
+        if not (self.is_even or self._copying or self.assignments):
+            self._even_out()
+
+    # --- what is there
+
+    def wanted(self, partition: Partition) -> Nodes:
+        """The brokers that are to have the partition."""
+        return self._wish(partition) or nodes_of(partition.replicas)
+
+    def lacks(self, node: int, partition: Partition) -> bool:
+        """Is this broker to have a replica, and has no complete and healthy one?"""
+        return node in self.wanted(partition) and (
+            node in self._damaged(partition) or not self._holds(node, partition)
+        )
+
+    def _wish(self, partition: Partition) -> Nodes | None:
+        return self._image.wishes.get((WishKind.REPLICAS, partition.group))
+
+    def _damaged(self, partition: Partition) -> Collection[int]:
+        return self._situation.damaged.get(partition.group, ())
+
+    def _holds(self, node: int, partition: Partition) -> bool:
+        broker = self._image.brokers.get(node)
+        return broker is not None and broker.replica in (partition.former or partition.replicas)
+
+    def _is_refilled(self, node: int) -> bool:
+        return (WishKind.REFILL, node) in self._image.wishes
+
+    def _missing(self, partition: Partition) -> list[int]:
+        """The brokers of its last complete assignment whose replicas do not serve."""
+        return [
+            each.node
+            for each in partition.former or partition.replicas
+            if each not in self._live_replicas or each.node in self._damaged(partition)
+        ]
+
+    def _has_majority(self, partition: Partition) -> bool:
+        nodes = nodes_of(partition.former or partition.replicas)
+        return has_majority(nodes, set(nodes).difference(self._missing(partition)))
+
+    def _why_fixed(self, partition: Partition) -> str:
+        """Why the partition cannot change its replicas; empty if it can."""
+        situation = self._situation
+        led = situation.led.get(partition.group)
+        if led is not None and has_majority(led.voters, situation.live):
+            return ""
+        if not self._has_majority(partition):
+            causes = [self._why_missing(node, partition) for node in self._missing(partition)]
+            return f"{NO_MAJORITY} ({', '.join(causes)}; see docs/operate/recovery.md)"
+        unheard = situation.live.intersection(nodes_of(partition.replicas)) - set(situation.reports)
+        return "" if unheard else "it has no leader"
+
+    def _why_missing(self, node: int, partition: Partition) -> str:
+        if node not in self._situation.live:
+            return f"broker {node} is down"
+        if node in self._damaged(partition):
+            return f"the replica on broker {node} is damaged"
+        return f"broker {node} has lost its directory"
+
+    def _awaited(self, partition: Partition) -> list[int]:
+        """The brokers that a moving partition waits for."""
+        led = self._situation.led.get(partition.group)
+        if led is None or not partition.former:
+            return list(nodes_of(partition.adding))
+        return [node for node in nodes_of(partition.replicas) if node not in led.voters]
+
+    def _survey_moves(self) -> None:
+        situation = self._situation
+        copied = {node: dict(report.arriving) for node, report in situation.reports.items()}
+        for place, partition in self.partitions.items():
+            if not partition.former:
+                continue
+            group, problem = partition.group, self._why_fixed(partition)
+            for node in () if problem else self._awaited(partition):
+                has = copied.get(node, {}).get(group, 0)
+                self.lacking[node][group] = max(0, situation.size(group) - has)
+                problem = problem or self._why_not_arriving(node, partition)
+            if problem:
+                self.problems[place] = problem
+                continue
+            self._copying.add(place)
+            if self._is_own(partition):
+                self._own_copying.add(place)
+
+    def _why_not_arriving(self, node: int, partition: Partition) -> str:
+        if node not in self._situation.live or node in self._damaged(partition):
+            return self._why_missing(node, partition)
+        if not self._fits(node, partition):
+            return f"broker {node} has no room for it"
+        if node in self._situation.stalled:
+            return f"the copies to broker {node} do not catch up: is replication throttled?"
+        return ""
+
+    def _is_own(self, partition: Partition) -> bool:
+        """Does its move serve a wish or automatic balancing, so that any destination will do?"""
+        return self._wish(partition) is not None or any(
+            node in self._situation.leaving
+            or node in self._filling
+            or node in nodes_of(partition.adding)
+            for node in nodes_of(partition.removing)
+        )
+
+    # --- room
+
+    @cached_property
+    def _filling(self) -> list[int]:
+        """The brokers whose disks automatic balancing has to relieve, the fullest first."""
+        if not self._settings.is_enabled:
+            return []
+        limit = self._settings.disk_percent_max
+        rooms = sorted((disk.room(limit), node) for node, disk in self._situation.disks.items())
+        return [node for room, node in rooms if room < 0]
+
+    @property
+    def _easy_percent(self) -> int:
+        return self._settings.disk_percent_max - GAP_PERCENT
+
+    def _room(self, node: int, percent: int) -> int | None:
+        """What is left when all moves have ended; None if the disk is not known."""
+        disk = self._situation.disks.get(node)
+        return None if disk is None else disk.room(percent) - sum(self.lacking[node].values())
+
+    def _fits(self, node: int, partition: Partition, percent: int = 100) -> bool:
+        disk, lacking = self._situation.disks.get(node), self.lacking[node].get(partition.group)
+        if disk is not None and lacking is not None:
+            return lacking <= disk.room(percent)
+        room = self._room(node, percent)
+        return room is None or self._situation.size(partition.group) <= room
+
+    def _members(self, percent: int) -> list[Member]:
+        members = []
+        for node, broker in self._image.brokers.items():
+            disk, own = self._situation.disks.get(node), broker.registration
+            takes = node in self._situation.takers and not (disk and disk.is_full)
+            share = Share.FAIR if takes else Share.PRESENT
+            members.append(Member(node, own.peer_host, own.rack, share, self._room(node, percent)))
+        return members
+
+    @cached_property
+    def _layout(self) -> Layout:
+        """It ranks the brokers, and leaves their room to `_fits`."""
+        loads = {place: Load(self.wanted(each)) for place, each in self.partitions.items()}
+        members = [each._replace(room_bytes=None) for each in self._members(100)]
+        removed = {n for load in loads.values() for n in load.replicas} - set(self._image.brokers)
+        return Layout([*members, *[Member(n, "", None, Share.PRESENT) for n in removed]], loads)
+
+    def _choose(self, place: Place, source: int, takers: Iterable[int]) -> int | None:
+        """The best of these brokers that has room. Machines and racks count most."""
+        partition = self.partitions[place]
+        return min(
+            (n for n in takers if self._fits(n, partition) and n not in self._damaged(partition)),
+            key=lambda node: (
+                self._layout.others(place, source, node),
+                node not in self._situation.reports or node in self._situation.stalled,
+                not self._fits(node, partition, self._easy_percent),
+            ),
+            default=None,
+        )
+
+    def _assign(self, place: Place, nodes: Nodes) -> None:
+        partition = self.partitions[place]
+        self.assignments[place] = nodes
+        self.problems.pop(place, None)
+        self._copying.add(place)
+        self._own_copying.add(place)
+        for node in nodes:
+            if not self._holds(node, partition):
+                size = self._situation.size(partition.group)
+                self.lacking[node].setdefault(partition.group, size)
+
+    def _is_crowded(self, node: int) -> bool:
+        """Stalled moves take no places, so they have a limit of their own."""
+        return node in self._situation.stalled and len(self.lacking[node]) >= MOVES_MAX
+
+    # --- 1. repairs
+
+    def _repair_all(self) -> None:
+        def urgency(place: Place) -> tuple[bool, int]:
+            partition = self.partitions[place]
+            return self._wish(partition) is None, -len(self._missing(partition))
+
+        needy = [place for place, each in self.partitions.items() if self._needs_care(each)]
+        self.has_work = bool(needy or self._filling)
+        for place in sorted(needy, key=urgency):
+            if len(self.assignments) + len(self.wishes) < CHANGES_MAX:
+                self._repair(place, self.partitions[place])
+
+    def _needs_care(self, partition: Partition) -> bool:
+        return bool(
+            partition.former
+            or self._wish(partition)
+            or any(each.node in self._situation.leaving for each in partition.replicas)
+            or self._to_delete(partition)
+            or self._has_directory_to_refill(partition)
+        )
+
+    def _to_delete(self, partition: Partition) -> set[int]:
+        """The brokers whose damaged replicas are to be made anew."""
+        situation = self._situation
+        return {
+            node
+            for node in self._damaged(partition)
+            if node in nodes_of(partition.replicas) and node not in situation.leaving
+            if self._is_refilled(node)
+            or node in nodes_of(partition.adding)
+            or (self._settings.is_enabled and not situation.disks[node].is_unmounted)
+        }
+
+    def _has_directory_to_refill(self, partition: Partition) -> bool:
+        is_automatic = self._settings.is_enabled or self._settings.refills_directories
+        return any(
+            self._is_refilled(each.node)
+            or each in partition.adding
+            or (is_automatic and self._has_majority(partition))
+            for each in partition.replicas
+            if each not in self._live_replicas and each.node in self._situation.live
+        )
+
+    def _repair(self, place: Place, partition: Partition) -> None:
+        is_interim = self.wanted(partition) != nodes_of(partition.replicas)
+        if problem := self._why_fixed(partition):
+            self.problems[place] = problem
+        elif damaged := self._to_delete(partition):
+            self._delete_damaged(place, partition, damaged)
+        elif is_interim and partition.former:
+            if place in self.problems and self._awaited(partition):
+                self._delete_damaged(place, partition, set())  # Its voters have changed since.
+        elif self._wish(partition) and not is_interim and not partition.former:
+            self.wishes[place] = None
+        elif partition.former or len(self._own_copying) < MOVES_MAX:
+            self._replace_brokers(place, partition)
+
+    def _delete_damaged(self, place: Place, partition: Partition, damaged: set[int]) -> None:
+        """Assign the partition to its other voters for now, and wish for the rest."""
+        led = self._situation.led.get(partition.group)
+        if led is None:
+            self.problems[place] = "its leader does not respond, or runs an earlier release"
+            return
+        is_asked = all(map(self._is_refilled, damaged))
+        if problem := self._why_kept(partition, led, damaged, is_asked=is_asked):
+            self.problems[place] = problem
+        elif is_asked or partition.former or len(self._own_copying) < MOVES_MAX:
+            wanted = self.wishes[place] = self.wanted(partition)
+            ordered = dict.fromkeys([*wanted, *led.voters])
+            self._assign(place, tuple([n for n in ordered if n in led.voters and n not in damaged]))
+            self.deletions.append(place)
+
+    def _why_kept(
+        self, partition: Partition, led: LedPartition, damaged: set[int], *, is_asked: bool
+    ) -> str:
+        """A forced recovery leaves fewer voters than replicas. The others may have records that it
+        gave up, so only an operator has them deleted."""
+        held = nodes_of(partition.former or partition.replicas)
+        is_copy = not is_asked and any(self._holds(node, partition) for node in damaged)
+        replicas = max(len(led.voters), len(held) if is_copy else 0)
+        if not may_delete_copy(led, self._damaged(partition), replicas):
+            return "its damaged replica is kept until a majority is healthy and has caught up"
+        for node in sorted(set(self._damaged(partition)) - damaged - set(led.voters)):
+            if node in nodes_of(partition.replicas) and node not in self._situation.leaving:
+                return f"the replica on broker {node} is offline too: refill that broker as well"
+        if self._situation.recent_refills.get(partition.group, 0) >= REFILLS_MAX:
+            return "its new replicas are damaged again and again: check the disk, and refill"
+        return ""
+
+    def _replace_brokers(self, place: Place, partition: Partition) -> None:
+        """Assign the wanted brokers, with others for those that cannot have the partition."""
+        nodes = list(self.wanted(partition))
+        for node in sorted(nodes, key=self._situation.live.__contains__):  # The dead go first.
+            if not (cause := self._why_unfit(node, partition)):
+                continue
+            successor = self._successor(place, node, nodes, cause)
+            if successor is not None:
+                self._layout.move(place, node, successor)
+                nodes[nodes.index(node)] = successor
+        fresh = [
+            node
+            for node in nodes
+            if node not in self._image.brokers
+            or self._image.brokers[node].replica not in partition.replicas
+        ]
+        if any(self._is_crowded(n) or not self._can_receive(n, partition) for n in fresh):
+            return
+        if tuple(nodes) != nodes_of(partition.replicas) or self._has_directory_to_refill(partition):
+            self._assign(place, tuple(nodes))
+            if self._wish(partition):
+                self.wishes[place] = tuple(nodes)
+
+    def _can_receive(self, node: int, partition: Partition) -> bool:
+        return node in self._image.brokers and self._fits(node, partition)
+
+    def _why_unfit(self, node: int, partition: Partition) -> str:
+        """Why another broker has to take the place of this one; empty if none has to."""
+        situation = self._situation
+        if node in situation.leaving or node not in self._image.brokers:
+            return f"it has to leave broker {node}"
+        if partition.former:
+            is_free = self._is_own(partition) or node in self._filling
+            if not is_free or node not in self._awaited(partition):
+                return ""
+        elif self._holds(node, partition):
+            return ""
+        if node in situation.absent:
+            return f"broker {node} is down"
+        if not self._fits(node, partition) and not situation.disks[node].is_deleting:
+            return f"broker {node} has no room for it"
+        return ""
+
+    def _successor(self, place: Place, node: int, nodes: list[int], cause: str) -> int | None:
+        """The broker that gets the replica of `node`. Without one, the partition has a problem."""
+        situation = self._situation
+        named, takers = situation.leaving.get(node), self._layout.takers(place, node)
+        if named is not None and named in self._image.brokers and named not in nodes:
+            stays = named in situation.live and named not in situation.leaving
+            if stays and self._choose(place, node, [named]) is not None:
+                return named
+            if named not in situation.live | situation.absent:
+                self.problems[place] = f"broker {named} is down"
+                return None
+        chosen = self._choose(place, node, takers)
+        if chosen is None:
+            self.problems[place] = (
+                f"{cause}, and every other broker has a replica, or is down, drained or too full"
+            )
+        return chosen
+
+    # --- 2. space
+
+    def _is_at_rest(self, place: Place) -> bool:
+        partition = self.partitions[place]
+        is_busy = partition.former or self._wish(partition) or place in self.assignments
+        return not is_busy and self._has_majority(partition)
+
+    def _make_space(self, node: int) -> None:
+        """Move replicas away, the largest first, until the disk will be below its limit."""
+        situation, disk = self._situation, self._situation.disks[node]
+        missing = len(self._image.brokers) - len(situation.live)
+        if missing > self._settings.missing_brokers_max:
+            self.disk_problems[node] = (
+                f"{missing} brokers are down, more than auto.replica.rebalance.missing.brokers.max"
+            )
+            return
+        excess, staying = -disk.room(self._settings.disk_percent_max), Counter[Place]()
+        for place, partition in self.partitions.items():
+            if self._holds(node, partition):
+                if node in self.assignments.get(place, nodes_of(partition.replicas)):
+                    staying[place] = situation.size(partition.group)
+                elif place not in self.problems:
+                    excess -= situation.size(partition.group)
+        for place, size in staying.most_common():
+            if excess <= 0 or disk.is_deleting or len(self._copying) >= MOVES_MAX:
+                return
+            if size or disk.is_full:
+                excess -= size * self._move_for_space(place, node)
+        if excess > 0 and staying and not self._copying:
+            self.disk_problems[node] = "no other broker can take enough of its replicas"
+
+    def _move_for_space(self, place: Place, source: int) -> bool:
+        partition, situation = self.partitions[place], self._situation
+        led = situation.led.get(partition.group)
+        if led is None or not self._is_at_rest(place):
+            return False
+        if not may_delete_copy(led, self._damaged(partition), len(partition.replicas)):
+            return False
+        takers = [
+            node
+            for node in self._layout.takers(place, source)
+            if self._layout.may_move(place, source, node)
+            and self._relieves(source, node, partition)
+        ]
+        target = self._choose(place, source, takers)
+        if target is not None:
+            self._layout.move(place, source, target)
+            nodes = nodes_of(partition.replicas)
+            self._assign(place, tuple([target if node == source else node for node in nodes]))
+        return target is not None
+
+    def _relieves(self, source: int, target: int, partition: Partition) -> bool:
+        """A full disk may also give to one that is filling, if that stays far from full."""
+        disks, room = self._situation.disks, self._room(target, 100)
+        if room is None or self._is_crowded(target):
+            return False
+        size = self._situation.size(partition.group)
+        is_far_from_full = room >= 2 * size + disks[target].minimum
+        return self._fits(target, partition, self._easy_percent) or (
+            disks[source].is_full and is_far_from_full
+        )
+
+    # --- 3. equal numbers
+
+    def _even_out(self) -> None:
+        """A partition that lacks a replica keeps its healthy ones. Preferred leaders only change
+        when nothing is to be copied."""
+        situation = self._situation
+        loads = {
+            place: Load(
+                self.wanted(each),
+                situation.size(each.group),
+                is_fixed=not self._is_at_rest(place) or bool(self._missing(each)),
+            )
+            for place, each in self.partitions.items()
+        }
+        # Brokers that share a file system are equally full, whatever moves between them.
+        is_tight = all(disk.room(self._easy_percent) < 0 for disk in situation.disks.values())
+        free = [100 * disk.free / max(1, disk.total) for disk in situation.disks.values()]
+        is_shared = bool(free) and max(free) - min(free) < 0.1
+        members = [
+            each._replace(share=Share.PRESENT) if each.node in situation.stalled else each
+            for each in self._members(100 if is_tight and is_shared else self._easy_percent)
+        ]
+        plan = balance(members, loads, by_load=False)
+        copied = [place for place, nodes in plan.items() if {*nodes} != {*loads[place].replicas}]
+        self.is_even = not plan
+        for place in copied[:MOVES_MAX] or list(plan)[:CHANGES_MAX]:
+            if not self._why_fixed(self.partitions[place]):
+                self._assign(place, plan[place])

@@ -1,0 +1,147 @@
+"""One step towards all wishes: the moves, the votes, and the ends of the wishes that are met."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from metadata.cluster.decisions.balance import Nodes, Place, has_majority
+from metadata.cluster.decisions.decision import Decision
+from metadata.cluster.decisions.partitions import reassign
+from metadata.cluster.decisions.voters import Location, choose_voter
+from metadata.cluster.decisions.wishes import is_void, leaving_brokers
+from metadata.cluster.image import MetadataImage
+from metadata.cluster.reconciling.moves import CHANGES_MAX, Moves, nodes_of
+from metadata.cluster.reconciling.situation import Situation
+from metadata.cluster.records import BrokerRemoved, Record, VotersSet, WishKey, WishKind, WishSet
+
+
+class Progress(NamedTuple):
+    """How far the wish for a broker is."""
+
+    partitions_left: int = -1
+    """It is -1 until a plan has counted them."""
+    partitions_stuck: int = 0
+    problem: str = ""
+    is_done: bool = False
+
+
+class Plan:
+    """Plans when it is made, which may take a second in a large cluster."""
+
+    def __init__(self, situation: Situation) -> None:
+        self._situation, self._image = situation, situation.image
+        self.moves = Moves(situation)
+        self.voters = next_voters(situation)
+        self.progress = {
+            (kind, node): self._of_refill(node)
+            if kind is WishKind.REFILL
+            else self._of_leaving(node, kind)
+            for kind, node in self._image.wishes
+            if kind is not WishKind.REPLICAS and not is_void(self._image, kind, node)
+        }
+
+    @property
+    def has_work(self) -> bool:
+        """Is another plan needed, even if the metadata and the disks stay as they are?"""
+        is_waiting = not all(each.is_done for each in self.progress.values())
+        has_votes = not self._situation.voters.isdisjoint(self._situation.leaving)
+        return is_waiting or has_votes or self.moves.has_work or not self.moves.is_even
+
+    def _of_places(self, left: list[Place]) -> Progress:
+        problems = self.moves.problems
+        stuck = [place for place in left if place in problems]
+        first = [f"{topic}-{number}: {problems[topic, number]}" for topic, number in stuck[:1]]
+        return Progress(len(left), len(stuck), "".join(first), is_done=not left)
+
+    def _of_refill(self, node: int) -> Progress:
+        moves = self.moves
+        left = [place for place, each in moves.partitions.items() if moves.lacks(node, each)]
+        if node not in self._situation.reports:
+            problem = f"broker {node} does not respond, or runs an earlier release"
+            return Progress(len(left), problem=problem)
+        return self._of_places(left)
+
+    def _of_leaving(self, node: int, kind: WishKind) -> Progress:
+        left = [
+            place
+            for place, each in self.moves.partitions.items()
+            if node in (*self.moves.wanted(each), *nodes_of(each.replicas + each.former))
+        ]
+        progress, problem = self._of_places(left), ""
+        if node in self.voters:
+            problem = "too few other brokers are running to take its vote"
+        elif kind is WishKind.REPLACE and node in self._situation.live:
+            problem = f"broker {node} runs again, and is only removed when it has stopped"
+        has_vote = node in self._situation.voters or node in self._image.voters
+        return progress._replace(
+            problem=progress.problem or problem, is_done=not (left or problem or has_vote)
+        )
+
+    def decision(self, image: MetadataImage) -> Decision[list[Place] | None]:
+        """The steps that still fit the present image. The result has the partitions that change,
+        or is None if the whole plan is outdated."""
+        if _basis(image) != _basis(self._image):
+            return Decision((), None)
+        moves, changed = self.moves, []
+        records = [*self._endings(image)]
+        if self.voters != image.voters:
+            records.append(VotersSet(self.voters))
+        for place in sorted({*moves.assignments, *moves.wishes}):
+            planned = moves.partitions[place]
+            present = image.group(planned.group)
+            if present is None or present[2] != planned:
+                continue
+            if place in moves.wishes:
+                records.append(WishSet(WishKind.REPLICAS, planned.group, moves.wishes[place]))
+            if place in moves.assignments:
+                records += reassign(image, *place, moves.assignments[place]).records
+                changed.append(place)
+        return Decision(tuple(records), changed)
+
+    def _endings(self, image: MetadataImage) -> Iterator[Record]:
+        """The wish for a broker that has left stays, so that a repeated command finds it done."""
+        void: list[WishKey] = [key for key in image.wishes if is_void(image, *key)]
+        yield from [WishSet(*key, None) for key in void[:CHANGES_MAX]]
+        for (kind, node), progress in self.progress.items():
+            if progress.is_done and kind is WishKind.REFILL:
+                yield WishSet(kind, node, None)
+            elif progress.is_done and kind is WishKind.REPLACE and node in image.brokers:
+                if image.topics is self._image.topics:
+                    yield BrokerRemoved(node, image.brokers[node].epoch)
+
+
+def _basis(image: MetadataImage) -> tuple[object, ...]:
+    return image.brokers, image.voters, image.wishes, leaving_brokers(image)
+
+
+def next_voters(situation: Situation) -> Nodes:
+    """The voters of the metadata quorum, without the brokers that are leaving.
+
+    A lost broker only gives its vote to another one. One that an operator removes loses it anyway,
+    and has no successor if the number is even: the others tolerate as many losses without it.
+    """
+    image, voters = situation.image, situation.image.voters
+    asked = leaving_brokers(image)
+    going = [node for node in voters if node in situation.leaving]
+    if any(node in situation.leaving and node not in voters for node in situation.voters):
+        # A successor that has died before it could vote is replaced too.
+        going += sorted(situation.absent.intersection(voters) - situation.voters - set(going))
+    staying = {
+        broker.node: Location(broker.registration.peer_host, broker.registration.rack)
+        for broker in image.unfenced()
+        if broker.node not in situation.leaving
+    }
+    for node in sorted(going, key=situation.live.__contains__):
+        named = asked.get(node)
+        if named in image.brokers and named not in situation.live | situation.absent:
+            continue  # Its successor is only restarting.
+        preferred = [each for each in staying if each == named and each not in voters]
+        successor = choose_voter(voters, staying, preferred or situation.takers)
+        without = tuple([each for each in voters if each != node])
+        choices = [without] if node in asked else []
+        if successor is not None:
+            replaced = tuple([successor if each == node else each for each in voters])
+            choices.insert(0 if len(voters) % 2 else 1, replaced)
+        voters = next((each for each in choices if has_majority(each, situation.live)), voters)
+    return voters

@@ -1,0 +1,57 @@
+"""The controller asks the brokers for their disks, and before a plan for their replicas too.
+
+    disk_report  null or an index of the metadata log  ->  `Report`
+
+With an index, a broker lists its replicas, once its image has that entry.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Final
+
+from metadata.cluster.reconciling.situation import Disk, LedPartition, Report
+from metadata.rpc import Answer, Rpc
+from raftlog.cbor_schema import BOOL, Int, Items, Maybe, Struct, tuple_of
+
+DISK_REPORT: Final = "disk_report"
+TIMEOUT_US: Final = 2_000_000
+LISTED_MAX: Final = 30_000
+"""Each list of a report is cut to this length, so that it fits in a frame."""
+_NUMBER: Final = Int(0)
+_NODES: Final = Items(_NUMBER, 256)
+_DISK: Final = Struct(
+    Disk, tuple([(name, BOOL if name.startswith("is_") else _NUMBER) for name in Disk._fields])
+)
+_LED: Final = Struct(
+    LedPartition,
+    (("group", _NUMBER), ("size_bytes", _NUMBER), ("in_sync", _NODES), ("behind", _NODES)),
+)
+QUESTION: Final = Maybe(_NUMBER)
+REPORT: Final = Struct(
+    Report,
+    (
+        ("disk", _DISK),
+        ("led", Items(_LED, LISTED_MAX)),
+        ("offline", Items(_NUMBER, LISTED_MAX)),
+        ("arriving", Items(tuple_of(group=_NUMBER, size_bytes=_NUMBER), LISTED_MAX)),
+    ),
+)
+
+
+def collect(
+    rpc: Rpc, nodes: Sequence[int], index: int | None, done: Callable[[dict[int, Report]], None]
+) -> None:
+    """Call back with the reports of those of these brokers that answer in time."""
+    answers: dict[int, Answer] = {}
+
+    def answered(node: int, answer: Answer) -> None:
+        answers[node] = answer
+        if len(answers) == len(nodes):
+            done({each: answers[each].value for each in nodes if answers[each].error is None})
+
+    if not nodes:
+        done({})
+    for node in nodes:
+        rpc.call(node, DISK_REPORT, index, partial(answered, node), TIMEOUT_US, REPORT)

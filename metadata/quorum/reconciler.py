@@ -1,0 +1,267 @@
+"""Brings the cluster to what operators wish and automatic balancing wants, on the controller.
+
+Every second it asks the brokers for their disks. While there may be work, it also takes turns:
+it fixes an image, asks the brokers for their replicas, plans on a thread
+(`metadata.cluster.reconciling`), and proposes the steps. All that a plan needs is in the wishes and
+the reports, so the next controller simply goes on.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from itertools import islice
+from typing import Any
+
+from metadata.cluster.decisions import Decision
+from metadata.cluster.decisions.balance import Place
+from metadata.cluster.decisions.wishes import cancel_for_broker, cancel_for_partition, state_wish
+from metadata.cluster.feature_levels import REASSIGNMENTS, WISHES
+from metadata.cluster.image import ImageDelta, MetadataImage
+from metadata.cluster.reconciling.history import Durations, History
+from metadata.cluster.reconciling.listing import SPACE, listed, too_few_replicas
+from metadata.cluster.reconciling.plan import Plan
+from metadata.cluster.reconciling.situation import BalancingSettings, Report, Situation
+from metadata.cluster.records import ResourceType
+from metadata.quorum.controller import Controller
+from metadata.quorum.controller_operations import ALTER_WISHES, ITEMS_MAX, LIST_WISHES
+from metadata.quorum.disk_reports import collect
+from metadata.quorum.replica import MetadataReplica
+from metadata.rpc import Answer, Rpc
+from raftlog.boundary import Duty
+from raftlog.logs import get_logger
+from raftlog.ready import SoftState
+from raftlog.seams import Reactor
+from raftlog.types import ReplicaId
+
+log = get_logger()
+
+LOOK_US = 1_000_000
+"""The interval of the questions for the disks, and of turns while nothing changes."""
+SOON_US = 50_000
+"""The time from a change to the next turn, so that several changes share one."""
+PARTITIONS_PER_PAUSE = 2_000
+"""A turn looks at all partitions, so the pauses between turns grow by one for so many."""
+STUCK_US = 3_000_000
+"""A problem that lasts so long is a warning: shorter ones come with every election."""
+WARNINGS_MAX = 20
+
+
+class Reconciler:
+    """Every broker has one. It only acts while its broker is the controller."""
+
+    def __init__(
+        self,
+        *,
+        reactor: Reactor,
+        rpc: Rpc,
+        app: MetadataReplica,
+        controller: Controller,
+        settings: Callable[[], BalancingSettings],
+        hears: Callable[[ReplicaId], bool],
+        restart_us: int,
+    ) -> None:
+        """A destination that has been fenced for `restart_us` is replaced."""
+        self._reactor = reactor
+        self._rpc = rpc
+        self._app = app
+        self._controller = controller
+        self._settings = settings
+        self._hears = hears
+        self._restart_us = restart_us
+        self._looks = Duty(reactor, "disks of the brokers", self._look)
+        self._turns = Duty(reactor, "balancing", self._begin_turn)
+        self._is_active = False
+        self._turn: object | None = None
+        """Stands for the turn that is under way. The steps of any other are dropped."""
+        self._has_news = False
+        """Something has changed since the last turn began."""
+        self._may_be_uneven = False
+        self._signs: object = None
+        """What the last look has seen, as far as a change of it calls for a turn."""
+        self._history = History()
+        self._plan: Plan | None = None
+        self._problems = Durations[str]()
+        controller.serve_decisions(ALTER_WISHES, self._alter)
+        controller.serve_decisions(LIST_WISHES, self._list)
+        app.watch(self._changed)
+        app.watch_leadership(self._leadership)
+
+    def stuck(self) -> list[str]:
+        """A sentence for each wish or move that cannot end; empty except on the controller."""
+        return sorted(self._problems.at_least(STUCK_US, self._reactor.now_us()))
+
+    def incomplete(self) -> list[str]:
+        """A sentence for each partition that has fewer replicas than wanted, on the controller."""
+        found = too_few_replicas(self._controller.wishes.image) if self._is_active else ()
+        return list(islice(found, WARNINGS_MAX))
+
+    # --- operators
+
+    def _alter(self, item: Mapping[str, Any], image: MetadataImage) -> Decision[dict[str, Any]]:
+        if item["kind"] is not None:
+            decision = state_wish(image, item["kind"], item["node"], item["successor"])
+            self._history.forget_refills()
+        elif item["topic"]:
+            decision = cancel_for_partition(image, item["topic"], item["partition"])
+        else:
+            decision = cancel_for_broker(image, item["node"])
+        # Only reports from after the request may show that the wish is met.
+        self._plan, self._turn, self._has_news = None, None, False
+        self._wake()
+        return Decision(decision.records, {})
+
+    def _list(self, item: Mapping[str, Any], image: MetadataImage) -> Decision[dict[str, Any]]:
+        rows = islice(listed(image, self._plan), ITEMS_MAX)
+        return Decision((), {"wishes": [row._asdict() for row in rows]})
+
+    # --- reasons for a turn
+
+    def _leadership(self, state: SoftState) -> None:
+        if self._is_active == self._controller.active:
+            return
+        self._is_active = self._controller.active
+        self._history, self._problems = History(), Durations()
+        self._plan, self._turn, self._has_news = None, None, False
+        self._controller.full_disks = frozenset()
+        self._looks.cancel()
+        self._turns.cancel()
+        if self._is_active:
+            self._looks.after(0)
+            self._brokers_changed()
+
+    def _changed(self, image: MetadataImage, delta: ImageDelta) -> None:
+        if not self._is_active:
+            return
+        if delta.brokers or any(each.type is ResourceType.BROKER for each in delta.configs_changed):
+            self._brokers_changed()
+        elif delta.cluster or delta.partitions_assigned or delta.topics_deleted:
+            self._wake()
+
+    def _brokers_changed(self) -> None:
+        fenced = [node for node, broker in self._app.image.brokers.items() if broker.fenced]
+        self._history.fenced.update(fenced, self._reactor.now_us())
+        self._may_be_uneven = True
+        self._wake()
+
+    def _look(self) -> None:
+        if not self._is_active:
+            return
+        self._looks.after(LOOK_US)
+        if self._app.image.feature_level < WISHES:
+            self._controller.wishes.share()
+        collect(self._rpc, self._heard(), None, self._looks.later(self._looked))
+
+    def _looked(self, reports: Mapping[int, Report]) -> None:
+        disks = {node: report.disk for node, report in reports.items()}
+        full = {node for node, disk in disks.items() if disk.is_full}
+        self._controller.full_disks = self._controller.full_disks.difference(disks) | full
+        limit = self._settings().disk_percent_max
+        states = {node: (x.room(limit) < 0, x.offline_replicas) for node, x in disks.items()}
+        signs = (states, full, self._lost())
+        if signs != self._signs:
+            self._signs = signs
+            self._wake()
+
+    def _heard(self) -> list[int]:
+        return [each.node for each in self._app.image.unfenced() if self._hears(each.replica)]
+
+    def _lost(self) -> frozenset[int]:
+        settings = self._settings()
+        if not settings.is_enabled or settings.failure_threshold_us < 0:
+            return frozenset()
+        return self._history.fenced.at_least(settings.failure_threshold_us, self._reactor.now_us())
+
+    def _wake(self) -> None:
+        if self._is_active and not self._has_news:
+            self._has_news = True
+            if self._turn is None:
+                self._pause(SOON_US)
+
+    def _pause(self, pause_us: int) -> None:
+        self._turns.after(pause_us * (1 + len(self._app.image.groups) // PARTITIONS_PER_PAUSE))
+
+    # --- a turn
+
+    def _next(self, step: Callable[..., None], *given: object) -> Callable[..., None]:
+        """A later step of this turn. After an exception, the duty begins another turn."""
+        turn = self._turn
+
+        def call(*results: object) -> None:
+            if self._turn is turn:
+                self._turns.step(step, *given, *results)
+
+        return call
+
+    def _begin_turn(self) -> None:
+        self._turn, self._has_news = None, False
+        if not self._is_active or not self._may_have_work(self._controller.wishes.image):
+            self._plan, self._problems = None, Durations()
+            return
+        self._turn = object()
+        self._controller.wishes.decide(
+            lambda image: Decision((), image), self._next(self._ask), self._next(self._refused)
+        )
+
+    def _may_have_work(self, image: MetadataImage) -> bool:
+        settings = self._settings()
+        return image.feature_level >= REASSIGNMENTS and (
+            bool(image.wishes or settings.is_enabled or settings.refills_directories)
+            or any(each.former for topic in image.topics.values() for each in topic.partitions)
+        )
+
+    def _ask(self, image: MetadataImage) -> None:
+        collect(self._rpc, self._heard(), self._app.applied, self._next(self._make_plan, image))
+
+    def _make_plan(self, image: MetadataImage, reports: Mapping[int, Report]) -> None:
+        now_us, members = self._reactor.now_us(), self._app.group.node.configuration
+        situation = Situation(
+            image,
+            self._settings(),
+            reports,
+            voters=frozenset(each.node for each in (*members.voters, *members.outgoing)),
+            absent=self._history.fenced.at_least(self._restart_us, now_us),
+            lost=self._lost(),
+            stalled=self._history.stalled(now_us),
+            recent_refills=self._history.recent_refills(now_us),
+            may_be_uneven=self._may_be_uneven,
+        )
+        plans: list[Plan] = []
+        self._reactor.offload_read(
+            lambda: plans.append(Plan(situation)), self._next(self._propose, plans)
+        )
+
+    def _propose(self, plans: list[Plan], error: BaseException | None) -> None:
+        if error is not None:
+            raise error
+        (plan,) = plans
+        self._controller.wishes.decide(
+            plan.decision, self._next(self._decided, plan), self._next(self._refused)
+        )
+
+    def _decided(self, plan: Plan, changed: list[Place] | None) -> None:
+        if changed is None:
+            self._end_turn(has_work=True)
+            return
+        now_us, moves = self._reactor.now_us(), plan.moves
+        if changed:
+            log.info("balancing", partitions=len(changed))
+        for topic, number in sorted(set(changed).intersection(moves.deletions)):
+            log.warning("refilling a damaged replica", topic=topic, partition=number)
+            self._history.note_refills([moves.partitions[topic, number].group], now_us)
+        self._history.note_copies(moves.lacking, now_us)
+        self._plan = plan
+        rows = listed(self._controller.wishes.image, plan)
+        stuck = (row for row in rows if row.problem and row.kind != SPACE)
+        self._problems.update([row.sentence() for row in islice(stuck, WARNINGS_MAX)], now_us)
+        if moves.is_even and not self._has_news:
+            self._may_be_uneven = False
+        self._end_turn(has_work=plan.has_work)
+
+    def _refused(self, answer: Answer) -> None:
+        log.warning("balancing refused", error=answer.error, reason=answer.message)
+        self._end_turn(has_work=True)
+
+    def _end_turn(self, *, has_work: bool) -> None:
+        self._turn = None
+        if self._has_news or has_work:
+            self._pause(SOON_US if self._has_news else LOOK_US)

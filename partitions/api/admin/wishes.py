@@ -1,0 +1,64 @@
+"""AlterWishes and ListWishes, our own requests for `metadata.quorum.reconciler`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from metadata.cluster.records import WishKind
+from metadata.quorum.controller_operations import ALTER_WISHES, LIST_WISHES, RECREATE_LOST
+from partitions.api.admin.services import AdminServices
+from partitions.api.framework.context import Answer, RequestContext
+from partitions.api.framework.controller_calls import Items
+from partitions.errors import ErrorCode, KafkaError
+from partitions.security import CLUSTER, Operation
+from partitions.wire import alter_wishes, list_wishes
+
+TIMEOUT_MS = 5_000
+_KINDS = {
+    "decommission": WishKind.DECOMMISSION.value,
+    "replace": WishKind.REPLACE.value,
+    "refill": WishKind.REFILL.value,
+    "recreate": None,
+    "cancel": None,
+}
+
+
+def alter(
+    services: AdminServices, context: RequestContext, request: alter_wishes.AlterWishesRequest
+) -> Answer[alter_wishes.AlterWishesResponse]:
+    """It is answered when the controller has the wish, not when that is met."""
+    services.access.require(context, Operation.ALTER, CLUSTER)
+    if request.action not in _KINDS:
+        raise KafkaError(ErrorCode.INVALID_REQUEST, f"the action is none of {', '.join(_KINDS)}")
+    if request.topic and request.action != "cancel":
+        raise KafkaError(ErrorCode.INVALID_REQUEST, f"{request.action} takes no topic")
+    item = {
+        "kind": _KINDS[request.action],
+        "node": request.broker_id,
+        "successor": request.successor_id,
+        "topic": request.topic,
+        "partition": request.partition,
+    }
+    subject = f"broker:{request.broker_id}"
+    if request.topic:
+        subject = f"topic:{request.topic}-{request.partition}"
+    body, items = alter_wishes.AlterWishesResponse(), Items[alter_wishes.AlterWishesResponse]()
+    items.ask(body, item, f"{subject} {request.action}")
+    operation = RECREATE_LOST if request.action == "recreate" else ALTER_WISHES
+    return services.calls.forward(context, operation, {}, items, body, TIMEOUT_MS)
+
+
+def show(
+    services: AdminServices, context: RequestContext, request: list_wishes.ListWishesRequest
+) -> Answer[list_wishes.ListWishesResponse]:
+    """Only the controller knows the problems, so it is asked."""
+    services.access.require(context, Operation.DESCRIBE, CLUSTER)
+    body, items = list_wishes.ListWishesResponse(), Items[list_wishes.ListWishesResponse]()
+    items.ask(body, {}, "")
+    unaudited = {"validate_only": True}
+    return services.calls.forward(context, LIST_WISHES, unaudited, items, body, TIMEOUT_MS, _fill)
+
+
+def _fill(body: list_wishes.ListWishesResponse, values: Mapping[str, Any]) -> None:
+    body.wishes = [list_wishes.Wish(**row) for row in values.get("wishes", ())]

@@ -1,0 +1,69 @@
+"""Tells the controller about this broker's disk and replicas (`metadata.quorum.disk_reports`)."""
+
+from __future__ import annotations
+
+from metadata.cluster.reconciling.situation import Disk
+from metadata.quorum.client import ControllerClient
+from metadata.quorum.disk_reports import DISK_REPORT, LISTED_MAX, QUESTION
+from metadata.rpc import UNREACHABLE, Answer, OnAnswer, Rpc
+from partitions.replicas.manager import ReplicaManager
+from partitions.replicas.redundancy import is_in_sync
+from raftlog.boundary import boundary_of
+from raftlog.engine import Engine
+from raftlog.types import ReplicaId
+
+
+def serve_disk_reports(
+    rpc: Rpc, engine: Engine, manager: ReplicaManager, client: ControllerClient
+) -> None:
+    """Answer the controller's questions from now on."""
+
+    def serve(sender: ReplicaId, index: int | None, on_answer: OnAnswer) -> None:
+        def answer() -> None:
+            try:
+                disk = _disk(manager)
+            except OSError as error:
+                on_answer(Answer(error=UNREACHABLE, message=str(error)))
+                return
+            lists = [[], [], []] if index is None else _replicas(engine, manager)
+            on_answer(Answer([list(disk), *[each[:LISTED_MAX] for each in lists]]))
+
+        def covered(is_current: bool) -> None:
+            if not (is_current and boundary_of(engine.reactor).run(f"call {DISK_REPORT}", answer)):
+                on_answer(Answer(error=UNREACHABLE, message="the report could not be made"))
+
+        if index is None:
+            answer()
+        else:
+            client.when_covered(index, covered)
+
+    rpc.serve(DISK_REPORT, QUESTION, serve)
+
+
+def _disk(manager: ReplicaManager) -> Disk:
+    space = manager.disk_space()
+    return Disk(
+        space.total,
+        space.free,
+        space.minimum,
+        is_full=manager.disk_nearly_full,
+        is_deleting=manager.is_deleting,
+        is_unmounted=manager.is_unmounted,
+        offline_replicas=len(manager.offline),
+    )
+
+
+def _replicas(engine: Engine, manager: ReplicaManager) -> list[list[object]]:
+    """The three lists of a `Report`, as they are sent."""
+    led: list[object] = []
+    arriving: list[object] = []
+    for replica in manager.running():
+        group = replica.group_handle
+        if replica.is_leader:
+            voters = group.node.configuration.voters
+            in_sync = [each.node for each in voters if is_in_sync(engine, group, each)]
+            behind = [each.node for each in voters if each.node not in in_sync]
+            led.append([group.id, replica.log.size_bytes, in_sync, behind])
+        elif group.node.is_learner:
+            arriving.append([group.id, replica.log.size_bytes])
+    return [led, list(manager.offline), arriving]

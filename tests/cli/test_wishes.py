@@ -1,0 +1,228 @@
+"""The commands state wishes, and the controller meets them, whatever happens to either."""
+
+from __future__ import annotations
+
+import json
+from unittest.mock import patch
+
+import pytest
+
+from metadata.cluster.feature_levels import LEVEL_FEATURE, WISHES
+from metadata.cluster.image import decode_snapshot, encode_snapshot
+from metadata.quorum import controller
+from partitions.client import ClientError, wishes
+from partitions.testing import SimCluster
+from partitions.testing.copies import settle
+from tests.cli.conftest import send_commands_to
+from tests.partitions.storage.kit import batch
+
+US = 1_000_000
+AUTOMATIC = {
+    "auto.replica.rebalance.enable": "true",
+    "auto.replica.rebalance.broker.failure.threshold.ms": "1000",
+}
+
+
+class Scene:
+    """Five brokers, of which three vote. Topic t has one partition with records, on 1, 2 and 3."""
+
+    def __init__(self, quorate, monkeypatch, level):
+        self.cluster = cluster = SimCluster(1, 5, voters=(1, 2, 3))
+        self.brokers, self.client, self._quorate = cluster.brokers, cluster.client(), quorate
+        with patch.object(controller, "LEVEL_MAX", level):
+            cluster.start()
+            cluster.run(cluster.all_alive())
+        send_commands_to(cluster, monkeypatch)
+        self.create("t", "1,2,3")
+
+    def create(self, topic, brokers):
+        self.ask(f"topic create {topic} -p 1 -r 1")
+        self.ask(f"topic reassign {topic} --brokers {brokers}")
+        for _ in range(20):
+            self.cluster.run(self.client.produce(topic, 0, batch(-1, -1)))
+
+    def ask(self, words, code=0):
+        result = self._quorate(*words.split())
+        assert result.code == code, result
+        return result
+
+    def listed(self):
+        return json.loads(self.ask("cluster wishes list -o json").out)
+
+    @property
+    def image(self):
+        images = [each.broker.metadata.image for each in self.cluster.running()]
+        return max(images, key=lambda image: image.position.index)
+
+    def partition(self, topic="t"):
+        return self.image.topic(topic).partitions[0]
+
+    def nodes(self, topic="t"):
+        return {each.node for each in self.partition(topic).replicas}
+
+    def until(self, condition):
+        reactor = self.cluster.reactor
+        assert reactor.run_until(condition, limit_us=reactor.now_us() + 40 * US), self.listed()
+
+    def until_on(self, *nodes):
+        self.until(lambda: self.cluster.replicas("t", 0).keys() == self.nodes() == set(nodes))
+        self.cluster.run(settle(self.cluster, "t", 1))
+
+    def wait(self, seconds):
+        self.cluster.run(self.cluster.network().sleep(seconds))
+
+    def lose(self, node):
+        self.brokers[node].kill()
+        self.until(lambda: self.image.brokers[node].fenced)
+
+    def damage(self, node):
+        self.cluster.replicas("t", 0)[node].group_handle.take_offline("it is damaged")
+
+    def leave_room(self, node, size):
+        disk, space = self.brokers[node].disk, self.brokers[node].broker.manager.disk_space()
+        disk.capacity_bytes = disk.root.used_bytes() + space.minimum + size
+        self.wait(2.5)
+
+    def warnings(self):
+        return {each.cause.value for each in self.cluster.controller().broker.warnings()}
+
+
+@pytest.fixture
+def level():
+    return WISHES
+
+
+@pytest.fixture
+def scene(quorate, quiet, monkeypatch, level):
+    return Scene(quorate, monkeypatch, level)
+
+
+both_levels = pytest.mark.parametrize("level", [WISHES - 1, WISHES])
+
+
+@both_levels
+def test_a_refill_ends_without_its_command_and_its_controller(scene, level):
+    former = scene.cluster.controller()
+    node = former.node % 3 + 1
+    scene.damage(node)
+    scene.cluster.run(wishes.state(scene.client, "refill", node))
+    scene.until(lambda: node not in scene.nodes())
+    assert bool(scene.image.wishes) == (level == WISHES)
+    assert "too_few_replicas" in scene.warnings()
+    former.kill()
+    scene.wait(2)
+    former.start()
+    scene.until_on(1, 2, 3)
+    scene.ask(f"broker refill {node}")
+    assert scene.listed() == []
+
+
+@both_levels
+def test_the_controller_and_another_broker_leave_at_once(scene):
+    first = scene.cluster.controller().node
+    second = first % 3 + 1
+    scene.cluster.run(wishes.state(scene.client, "decommission", second))
+    for node in (first, second):
+        scene.ask(f"broker decommission {node}")
+    assert scene.nodes() == set(scene.image.voters) == scene.brokers.keys() - {first, second}
+    scene.cluster.run(scene.client.update_features(LEVEL_FEATURE, WISHES))
+    assert [row["state"] for row in scene.listed()] == ["done", "done"]
+    assert len(decode_snapshot(encode_snapshot(scene.image)).wishes) == 2
+
+
+def test_a_destination_that_dies_is_replaced(scene):
+    scene.brokers[4].kill()
+    scene.ask("broker drain 5")
+    scene.cluster.run(wishes.state(scene.client, "decommission", 3))
+    scene.until(lambda: 4 in scene.nodes())
+    scene.ask("broker drain 5 --undo")
+    scene.ask("broker decommission 3")
+    assert scene.nodes() == set(scene.image.voters) == {1, 2, 5}
+
+
+@pytest.mark.parametrize(
+    "words",
+    ["cluster wishes cancel 3", "topic reassign t --cancel", "topic reassign t --brokers 1,2,3"],
+)
+def test_a_wish_is_taken_back_or_replaced(scene, words):
+    scene.ask("broker drain 5")
+    scene.brokers[4].kill()
+    scene.cluster.run(wishes.state(scene.client, "decommission", 3))
+    scene.until(lambda: 4 in scene.nodes())
+    scene.ask(words)
+    scene.ask("broker drain 5 --undo")
+    scene.wait(4)
+    assert (scene.nodes(), scene.listed()) == ({1, 2, 3}, [])
+
+
+def test_a_lost_broker_is_replaced_and_removed_without_the_command(scene):
+    scene.lose(3)
+    scene.cluster.run(wishes.state(scene.client, "replace", 3, 5))
+    scene.until(lambda: 3 not in scene.image.brokers)
+    scene.ask("broker replace 3 --with 5")
+    assert scene.nodes() == set(scene.image.voters) == {1, 2, 5}
+    scene.brokers[3].start()
+    scene.until(lambda: not scene.image.wishes)
+
+
+def test_a_move_without_a_majority_is_named_and_holds_up_no_other(scene):
+    scene.create("scratch", "4")
+    scene.lose(4)
+    for words in ("broker decommission 4", "topic reassign scratch --brokers 1"):
+        last = scene.ask(f"{words} --wait 2", 4).err.splitlines()[-1]
+        assert "scratch-0: it has no majority of its replicas (broker 4 is down" in last
+    assert "move_stuck" in scene.warnings()
+    scene.ask("config set --cluster " + " ".join(map("=".join, AUTOMATIC.items())))
+    scene.lose(3)
+    scene.until_on(1, 2, 5)
+    scene.ask("topic delete scratch")
+    scene.until(lambda: not scene.warnings())
+
+
+def test_a_move_ends_although_its_new_replica_is_damaged(scene):
+    scene.cluster.spawn(scene.client.reassign("t", 0, [1, 2, 4]))
+    scene.until(lambda: 4 in scene.cluster.replicas("t", 0))
+    scene.damage(4)
+    scene.until(lambda: 4 not in scene.nodes())
+    assert scene.nodes() == {1, 2, 3}
+    scene.until_on(1, 2, 4)
+
+
+def test_nothing_is_placed_on_a_full_disk(scene):
+    scene.leave_room(4, -1000)
+    scene.ask("topic create new -p 10 -r 3")
+    scene.ask("topic add-partitions new --total 15")
+    scene.ask("cluster balance")
+    scene.ask("broker decommission 3")
+    assert "has room for 0" in scene.ask("topic reassign t --brokers 4", 1).err
+    with pytest.raises(ClientError, match="the disk of broker 4 is full"):
+        scene.cluster.run(scene.client.reassign("t", 0, [4]))
+    manager = scene.brokers[4].broker.manager
+    assert not manager.replicas and not manager.postponed
+
+
+def test_a_vote_that_the_majority_needs_is_not_taken_now_or_later(scene):
+    scene.lose(3)
+    assert "broker 3 is down" in scene.ask("cluster voters remove 2", 1).err
+    assert "no majority" in scene.ask("cluster voters remove 2 --dry-run", 1).err
+    assert scene.image.voters == (1, 2, 3)
+    scene.ask("cluster voters remove 3")
+
+
+def test_a_lost_single_replica_begins_again_only_on_request(scene):
+    scene.create("single", "4")
+    epoch, broker = scene.cluster.replicas("single", 0)[4].leader_epoch, scene.brokers[4]
+    scene.lose(4)
+    broker.lose_disk()
+    broker.format([scene.brokers[node] for node in (1, 2, 3)])
+    broker.start()
+    scene.cluster.run(scene.cluster.all_alive())
+    assert "--recreate-lost" in scene.ask("broker refill 4", 1).err
+    scene.ask("broker refill 4 --recreate-lost")
+    assert scene.cluster.run(scene.client.produce("single", 0, batch(-1, -1))) == 0
+    assert decode_snapshot(encode_snapshot(scene.image)).topics == scene.image.topics
+    broker.crash()
+    broker.start()
+    scene.ask("topic reassign single --brokers 5")
+    assert scene.cluster.run(scene.client.list_offsets("single", 0)) > 0
+    assert scene.cluster.replicas("single", 0)[5].leader_epoch > epoch

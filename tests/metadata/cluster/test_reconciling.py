@@ -1,0 +1,178 @@
+"""The plans of the reconciler, on a model of brokers with disks."""
+
+from __future__ import annotations
+
+from random import Random
+
+import pytest
+
+from metadata.cluster import records as r
+from metadata.cluster.decisions.wishes import state_wish
+from metadata.cluster.image import apply_records
+from metadata.cluster.reconciling import moves
+from metadata.cluster.reconciling.history import STALLED_US, History
+from metadata.cluster.reconciling.moves import MOVES_MAX, REFILLS_MAX, nodes_of
+from metadata.cluster.reconciling.plan import Plan
+from metadata.cluster.reconciling.situation import (
+    BalancingSettings,
+    Disk,
+    LedPartition,
+    Report,
+    Situation,
+)
+from tests.metadata.cluster.decisions.test_voters import image
+from tests.metadata.cluster.samples import replica
+
+TOPIC, FIRST = b"t" * 16, ("t", 0)
+TOTAL, MINIMUM = 1000, 20
+
+
+class Model:
+    """Five brokers with automatic balancing. Partition n has the group n + 1."""
+
+    def __init__(self, layout, sizes=None, down=(), used=None):
+        self.image, self.sizes = image(1, 2, 3, brokers=5), sizes or [1] * len(layout)
+        self.used, self.damaged, self.behind = used or {}, set(), set()
+        self.apply(
+            *[r.BrokerUnfenced(node, node) for node in range(1, 6) if node not in down],
+            r.TopicCreated(TOPIC, "t"),
+            *[
+                r.PartitionAssigned(TOPIC, at, at + 1, tuple(map(replica, nodes)), 0)
+                for at, nodes in enumerate(layout)
+            ],
+        )
+
+    def apply(self, *records):
+        self.image = apply_records(self.image, records, self.image.position)[0]
+
+    def wish(self, kind, node):
+        self.apply(*state_wish(self.image, kind, node, -1).records)
+
+    @property
+    def partitions(self):
+        return self.image.topics[TOPIC].partitions
+
+    def free(self, node):
+        held = [x.group - 1 for x in self.partitions if node in nodes_of(x.former or x.replicas)]
+        return TOTAL - self.used.get(node, 0) - sum(self.sizes[at] for at in held)
+
+    def plan(self, is_enabled=True, **known):
+        live = {broker.node for broker in self.image.unfenced()}
+        led = []
+        for each, size in zip(self.partitions, self.sizes, strict=True):
+            voters = set(nodes_of(each.former or each.replicas))
+            good = voters & live - self.behind - self.damaged
+            if 2 * len(voters & live - self.damaged) > len(voters):
+                led.append(LedPartition(each.group, size, tuple(good), tuple(voters - good)))
+        reports = {
+            node: Report(
+                Disk(TOTAL, self.free(node), MINIMUM, self.free(node) < MINIMUM),
+                tuple(led),
+                (1,) if node in self.damaged else (),
+            )
+            for node in live
+        }
+        return Plan(Situation(self.image, BalancingSettings(is_enabled), reports, **known))
+
+    def step(self, **known):
+        plan = self.plan(**known)
+        self.apply(*plan.decision(self.image).records)
+        return plan.moves.assignments
+
+    def settle(self):
+        for at, each in enumerate(self.partitions):
+            self.apply(r.PartitionHistory(TOPIC, at, each.assignment_epoch, (), 1))
+
+
+@pytest.mark.parametrize("seed", range(60))
+def test_moves_fit_and_come_to_rest(seed):
+    random = Random(seed)
+    layout = [random.sample(range(1, 6), random.choice((1, 3))) for _ in range(12)]
+    model = Model(layout, [random.choice((0, 5, 30, 90)) for _ in layout])
+    model.used = {n: max(0, model.free(n) - random.choice((5, 150, 320, 900))) for n in range(1, 6)}
+    for _ in range(12):
+        if not model.step(may_be_uneven=True):
+            return
+        for node in range(1, 6):
+            coming = [
+                model.sizes[x.group - 1] for x in model.partitions if replica(node) in x.adding
+            ]
+            assert not coming or model.free(node) - sum(coming) >= MINIMUM
+        model.settle()
+    pytest.fail("the replicas swing back and forth")
+
+
+def test_only_as_much_leaves_a_filling_disk_as_is_needed():
+    model = Model([(1, 2, 3)] * 3, [100, 50, 50], used={1: 650, 4: 650})
+    assert not model.step(is_enabled=False)
+    assert model.step() == {FIRST: (5, 2, 3)}
+    assert not model.step()
+    model.settle()
+    assert not model.step()
+
+
+def test_missing_brokers_stop_only_the_moves_for_space():
+    model = Model([(1,), (2, 1, 4), (2,)], [100, 1, 1], down=(4, 5), used={1: 800})
+    assert "2 brokers are down" in model.plan().moves.disk_problems[1]
+    model.wish(r.WishKind.DECOMMISSION, 2)
+    assert model.step(lost=frozenset({4})).keys() == {("t", 1), ("t", 2)}
+
+
+def test_a_lost_replica_is_replaced_before_one_that_is_only_to_leave():
+    model = Model([(2, 1, 4)], down=(4, 5))
+    model.wish(r.WishKind.DECOMMISSION, 2)
+    assert model.step(lost=frozenset({4})) == {FIRST: (2, 1, 3)}
+
+
+def test_the_moves_are_bounded_and_stuck_ones_do_not_count():
+    model = Model([(4,)] * MOVES_MAX + [(1, 2, 3)] * (MOVES_MAX + 1), down=(4,))
+    model.apply(*[r.PartitionAssigned(TOPIC, n, n + 1, (replica(5),), 1) for n in range(MOVES_MAX)])
+    model.wish(r.WishKind.DECOMMISSION, 3)
+    assert len(model.step()) == MOVES_MAX
+    assert not model.step()
+    model.settle()
+    assert len(model.step()) == 1
+
+
+@pytest.mark.parametrize("is_mutant", [False, True])
+def test_a_damaged_replica_is_kept_until_a_majority_has_caught_up(is_mutant, monkeypatch):
+    if is_mutant:
+        monkeypatch.setattr(moves, "may_delete_copy", lambda *arguments: True)
+    model = Model([(1, 2, 3)])
+    model.damaged, model.behind = {3}, {2}
+    assert bool(model.step()) is is_mutant
+
+
+def test_a_damaged_replica_is_refilled_but_not_for_ever():
+    model = Model([(1, 2, 3)])
+    model.damaged = {3}
+    assert not model.step(is_enabled=False)
+    assert "again and again" in model.plan(recent_refills={1: REFILLS_MAX}).moves.problems[FIRST]
+    assert model.step() == {FIRST: (1, 2)}
+    assert model.image.wanted_replicas(model.partitions[0]) == 3
+    model.settle()
+    model.damaged, model.used = set(), {3: TOTAL}
+    assert model.step() == {FIRST: (1, 2, 4)}, "its own disk has no room any more"
+
+
+def test_a_plan_does_not_undo_what_an_operator_has_done_since():
+    model = Model([(1, 2, 4)])
+    model.wish(r.WishKind.DECOMMISSION, 4)
+    plan = model.plan()
+    assert plan.decision(model.image).records
+    model.apply(r.PartitionAssigned(TOPIC, 0, 1, (replica(1),), 1))
+    assert not plan.decision(model.image).records
+
+
+def test_a_drained_broker_does_not_get_the_vote_of_a_lost_one():
+    model = Model([], down=(3,))
+    for node, voters in ((4, (1, 2, 5)), (5, (1, 2, 3))):
+        model.apply(r.ConfigSet(r.ResourceType.BROKER, str(node), "broker.drain.enable", "true"))
+        assert model.plan(lost=frozenset({3})).voters == voters
+
+
+def test_copies_are_stalled_when_none_to_their_broker_comes_closer():
+    history = History()
+    for turn in range(3):
+        history.note_copies({1: {7: 9, 8: 9 - turn}, 2: {7: 9 + turn}}, turn * STALLED_US)
+    assert history.stalled(2 * STALLED_US) == {2}
