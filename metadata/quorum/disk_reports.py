@@ -12,7 +12,7 @@ from functools import partial
 from typing import Final
 
 from metadata.cluster.reconciling.situation import Disk, LedPartition, Report
-from metadata.rpc import Answer, Rpc
+from metadata.rpc import UNSUPPORTED, Answer, Rpc
 from raftlog.cbor_schema import BOOL, Int, Items, Maybe, Struct, tuple_of
 
 DISK_REPORT: Final = "disk_report"
@@ -41,17 +41,22 @@ REPORT: Final = Struct(
 
 
 def collect(
-    rpc: Rpc, nodes: Sequence[int], index: int | None, done: Callable[[dict[int, Report]], None]
+    rpc: Rpc,
+    nodes: Sequence[int],
+    index: int | None,
+    done: Callable[[dict[int, Report], frozenset[int]], None],
 ) -> None:
-    """Call back with the reports of those of these brokers that answer in time."""
+    """Call back with the reports of those of these brokers that answer in time, and with the
+    brokers that run an earlier release."""
     answers: dict[int, Answer] = {}
 
     def answered(node: int, answer: Answer) -> None:
         answers[node] = answer
         if len(answers) == len(nodes):
-            done({each: answers[each].value for each in nodes if answers[each].error is None})
+            reports = {each: answers[each].value for each in nodes if answers[each].error is None}
+            done(reports, frozenset(each for each in nodes if answers[each].error == UNSUPPORTED))
 
     if not nodes:
-        done({})
+        done({}, frozenset())
     for node in nodes:
         rpc.call(node, DISK_REPORT, index, partial(answered, node), TIMEOUT_US, REPORT)

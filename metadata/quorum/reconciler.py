@@ -151,7 +151,7 @@ class Reconciler:
             self._controller.wishes.share()
         collect(self._rpc, self._heard(), None, self._looks.later(self._looked))
 
-    def _looked(self, reports: Mapping[int, Report]) -> None:
+    def _looked(self, reports: Mapping[int, Report], earlier: frozenset[int]) -> None:
         disks = {node: report.disk for node, report in reports.items()}
         full = {node for node, disk in disks.items() if disk.is_full}
         self._controller.full_disks = self._controller.full_disks.difference(disks) | full
@@ -212,12 +212,15 @@ class Reconciler:
     def _ask(self, image: MetadataImage) -> None:
         collect(self._rpc, self._heard(), self._app.applied, self._next(self._make_plan, image))
 
-    def _make_plan(self, image: MetadataImage, reports: Mapping[int, Report]) -> None:
+    def _make_plan(
+        self, image: MetadataImage, reports: Mapping[int, Report], earlier: frozenset[int]
+    ) -> None:
         now_us, members = self._reactor.now_us(), self._app.group.node.configuration
         situation = Situation(
             image,
             self._settings(),
             reports,
+            earlier=earlier,
             voters=frozenset(each.node for each in (*members.voters, *members.outgoing)),
             absent=self._history.fenced.at_least(self._restart_us, now_us),
             lost=self._lost(),

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import json
+import shutil
 import time
 
 import pytest
 
 from cli.exits import ExitCode
-from tests.live.conftest import command
+from tests.live import cluster as live
+from tests.live.conftest import Command, command
 from tests.live.waiting import wait_for
 from tests.releases import released_code
 from tests.releases.broker import PATIENCE_S, ROOT, Broker
@@ -78,3 +80,38 @@ def test_a_room_of_857b1237_delivers_what_it_holds_once(tmp_path):
         ask("delay retry t --all")
         arrived = ask("consume t --until-end").splitlines()
         assert arrived == ["delivered", *waiting, "without a key"]
+
+
+@pytest.mark.live
+@pytest.mark.guard
+@pytest.mark.usefixtures("short_sessions")
+def test_brokers_are_refilled_and_leave_under_a_controller_without_wishes(tmp_path, monkeypatch):
+    monkeypatch.setattr(live, "ROOT", released_code("857b1237", tmp_path / "former"))
+    with live.running(tmp_path / "cluster", nodes=4) as cluster:
+        cluster.wait_ready()
+        quorate = Command(cluster)
+
+        def replicas_after(words):
+            result = quorate(*words.split())
+            assert result.code == ExitCode.OK and "takes the steps itself" in result.err, result
+            (row,) = json.loads(quorate.succeeds("topic", "describe", "t", "-o", "json"))
+            return set(row["replicas"])
+
+        quorate.succeeds("topic", "create", "t", "-p", "1", "-r", "3")
+        quorate.succeeds("topic", "reassign", "t", "--brokers", "1,2,3")
+        quorate.succeeds("produce", "t", stdin=b"kept\n")
+        cluster.terminate(3)
+        (folder,) = cluster.root.glob("data/broker-3/data/partitions/*-t-0")
+        shutil.rmtree(folder)
+        cluster.start(3)  # It runs today's code from now on.
+        cluster.wait_ready()
+        assert quorate("log", "dirs").code == ExitCode.FAILED
+        assert replicas_after("broker refill 3") == {1, 2, 3}
+        quorate.succeeds("log", "dirs")
+
+        cluster.kill(3)
+        first = cluster.brokers[1].kafka
+        wait_for(lambda: live.ask(first) == {1, 2, 4}, PATIENCE_S, "the fencing")
+        assert replicas_after("broker replace 3 --with 4") == {1, 2, 4}
+        quorate.succeeds("topic", "reassign", "t", "--brokers", "1,2")
+        assert replicas_after("broker decommission 2") == {1, 4}

@@ -6,12 +6,13 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from cli.errors import Failed, NotFound, TimedOut
-from cli.kafka.reassignments import moving
+from cli.kafka.reassignments import moving, without_wishes
 from cli.kafka.reassignments.progress import ProgressNotes
+from cli.terminal.output import note
 from metadata.cluster.decisions.balance import Place
 from metadata.cluster.reconciling.moves import NO_MAJORITY
 from partitions.client import Client, ClientError, wishes
-from partitions.errors import ErrorCode
+from partitions.client.errors import unless_lacking
 from partitions.wire import list_wishes
 
 DECOMMISSION, REPLACE, REFILL = "decommission", "replace", "refill"
@@ -78,16 +79,27 @@ async def fulfil(
     client: Client, kind: str, broker: int, wait_s: float, successor: int = -1
 ) -> Outcome:
     """State the wish, and wait until it is met or `wait_s` have passed."""
+    # A refill needs the reports of the broker and of all leaders; the others need the controller.
+    if not (kind == REFILL and await without_wishes.has_earlier_brokers(client)):
+        outcome = await unless_lacking(_by_controller(client, kind, broker, wait_s, successor))
+        if outcome is not None:
+            return outcome
+    note("quorate: some brokers run an earlier release, so this command takes the steps itself")
+    if kind == REFILL:
+        left = await without_wishes.refill(client, broker, wait_s)
+    elif kind == REPLACE:
+        left = await without_wishes.replace(client, broker, successor, wait_s)
+    else:
+        left = await without_wishes.decommission(client, broker, wait_s)
+    text = f"{len(left)} partitions have not moved after {wait_s:g} s"
+    return Outcome(left, TimedOut(text, "they keep moving; run this again") if left else None)
+
+
+async def _by_controller(
+    client: Client, kind: str, broker: int, wait_s: float, successor: int
+) -> Outcome:
     places = (await moving.layout(client)).held_by(broker)
-    try:
-        await wishes.state(client, kind, broker, successor)
-    except ClientError as error:
-        if error.code is not ErrorCode.UNSUPPORTED_VERSION:
-            raise
-        raise Failed(
-            f"this cluster cannot {kind} a broker yet: {error.message}",
-            "until it is upgraded, use the command of the brokers' release",
-        ) from error
+    await wishes.state(client, kind, broker, successor)
     wish, is_hopeless = await _watch(client, kind, broker, places, wait_s)
     if wish is not None and wish.is_done:
         return Outcome(set())

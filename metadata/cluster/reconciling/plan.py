@@ -132,16 +132,20 @@ def next_voters(situation: Situation) -> Nodes:
         for broker in image.unfenced()
         if broker.node not in situation.leaving
     }
+    running = situation.live - situation.silent
     for node in sorted(going, key=situation.live.__contains__):
         named = asked.get(node)
         if named in image.brokers and named not in situation.live | situation.absent:
             continue  # Its successor is only restarting.
         preferred = [each for each in staying if each == named and each not in voters]
-        successor = choose_voter(voters, staying, preferred or situation.takers)
+        answering = situation.takers.intersection(running).difference(voters)
+        successor = choose_voter(voters, staying, preferred or answering or situation.takers)
+        if successor in situation.silent:
+            continue  # It may have died, and would take the vote with it.
         without = tuple([each for each in voters if each != node])
         choices = [without] if node in asked else []
         if successor is not None:
             replaced = tuple([successor if each == node else each for each in voters])
             choices.insert(0 if len(voters) % 2 else 1, replaced)
-        voters = next((each for each in choices if has_majority(each, situation.live)), voters)
+        voters = next((each for each in choices if has_majority(each, running)), voters)
     return voters

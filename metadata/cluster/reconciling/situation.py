@@ -80,6 +80,8 @@ class Situation:
     settings: BalancingSettings
     reports: Mapping[int, Report]
     """Brokers that are silent, or run an earlier release, have none."""
+    earlier: frozenset[int] = frozenset()
+    """These have answered, but run an earlier release."""
     voters: frozenset[int] = frozenset()
     """The brokers that vote in the metadata quorum now."""
     absent: frozenset[int] = frozenset()
@@ -97,6 +99,11 @@ class Situation:
     def live(self) -> frozenset[int]:
         """The brokers that are not fenced."""
         return frozenset(broker.node for broker in self.image.unfenced())
+
+    @cached_property
+    def silent(self) -> frozenset[int]:
+        """The brokers that have not answered, and are not fenced yet."""
+        return self.live.difference(self.reports, self.earlier)
 
     @cached_property
     def takers(self) -> frozenset[int]:

@@ -10,6 +10,7 @@ from . import alter_partition_reassignments as alter_partition_reassignments
 from . import alter_replica_log_dirs as alter_replica_log_dirs
 from . import alter_share_group_offsets as alter_share_group_offsets
 from . import alter_user_scram_credentials as alter_user_scram_credentials
+from . import alter_wishes as alter_wishes
 from . import api_versions as api_versions
 from . import assign_replicas_to_dirs as assign_replicas_to_dirs
 from . import begin_quorum_epoch as begin_quorum_epoch
@@ -84,6 +85,7 @@ from . import list_partition_reassignments as list_partition_reassignments
 from . import list_refused as list_refused
 from . import list_stored_folders as list_stored_folders
 from . import list_transactions as list_transactions
+from . import list_wishes as list_wishes
 from . import metadata as metadata
 from . import offset_commit as offset_commit
 from . import offset_delete as offset_delete
