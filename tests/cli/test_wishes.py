@@ -197,6 +197,9 @@ def test_nothing_is_placed_on_a_full_disk(scene):
     assert "has room for 0" in scene.ask("topic reassign t --brokers 4", 1).err
     with pytest.raises(ClientError, match="the disk of broker 4 is full"):
         scene.cluster.run(scene.client.reassign("t", 0, [4]))
+    for node in (1, 2):
+        scene.leave_room(node, -1000)
+    assert "the disk of broker 4 is full" in scene.ask("topic create wide -p 1 -r 5", 1).err
     manager = scene.brokers[4].broker.manager
     assert not manager.replicas and not manager.postponed
 

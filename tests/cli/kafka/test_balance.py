@@ -63,14 +63,18 @@ def test_the_document_counts_only_what_is_copied() -> None:
     ]
 
 
-@pytest.mark.parametrize(("stuck", "code", "begun"), [(None, 0, [2, 2, 1]), (3, 4, [2, 2])])
+@pytest.mark.parametrize(
+    ("late", "is_stuck", "begun", "left"),
+    [(None, False, [2, 2, 1], 0), (3, False, [2, 2], 2), (3, True, [2, 2, 1], 1)],
+)
 @pytest.mark.usefixtures("simulated")
-def test_batches_follow_each_other_until_one_does_not_end(
+def test_batches_follow_each_other_and_only_wait_for_moves_that_can_end(
     quorate: Runner,
     monkeypatch: pytest.MonkeyPatch,
-    stuck: int | None,
-    code: int,
+    late: int | None,
+    is_stuck: bool,
     begun: list[int],
+    left: int,
 ) -> None:
     """Five partitions, two at a time; perhaps one of them does not move."""
     places = [("t", number) for number in range(5)]
@@ -79,8 +83,13 @@ def test_batches_follow_each_other_until_one_does_not_end(
     )
     asked: list[int] = []
 
-    async def wait(client: Any, places: Collection[tuple[str, int]], wait_s: float) -> list[Any]:
-        return [place for place in places if place[1] == stuck]
+    async def wait(
+        client: Any, places: Collection[tuple[str, int]], wait_s: float, unless_stuck=False
+    ) -> list[Any]:
+        found = [place for place in places if place[1] == late]
+        if found and not (is_stuck and unless_stuck):
+            await client.network.sleep(wait_s + 0.01)
+        return found
 
     plan = Plan(found, dict.fromkeys(places, (2,)))
     monkeypatch.setattr(balance, "plan", AsyncMock(return_value=plan))
@@ -88,6 +97,6 @@ def test_batches_follow_each_other_until_one_does_not_end(
     monkeypatch.setattr(moving, "reassign", reassign)
     monkeypatch.setattr(moving, "wait", wait)
     monkeypatch.setattr(moving, "elect_preferred", AsyncMock())
-    result = quorate("cluster", "balance", "--batch", "2")
-    assert (result.code, asked) == (code, begun), result
-    assert ("2 of 5 partitions have not moved" in result.err) == bool(code)
+    result = quorate("cluster", "balance", "--batch", "2", "--wait", "1")
+    assert (result.code, asked) == (4 if left else 0, begun), result
+    assert (f"{left} of 5 partitions have not moved" in result.err) == bool(left)

@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 import pytest
 
+from metadata.quorum.reconciler import Reconciler
 from partitions.broker.operations import facts_of
 from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
@@ -80,7 +81,9 @@ def test_a_topic_made_while_disks_are_full_serves_when_there_is_room(full: int, 
     cluster.run(story())
 
 
-def test_a_broker_without_room_for_partitions_says_so_and_lives() -> None:
+def test_a_broker_without_room_for_partitions_says_so_and_lives(monkeypatch) -> None:
+    """The controller has not heard of the full disk yet, or it would refuse the topics."""
+    monkeypatch.setattr(Reconciler, "_looked", lambda *arguments: None)
     cluster, client = started(1, nodes=1)
     (broker,) = cluster.running()
 
