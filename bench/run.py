@@ -16,7 +16,7 @@ rights: what they cost; commands: `quorate produce` and `consume` with 1 GB and 
 terabytes and slow disks (`python -m bench.large --help`); tiered: object storage (`python -m
 bench.tiered --help`); console: its pages and a search; copy: backup, restore and mirror with 1 GB
 and 10 GB (`python -m bench.copying --help`); delays: a waiting room with ten million records
-(RECORDS; `python -m bench.delays --help`).
+(RECORDS; `python -m bench.delays --help`); tables: topics into Arrow (RECORDS, MEGABYTES).
 """
 
 from __future__ import annotations
@@ -61,6 +61,7 @@ from bench.store.meta import bench_meta
 from bench.store.syncobj import bench_syncobj
 from bench.storm import bench_storm
 from bench.table import say
+from bench.tables import bench_tables
 from bench.tiered.run import bench_tiered
 from bench.workers import bench_workers
 from partitions import wire
@@ -193,6 +194,7 @@ WITHOUT_CLUSTER: dict[str, Callable[[], None]] = {
     "copy": bench_copy,
     "console": bench_console,
     "delays": bench_delays,
+    "tables": bench_tables,
     "meta": bench_meta,
     "store-memory": bench_store_memory,
     "syncobj": bench_syncobj,

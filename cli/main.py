@@ -49,6 +49,7 @@ COMMANDS = {
     "apply": Entry("cli.commands.apply", "apply", "Create topics, queues and schemas from a file."),
     "produce": Entry("cli.commands.produce", "produce", "Send lines to a topic."),
     "consume": Entry("cli.commands.consume", "consume", "Print a topic's records."),
+    "sql": Entry("cli.commands.sql", "sql", "Query topics as tables; write CSV or Parquet."),
     "schema": Entry("cli.commands.schema", "schema", "List, register and check schemas."),
     "queue": Entry(
         "cli.commands.queue.main", "queue", "Run a shell command for each message of a queue."
@@ -96,7 +97,7 @@ COMMANDS = {
 TASKS = {
     "Try it": ("dev", "console"),
     "Topics and records": (
-        *("topic", "produce", "consume", "group"),
+        *("topic", "produce", "consume", "sql", "group"),
         *("queue", "delay", "txn", "schema", "apply"),
     ),
     "Operate a cluster": ("cluster", "broker", "config", "quota", "log", "monitoring", "debug"),

@@ -100,7 +100,7 @@ def kafkas_property_option(advice: str) -> Callable[[Command], Command]:
     )
 
 
-def output_option(command: Command) -> Command:
+def output_option(command: Command, further: Sequence[str] = ()) -> Command:
     """Add `--output`, passed on as `output`. `cli.main` reports a failure in that format."""
 
     def remember(ctx: click.Context, parameter: click.Parameter, output: str) -> str:
@@ -110,7 +110,7 @@ def output_option(command: Command) -> Command:
     return click.option(
         "--output",
         "-o",
-        type=click.Choice(["table", "json"]),
+        type=click.Choice(["table", "json", *further]),
         default="table",
         show_default=True,
         envvar=variables.OUTPUT_VARIABLE,

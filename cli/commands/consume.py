@@ -508,7 +508,7 @@ def is_record(event: Message, ends: dict[Place, int] | None, target: Target) -> 
             "shows the valid range"
         )
     if error is not None and error.code() != error._PARTITION_EOF:
-        if error.fatal() or not _passes_by_itself(error):
+        if error.fatal() or not clients.passes_by_itself(error):
             clients.fail(error, target, "consuming")
         return False
     if ends is None:
@@ -521,21 +521,6 @@ def is_record(event: Message, ends: dict[Place, int] | None, target: Target) -> 
     if offset + (error is None) >= end:
         del ends[place]
     return error is None and offset < end
-
-
-def _passes_by_itself(error: KafkaError) -> bool:
-    """True for errors that librdkafka reports while it keeps retrying."""
-    from confluent_kafka import KafkaError as Codes
-
-    passing = (
-        Codes._MAX_POLL_EXCEEDED,  # the reader of the output was slow: librdkafka rejoins the group
-        Codes._UNKNOWN_PARTITION,  # no leader for now: that it exists was checked before
-        Codes._TRANSPORT,
-        Codes._ALL_BROKERS_DOWN,
-        Codes._UNSUPPORTED_FEATURE,
-        Codes.COORDINATOR_NOT_AVAILABLE,
-    )
-    return error.retriable() or error.code() in passing
 
 
 def copy(

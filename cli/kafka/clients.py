@@ -203,6 +203,21 @@ def fail(error: KafkaError, target: Target, doing: str) -> NoReturn:
     raise kind(f"{doing}: {told(error)} ({target.servers})", advice)
 
 
+def passes_by_itself(error: KafkaError) -> bool:
+    """True for errors that librdkafka reports while it keeps retrying."""
+    from confluent_kafka import KafkaError as Codes
+
+    passing = (
+        Codes._MAX_POLL_EXCEEDED,  # the reader of the output was slow: librdkafka rejoins the group
+        Codes._UNKNOWN_PARTITION,  # no leader for now: that it exists was checked before
+        Codes._TRANSPORT,
+        Codes._ALL_BROKERS_DOWN,
+        Codes._UNSUPPORTED_FEATURE,
+        Codes.COORDINATOR_NOT_AVAILABLE,
+    )
+    return error.retriable() or error.code() in passing
+
+
 def told(error: KafkaError) -> str:
     """A Kafka error's text and its name in Kafka, as listed in docs/reference/apis.md. librdkafka
     has different names for some. Its internal errors only have those.

@@ -106,13 +106,18 @@ class Decoder:
         self._unknown_keys: dict[str, int] = {}
         self._failure: tuple[float, Failed] | None = None
 
-    def decode(self, topic: str, field: str, frame: Frame) -> Decoded:
-        """Raises InvalidData about this key or value, and Failed about the registry."""
+    def schema(self, topic: str, field: str, named: int | UUID) -> Schema:
+        """Raises InvalidData if it is unknown or unusable, and Failed about the registry."""
         with self._lock:
-            wanted = topic, field, frame.schema
+            wanted = topic, field, named
             schema = self._schemas.get(wanted) or self._fetch(*wanted)
         if isinstance(schema, InvalidData):
             raise type(schema)(str(schema))
+        return schema
+
+    def decode(self, topic: str, field: str, frame: Frame) -> Decoded:
+        """Raises InvalidData about this key or value, and Failed about the registry."""
+        schema = self.schema(topic, field, frame.schema)
         try:
             value, name = schema.decode(frame.payload)
         except InvalidData as error:

@@ -31,6 +31,7 @@ NAMED = {
     "topic describe": "t",
     "topic reassign": "t --brokers 1",
     "topic resume": "t --dry-run",
+    "sql": "'from t'",
     "topic trim": "t --everything",
     "delay cancel": "t --offset 0",
     "delay create": "t",

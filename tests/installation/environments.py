@@ -25,7 +25,7 @@ from tests.archives import extract
 from tests.installation.test_wheel import PATIENCE_S, build, run
 from tests.live.cluster import ROOT
 
-EXTRAS = ("console", "etcd", "registry")
+EXTRAS = ("console", "etcd", "registry", "tables")
 FRAMEWORKS = {"quixstreams": "quixstreams", "faststream": "faststream[cli,confluent,kafka]"}
 PROJECT = {
     "pytest.ini": "[pytest]\nkafka_apply = topics.toml\n",
@@ -91,6 +91,10 @@ def use(programs, project):
         quorate("produce orders -f order.json --value-schema latest --timeout 60")
         read = quorate("consume orders --group billing --count 1 --decode --timeout 60")
         assert json.loads(read) == {"item": "tea"}
+        assert quorate('sql select(item)from"orders" -o csv --timeout 60').split() == [
+            "item",
+            "tea",
+        ]
         quorate("queue send jobs hello --timeout 60")
         assert "hello" in quorate("queue work jobs -e --timeout 60 -- cat")
         with urllib.request.urlopen(f"{ready['console']}/topics", timeout=PATIENCE_S) as page:

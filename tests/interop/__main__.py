@@ -34,6 +34,7 @@ from tests.interop import (
     moving_streams,
     pythons,
     registry,
+    tables,
     tiered,
 )
 from tests.interop.comparison import __main__ as comparison
@@ -226,6 +227,7 @@ def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
         run_programs(programs, systems),
         *[each.run() for each in moves],
         administration.run(RULES) if java and given.only in administration.NAME else (),
+        tables.run() if java and given.only in tables.NAME else (),
         old_rows.run(given.only, clients, systems),
         broker_batches.run(given.only, clients),
         registry.run(schemas),
@@ -250,7 +252,7 @@ def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
     not_run.update(each.NAME for each in all_moves if each not in moves)
     not_run.update(*[rows_of(each) for each in (*OLD, *CURRENT) if each not in clients])
     if not java:
-        not_run.update([call.name for call in CALLS], [administration.NAME])
+        not_run.update([call.name for call in CALLS], [administration.NAME, tables.NAME])
     listed = set(PASSING.read_text().splitlines()) - not_run
     left_out = [f"{each.name}:" for each in etcd_parts.PARTS if each not in for_etcd]
     left_out += [] if kube else [f"{apiserver.NAME}:"]

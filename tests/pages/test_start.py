@@ -50,6 +50,7 @@ def test_readme(site):
         cluster = machine.start("make quorum")
         wait_for(lambda: "Bootstrap address" in cluster.output, SOON_S, "the brokers")
         assert "1000" in page.follow("quorate consume").split()
+        page.follow("quorate sql")
         cluster.interrupt()
 
 

@@ -43,3 +43,8 @@ def test_schemas(site):
 def test_apply(site):
     with reading("use/apply.md", site.machine(DESK)) as page:
         page.start("quorate dev --registry")
+
+
+def test_tables(desk):
+    with reading("use/tables.md", desk):
+        pass

@@ -17,6 +17,10 @@ REGISTRY: Final = {
     "google.protobuf": "protobuf",
     "google.type": "googleapis-common-protos",
 }
+TABLES: Final = {
+    **{name: name for name in ("duckdb", "numpy", "ptars", "pyarrow")},
+    **{module: package for module, package in REGISTRY.items() if module != "h11"},
+}
 
 
 def missing(what: str, extra: str, packages: Mapping[str, str]) -> str | None:

@@ -6,6 +6,8 @@
 | `quorate.testbroker` | brokers for tests | `partitions.testbroker` |
 | `quorate.suite` | what a system under `quorate jepsen` needs | `jepsen.adapter` |
 
+`quorate.read_table` gives a topic to polars, pandas or DuckDB.
+
 PYTEST_DONT_REWRITE: it may be imported before pytest.
 """
 
@@ -15,9 +17,20 @@ from typing import TYPE_CHECKING
 
 from quorate import _aliases
 
-__all__ = ["__version__", "bad_day", "kafka_broker", "store", "suite", "testbroker"]
+__all__ = [
+    "__version__",
+    "bad_day",
+    "kafka_broker",
+    "read_table",
+    "UnreadableRecord",
+    "store",
+    "suite",
+    "testbroker",
+]
 
 if TYPE_CHECKING:
+    from cli.read_table import read_table
+    from cli.tables.options import UnreadableRecord
     from partitions.testbroker import bad_day, kafka_broker
     from quorate import store, suite, testbroker
     from raftlog import __version__

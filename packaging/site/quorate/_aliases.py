@@ -13,7 +13,12 @@ from types import ModuleType
 from _quorate import ROOT
 
 MODULES = {"store": "metadata", "suite": "jepsen.adapter", "testbroker": "partitions.testbroker"}
-FUNCTIONS = {"bad_day": "partitions.testbroker", "kafka_broker": "partitions.testbroker"}
+MEMBERS = {
+    "bad_day": "partitions.testbroker",
+    "kafka_broker": "partitions.testbroker",
+    "read_table": "cli.read_table",
+    "UnreadableRecord": "cli.tables.options",
+}
 LAYERS = ("cli", "jepsen", "partitions", "metadata", "raftlog")
 """Each package needs those after it."""
 
@@ -26,8 +31,8 @@ def attribute(name: str) -> object:
         return version("quorate") if _hiding("raftlog") else import_module("raftlog").__version__
     if name in MODULES:
         return import_module(f"quorate.{name}")
-    if name in FUNCTIONS:
-        return getattr(_own(FUNCTIONS[name], f"quorate.{name}"), name)
+    if name in MEMBERS:
+        return getattr(_own(MEMBERS[name], f"quorate.{name}"), name)
     raise AttributeError(f"module 'quorate' has no attribute {name!r}", name=name)
 
 

@@ -32,11 +32,11 @@ class AvroSchema(Schema):
             except InvalidSchema as error:
                 raise type(error)(f"The reference {brief(name)}: {error}") from None
         reader = avro_types.Reader(known, not stored, budget)
-        self._root = reader.read(_load(text))
+        self.root = reader.read(_load(text))
         self._named = named = known.keys() - reader.defined.keys()
-        self.canonical = json_text.compact(avro_types.write(self._root, "canonical", budget, named))
+        self.canonical = json_text.compact(avro_types.write(self.root, "canonical", budget, named))
         self.normalized = json_text.compact(
-            avro_types.write(self._root, "normalized", budget, named)
+            avro_types.write(self.root, "normalized", budget, named)
         )
         if not stored:
             _check_defaults(reader.defined, budget)
@@ -44,7 +44,7 @@ class AvroSchema(Schema):
 
     @cached_property
     def _for_fastavro(self) -> Any:
-        bare = avro_types.write(self._root, "bare", limits.Budget("Parsing the schema"))
+        bare = avro_types.write(self.root, "bare", limits.Budget("Parsing the schema"))
         try:
             return fastavro.parse_schema(bare)
         except UnknownType as error:
@@ -57,14 +57,14 @@ class AvroSchema(Schema):
             return self.canonical
         budget = limits.Budget("Resolving the schema")
         try:
-            return json_text.compact(avro_types.write(self._root, "canonical", budget))
+            return json_text.compact(avro_types.write(self.root, "canonical", budget))
         except RecursionError:
             raise limits.too_deep() from None
 
     def former_texts(self, *, normalized: bool) -> list[str]:
         style: avro_types.Style = "normalized" if normalized else "canonical"
         budget = limits.Budget("Parsing the schema")
-        document = avro_types.write(self._root, style, budget, self._named, as_formerly=True)
+        document = avro_types.write(self.root, style, budget, self._named, as_formerly=True)
         text = json_text.compact(document)
         return [] if text == (self.normalized if normalized else self.canonical) else [text]
 
@@ -72,17 +72,17 @@ class AvroSchema(Schema):
         return json_text.compact(json.loads(self.canonical), sort_keys=True)
 
     def breaks(self, writer: Self, sides: Sides) -> list[Break]:
-        return compare(Rules(sides), self._root, writer._root, sides.budget)
+        return compare(Rules(sides), self.root, writer.root, sides.budget)
 
     def _decode(self, payload: bytes) -> Decoded:
-        if self._root.kind == "bytes":  # Confluent's serializers write these without a length.
+        if self.root.kind == "bytes":  # Confluent's serializers write these without a length.
             payload = self._with_length(payload)
-        return Decoded(avro_data.decode(self._root, payload), self._root.name or None)
+        return Decoded(avro_data.decode(self.root, payload), self.root.name or None)
 
     def _encode(self, text: bytes, message: str | None) -> bytes:
         converter = avro_data.Converter(limits.Budget("Encoding it"))
-        datum = converter.datum(self._root, json_text.load_value(text, Decimal))
-        if isinstance(datum, bytes) and self._root.kind == "bytes":
+        datum = converter.datum(self.root, json_text.load_value(text, Decimal))
+        if isinstance(datum, bytes) and self.root.kind == "bytes":
             return datum
         output = io.BytesIO()
         try:

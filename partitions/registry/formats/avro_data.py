@@ -53,23 +53,25 @@ def _time_kind(one: Type) -> tuple[str, int] | None:
     return _TIMES.get((one.kind, logical)) if isinstance(logical, str) else None
 
 
-def _is_uuid(one: Type) -> bool:
+def is_uuid(one: Type) -> bool:
     return one.size == 16 and one.source.get("logicalType") == "uuid"
 
 
 def decode(root: Type, payload: bytes) -> object:
-    decoder = _Decoder(payload)
-    value = decoder.value(root)
-    if decoder.position < len(payload):
-        raise InvalidData(f"{len(payload) - decoder.position} bytes follow the end of the value.")
-    return value
+    return Decoder(payload).whole(root)
 
 
-class _Decoder:
+class Decoder:
     def __init__(self, payload: bytes) -> None:
         self._payload = payload
         self._values_left = _VALUES_MAX + _VALUES_PER_BYTE_MAX * len(payload)
         self.position = 0
+
+    def whole(self, root: Type) -> object:
+        value = self.value(root)
+        if surplus := len(self._payload) - self.position:
+            raise InvalidData(f"{surplus} bytes follow the end of the value.")
+        return value
 
     def value(self, one: Type) -> object:
         self._count("")
@@ -79,8 +81,7 @@ class _Decoder:
         if kind == "union":
             branch = one.inner[self._index(len(one.inner))]
             value = self.value(branch)
-            is_optional = len(one.inner) == 2 and "null" in (one.inner[0].kind, one.inner[1].kind)
-            return value if is_optional or value is None else {self._count(branch.label): value}
+            return value if one.is_optional or value is None else {self._count(branch.label): value}
         if kind == "array":
             return [self.value(one.inner[0]) for _ in self._items()]
         if kind == "map":
@@ -97,7 +98,7 @@ class _Decoder:
             number, time_kind = self._long(), _time_kind(one)
             return _time_text(number, *time_kind) if time_kind else number
         if kind in ("bytes", "fixed"):
-            return _bytes_text(one, self._take(one.size if kind == "fixed" else self._long()))
+            return bytes_text(one, self._take(one.size if kind == "fixed" else self._long()))
         if kind in ("float", "double"):
             return _real(self._take(4 if kind == "float" else 8))
         return None if kind == "null" else self._take(1) != b"\0"
@@ -156,12 +157,12 @@ def _real(data: bytes) -> float | str:
     return number
 
 
-def _bytes_text(one: Type, data: bytes) -> str:
+def bytes_text(one: Type, data: bytes) -> str:
     if decimal := one.decimal:
         if len(data) > 1700:
             raise InvalidData(f"It has a decimal of {len(data)} bytes.")
         return f"{Decimal(f'{int.from_bytes(data, signed=True)}e-{decimal[1]}'):f}"
-    return str(UUID(bytes=data)) if _is_uuid(one) else data.decode("latin-1")
+    return str(UUID(bytes=data)) if is_uuid(one) else data.decode("latin-1")
 
 
 def _time_text(number: int, name: str, digits: int) -> str | int:
@@ -270,7 +271,7 @@ class Converter:
         if self._is_default:  # Avro for Java is as lenient.
             data = value.encode("latin-1", errors="replace")
             return data[: one.size].ljust(min(one.size, 1 << 20), b"\0") if one.size else data
-        return UUID(value).bytes if _is_uuid(one) and len(value) > 16 else value.encode("latin-1")
+        return UUID(value).bytes if is_uuid(one) and len(value) > 16 else value.encode("latin-1")
 
 
 def _time_number(text: str, name: str, digits: int) -> int:

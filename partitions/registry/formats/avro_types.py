@@ -47,6 +47,11 @@ class Type:
         return self.name.rpartition(".")[2]
 
     @property
+    def is_optional(self) -> bool:
+        """Whether it is a union of null and one other type."""
+        return len(self.inner) == 2 and "null" in (self.inner[0].kind, self.inner[1].kind)
+
+    @property
     def decimal(self) -> tuple[int, int] | None:
         """The precision and scale of a valid decimal. Avro ignores invalid logical types."""
         if self.source.get("logicalType") != "decimal" or self.kind not in ("bytes", "fixed"):

@@ -65,7 +65,7 @@ class JsonSchema(Schema):
             base = urldefrag(root.id() or "").url
             registry = _registry(base, root, references, draft)
             builder = Builder(draft.specification, draft.is_modern, budget)
-            self._root = builder.build(document, registry.resolver(base))
+            self.root = builder.build(document, registry.resolver(base))
         except _MALFORMED as error:
             raise InvalidSchema(f"The schema has a malformed part: {brief(error)}.") from None
         self._validator = _for_values(draft.validator)(document, registry=registry)
@@ -77,7 +77,7 @@ class JsonSchema(Schema):
         return self.normalized
 
     def breaks(self, writer: Self, sides: Sides) -> list[Break]:
-        return compare(Rules(sides), self._root, writer._root, sides.budget)
+        return compare(Rules(sides), self.root, writer.root, sides.budget)
 
     def _decode(self, payload: bytes) -> Decoded:
         return Decoded(json_text.load_value(payload, json_text.finite), None)

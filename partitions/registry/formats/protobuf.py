@@ -9,7 +9,7 @@ import threading
 from collections import OrderedDict
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
-from typing import Final, Self
+from typing import Any, Final, Self
 
 from google.protobuf import json_format, message_factory
 from google.protobuf.descriptor_pb2 import DescriptorProto, FileDescriptorProto
@@ -224,11 +224,20 @@ class ProtobufSchema(Schema):
     def message_names(self) -> list[str]:
         return list(self._indexes)
 
+    def descriptor(self, name: str) -> Any:
+        return self._pool.FindMessageTypeByName(name)
+
     def _new(self, name: str) -> Message:
-        return message_factory.GetMessageClass(self._pool.FindMessageTypeByName(name))()
+        return message_factory.GetMessageClass(self.descriptor(name))()
 
     def _decode(self, payload: bytes) -> Decoded:
-        """KafkaJS writes no indexes. Then the payload starts with a field, which read as indexes
+        name, position = self.message_at(payload)
+        return self._read(name, payload[position:])
+
+    def message_at(self, payload: bytes) -> tuple[str, int]:
+        """The name of the payload's message, and the position of its first field.
+
+        KafkaJS writes no indexes. Then the payload starts with a field, which read as indexes
         names no message, and the schema has to have only one that it can be."""
         try:
             name, position = self._indexed(payload)
@@ -237,7 +246,7 @@ class ProtobufSchema(Schema):
             if len(outermost) != 1 or payload[:1] in _NO_FIELD:
                 raise
             name, position = outermost[0], 0
-        return self._read(name, payload[position:])
+        return name, position
 
     def _indexed(self, payload: bytes) -> tuple[str, int]:
         count, position = read_long(payload, 0)

@@ -10,8 +10,9 @@ from __future__ import annotations
 from tests.interop.programs.connect import Connect
 from tests.interop.programs.debezium import Debezium
 from tests.interop.programs.go_programs import KafkaGo
+from tests.interop.programs.iceberg import Iceberg
 from tests.interop.programs.mirror import Mirror
 from tests.interop.programs.python_programs import Faust, Quix
 from tests.interop.programs.streams import Streams, StreamsOfTheBroker
 
-PROGRAMS = (Streams, StreamsOfTheBroker, Connect, Mirror, Quix, Faust, KafkaGo, Debezium)
+PROGRAMS = (Streams, StreamsOfTheBroker, Connect, Mirror, Quix, Faust, KafkaGo, Debezium, Iceberg)

@@ -1,0 +1,112 @@
+"""`quorate sql`: a query over topics."""
+
+from __future__ import annotations
+
+from contextlib import nullcontext
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import click
+
+from cli.errors import Invalid
+from cli.input.paths import UserPath
+from cli.input.values import Moment
+from cli.servers.web import extras
+from cli.shared_options import (
+    Setting,
+    Target,
+    is_given,
+    output_option,
+    partitions_option,
+    registry_option,
+    target_options,
+)
+from cli.tables.options import FORMATS, ON_ERRORS, SAMPLE, Options
+
+_OF_FILES = ("json", "csv", "parquet")
+_OFFSET = click.IntRange(0, 2**63 - 1)
+
+
+@click.command(
+    epilog='Example: quorate sql "select city, sum(total) from orders group by 1"'
+    "    or: quorate sql 'from \"shop.orders\"' --since yesterday --until today --file day.parquet"
+)
+@click.argument("query")
+@click.option(
+    "--since",
+    "since_ms",
+    type=Moment(),
+    help="Only records from this time on: 1h (ago), or 2026-11-28T13:30 (UTC).",
+)
+@click.option("--until", "until_ms", type=Moment(), help="Only records before this time.")
+@partitions_option("Read only this partition.")
+@click.option("--start-offset", type=_OFFSET, help="Read each partition from this offset on.")
+@click.option("--end-offset", type=_OFFSET, help="Stop in each partition before this offset.")
+@click.option(
+    "--latest", is_flag=True, help="Only the latest value of each key that is not deleted."
+)
+@click.option("--key-format", type=click.Choice(FORMATS), default="auto", help="How keys are read.")
+@click.option(
+    "--value-format", type=click.Choice(FORMATS), default="auto", help="How values are read."
+)
+@click.option(
+    "--schema",
+    "schemas",
+    type=Setting(),
+    multiple=True,
+    metavar="TOPIC=COLUMNS",
+    help="Types of fields: 'orders=total decimal(9,2), paid timestamptz'. May be repeated.",
+)
+@click.option(
+    "--sample",
+    type=click.IntRange(min=0),
+    default=SAMPLE,
+    show_default=True,
+    help="How many records of a topic decide its columns; 0 is all.",
+)
+@click.option(
+    "--errors",
+    type=click.Choice(ON_ERRORS),
+    default="fail",
+    show_default=True,
+    help="With keep, a record that does not fit is a row with _error, _raw_key and _raw_value.",
+)
+@click.option(
+    "--file",
+    type=UserPath(dir_okay=False),
+    help="Write to this file, which appears when whole. Its suffix or --output is the format.",
+)
+@partial(output_option, further=("csv", "parquet"))
+@registry_option
+@target_options
+def sql(
+    query: str,
+    schemas: tuple[tuple[str, str], ...],
+    file: Path | None,
+    output: str,
+    target: Target,
+    **reading: Any,
+) -> None:
+    """Run a query in DuckDB's SQL, on this machine, with topics as tables.
+
+    The fields of values are columns, beside _partition, _offset, _timestamp, _key and _headers.
+    Committed records are read up to the present end, without a group. Options apply to all topics
+    of the query. They limit what is fetched, and WHERE does not.
+
+    It needs the extra `tables`.
+    """
+    options = Options(**reading)
+    if file is not None and not is_given("output"):
+        output = file.suffix.lower().removeprefix(".")
+    if file is not None and output not in _OF_FILES:
+        raise Invalid("--file needs the suffix .parquet, .csv or .json, or such an --output")
+    if file is None and output == "parquet":
+        raise Invalid("--output parquet needs --file")
+    extras.require("quorate sql", "tables", extras.TABLES)
+    from cli.tables import results
+    from cli.tables.query import run_query
+
+    with nullcontext() if file is None else results.when_whole(file) as draft:
+        write = partial(results.write, output=output, file=draft)
+        run_query(query, target, options, dict(schemas), write)

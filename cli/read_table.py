@@ -1,0 +1,117 @@
+"""`quorate.read_table`: a topic as a table, for programs."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Iterable, Mapping
+from datetime import date, timedelta
+from typing import TYPE_CHECKING, Any, Literal
+
+import click
+
+from cli.errors import Invalid
+from cli.servers.web import extras
+from cli.shared_options import registry_option, target_options
+from cli.tables.options import SAMPLE, Offsets, Options
+from cli.target import DEFAULT_TIMEOUT_S, Target
+from metadata.input.dates import moment_ms
+
+if TYPE_CHECKING:
+    from cli.tables.table import TopicTable
+
+Time = date | timedelta | str | int | None
+Format = Literal["auto", "json", "text", "bytes"]
+
+
+def read_table(
+    topic: str,
+    bootstrap: str | None = None,
+    *,
+    registry: str | None = None,
+    since: Time = None,
+    until: Time = None,
+    partitions: Iterable[int] = (),
+    start_offset: Offsets = None,
+    end_offset: Offsets = None,
+    latest: bool = False,
+    key_format: Format = "auto",
+    value_format: Format = "auto",
+    schema: Any = None,
+    sample: int = SAMPLE,
+    errors: Literal["fail", "keep"] = "fail",
+    profile: str | None = None,
+    client_config: str | os.PathLike[str] | None = None,
+    client_settings: Mapping[str, object] | None = None,
+    timeout: float = DEFAULT_TIMEOUT_S,
+) -> TopicTable:
+    """The committed records that a topic has now, as a stream of Arrow batches.
+
+        polars.DataFrame(quorate.read_table("orders", since="1h"))
+
+    Args:
+        bootstrap, registry, profile, client_config, client_settings, timeout: These are the options
+            of the commands, with the same variables of the environment and the same defaults.
+        since, until: A datetime (UTC if it has no zone), a timedelta before now, milliseconds since
+            1970, or text such as "1h" and "yesterday". `until` is excluded.
+        partitions: Only these are read; by default, all.
+        start_offset, end_offset: One offset, or a dictionary by partition. The end is excluded.
+        latest: Give only the latest value of each key that is not deleted.
+        key_format, value_format: "auto" chooses by the sample, and uses the registry.
+        schema: An Arrow schema, or Arrow's types by name, for some or all fields of the values.
+        sample: How many records decide the columns; 0 is all.
+        errors: A record that does not fit raises `quorate.UnreadableRecord` when it is read. With
+            "keep", it is a row with `_error`, `_raw_key` and `_raw_value`.
+    """
+    if sentence := extras.missing("quorate.read_table", "tables", extras.TABLES):
+        raise ImportError(sentence)
+    from cli.tables.table import TopicTable
+
+    options = Options(
+        since_ms=_milliseconds("since", since),
+        until_ms=_milliseconds("until", until),
+        partitions=tuple(partitions),
+        start_offset=start_offset,
+        end_offset=end_offset,
+        latest=latest,
+        key_format=key_format,
+        value_format=value_format,
+        schema=schema,
+        sample=sample,
+        errors=errors,
+    )
+    given = {
+        "bootstrap": bootstrap,
+        "registry": registry,
+        "profile": profile,
+        "client-config": client_config,
+        "timeout": timeout,
+    }
+    words = [f"--{name}={value}" for name, value in given.items() if value is not None]
+    words += [f"-X{name}={value}" for name, value in (client_settings or {}).items()]
+    try:
+        with _target.make_context("read_table", words) as context:
+            target = _target.invoke(context)
+    except click.ClickException as error:
+        raise Invalid(error.format_message()) from None
+    return TopicTable(target, topic, options)
+
+
+@click.command()
+@registry_option
+@target_options
+def _target(target: Target) -> Target:
+    """The options of the commands find the cluster, so that both always mean the same one."""
+    return target
+
+
+def _milliseconds(name: str, moment: Time) -> int | None:
+    if moment is None:
+        return None
+    now_ms = time.time_ns() // 1_000_000
+    if isinstance(moment, timedelta):
+        return max(0, now_ms - abs(moment) // timedelta(milliseconds=1))
+    try:
+        return moment_ms(moment.isoformat() if isinstance(moment, date) else str(moment), now_ms)
+    except ValueError as error:
+        raise Invalid(f"{name}={moment!r}: {error}") from None

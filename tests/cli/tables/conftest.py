@@ -1,0 +1,5 @@
+from __future__ import annotations
+
+from tests.cli.schemas.conftest import registry
+
+__all__ = ["registry"]

@@ -1,0 +1,198 @@
+"""`quorate.read_table` and `quorate sql` with a real broker."""
+
+from __future__ import annotations
+
+import json
+import signal
+import subprocess
+import sys
+from decimal import Decimal
+
+import duckdb
+import pyarrow.parquet
+import pytest
+from quorate import UnreadableRecord, kafka_broker, read_table
+
+from cli.errors import Failed, Invalid
+from cli.servers.web import extras
+from cli.tables.options import Options
+from cli.tables.snapshot import Snapshot
+from cli.target import Target
+from raftlog.addresses import Address
+from tests.cli.schemas.kit import TEA
+from tests.cli.tables.reading import CHECKS, HOUR_MS, PATIENCE_S, START_MS, Topic
+from tests.live.waiting import wait_for
+
+pytestmark = pytest.mark.live
+LARGE = 2**62 + 1
+
+
+@pytest.fixture(scope="module")
+def bootstrap():
+    with kafka_broker() as kafka:
+        orders = [{"city": "Oslo", "total": LARGE}, {"city": "Oslo", "total": 2}, {"city": "Rome"}]
+        Topic(kafka.bootstrap, "orders").send(*orders)
+        Topic(kafka.bootstrap, "eu-cities.json").send({"city": "Oslo", 'a"; --\x1b': "\x1b[2J"})
+        Topic(kafka.bootstrap, "long").send(*[{"n": 1}] * 40_000, "damaged")
+        yield kafka.bootstrap
+
+
+@pytest.fixture
+def topic(bootstrap):
+    return Topic(bootstrap)
+
+
+@pytest.fixture
+def sql(quorate, bootstrap):
+    return lambda *words: quorate("sql", *words, "-b", bootstrap, f"--timeout={PATIENCE_S}")
+
+
+@pytest.mark.parametrize("check", CHECKS)
+def test_reading(topic, check):
+    check(topic)
+
+
+def test_polars_pandas_and_duckdb_take_it(bootstrap):
+    import pandas
+    import polars
+
+    orders = read_table("orders", bootstrap, timeout=PATIENCE_S)
+    assert polars.DataFrame(orders)["total"].to_list() == [LARGE, 2, None]
+    assert list(pandas.DataFrame.from_arrow(orders)["city"]) == ["Oslo", "Oslo", "Rome"]
+    assert int(orders.to_pandas()["total"][0]) == LARGE
+    with duckdb.connect() as database:
+        assert database.sql("select count(*) from orders a, orders b").fetchall() == [(9,)]
+
+
+def test_a_client_file_names_cluster_and_registry(
+    topic, bootstrap, registry, tmp_path, monkeypatch
+):
+    monkeypatch.delenv("QUORATE_SCHEMA_REGISTRY")
+    registry.add_order(f"{topic.name}-value")
+    registry.authorization = "Bearer secret"
+    file = tmp_path / "client.properties"
+    file.write_text(
+        f"bootstrap.servers={bootstrap}\nschema.registry.url={registry.url}\nbearer.auth.token=secret"
+    )
+    assert read_table(topic.name, client_config=file).schema.names[:2] == ["item", "to"]
+    topic.send(TEA)
+    assert read_table(topic.name, client_config=file).read_all()["to"].to_pylist() == [{"zip": 5}]
+
+
+def test_a_field_outside_of_the_sample_is_an_error(topic):
+    topic.send({"first": 1}, {"rare": 1}, {"last": 1})
+    with pytest.raises(UnreadableRecord, match=r"offset 1 .*'rare' has no column"):
+        topic.table(sample=2).read_all()
+    assert topic.table(sample=0).read_all()["rare"].to_pylist() == [None, 1, None]
+    assert "last" in topic.table(start_offset=3).schema.names
+
+
+def test_times_limit_what_is_fetched(topic, bootstrap):
+    for hour in range(9):
+        topic.send("x", timestamp=START_MS + hour * HOUR_MS)
+    target = Target((Address("127.0.0.1", int(bootstrap.rpartition(":")[2])),), PATIENCE_S)
+    options = Options(since_ms=START_MS + 2 * HOUR_MS, until_ms=START_MS + 4 * HOUR_MS)
+    assert Snapshot(target, topic.name, options, print).ranges[0] == range(2, 5)
+
+
+def test_another_topic_of_the_same_name_is_an_error(topic, bootstrap):
+    table = topic.send("one").table()
+    topic.admin.delete_topics([topic.name])[topic.name].result(PATIENCE_S)
+    Topic(bootstrap, topic.name).send("other")
+    with pytest.raises(Failed, match="created again"):
+        table.read_all()
+
+
+@pytest.mark.parametrize(
+    "wrong",
+    [{"since": "soon"}, {"errors": "skip"}, {"partitions": [-1]}, {"schema": 5}, {"timeout": 0}],
+)
+def test_wrong_arguments(bootstrap, wrong):
+    with pytest.raises(Invalid, match=next(iter(wrong))):
+        read_table("orders", bootstrap, **wrong)
+
+
+@pytest.mark.parametrize(
+    "query, lines",
+    [
+        (
+            "select city, sum(total) s from ORDERS group by 1 order by 1",
+            f"city,s Oslo,{LARGE + 2} Rome,",
+        ),
+        (
+            "select count(*) n from orders a join orders b using (city) "
+            'join "eu-cities.json" using (city)',
+            "n 4",
+        ),
+        ("with orders as (from orders where total = 2) select _offset from orders", "_offset 1"),
+        ("pivot (select city from orders) on city", "Oslo,Rome 2,1"),
+        ("select '' a, null a, 'x,\"' b", 'a,a,b "",,"x,"""'),
+        ("select column_type from (describe orders) limit 1", "column_type VARCHAR"),
+        ("select current_setting('autoinstall_known_extensions') s", "s false"),
+    ],
+)
+def test_queries(sql, query, lines):
+    result = sql(query, "-o", "csv")
+    assert (result.code, result.out.split()) == (0, lines.split()), result.err
+
+
+def test_names_and_values_stay_text(sql):
+    shown = sql('from "eu-cities.json"').out
+    assert 'a"; --' in shown and "\x1b" not in shown
+    [row] = json.loads(sql('from "eu-cities.json"', "-o", "json").out)
+    assert row['a"; --\x1b'] == "\x1b[2J"
+
+
+def test_json_is_valid_and_has_all_digits(sql):
+    query = "select max(total) t, 'nan'::double n, 'a NaN' s from orders"
+    shown = sql(query, "-o", "json", "--schema", "orders=total decimal(30,2)").out
+    assert json.loads(shown, parse_float=Decimal) == [{"t": LARGE, "n": "NaN", "s": "a NaN"}]
+    for count in (0, 10_001):
+        assert len(json.loads(sql(f"from range({count})", "-o", "json").out)) == count
+
+
+@pytest.mark.parametrize(
+    "query, code, cause",
+    [
+        ("from absent", 1, "no such topic: absent"),
+        ("from eu.cities", 2, "double quotes"),
+        ("from eu-cities", 2, "double quotes"),
+        ("select town from orders", 2, "town"),
+        ("delete from orders", 2, "only read"),
+        ("select n from long", 1, "offset 40000 of long partition 0"),
+    ],
+)
+def test_failures(sql, query, code, cause):
+    result = sql(query, "-o", "csv")
+    assert result.code == code and cause in result.err and "Traceback" not in result.err, result.err
+
+
+def test_a_file_is_whole_or_unchanged(sql, tmp_path):
+    file = tmp_path / "it's.parquet"
+    assert sql("select *, sum(total) over () s from orders", f"--file={file}").code == 0
+    assert sql("from long", f"--file={file}").code == 1
+    assert pyarrow.parquet.read_table(file)["s"].to_pylist() == [LARGE + 2] * 3
+    assert list(tmp_path.iterdir()) == [file]
+
+
+def test_the_process_ends_before_the_end_of_a_topic_and_at_ctrl_c(bootstrap, tmp_path):
+    command = [sys.executable, "-m", "cli.main", "sql", "-b", bootstrap, "-ocsv", "--errors=keep"]
+    shown = subprocess.check_output([*command, "select n from long limit 1"], timeout=PATIENCE_S)
+    assert shown == b"n\n1\n"
+    endless = "select sum(hash(n + range)) from long, range(1000000000000)"
+    with subprocess.Popen([*command, endless, f"--file={tmp_path}/x"]) as process:
+        try:
+            wait_for(lambda: list(tmp_path.glob("*/draft")), PATIENCE_S, "the query to begin")
+            process.send_signal(signal.SIGINT)
+            assert process.wait(PATIENCE_S) == 130
+        finally:
+            process.kill()
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_without_the_extra_both_name_what_to_install(sql, bootstrap, monkeypatch):
+    monkeypatch.setattr(extras, "_is_installed", lambda module: module != "pyarrow")
+    result = sql("from orders")
+    assert result.code == 5 and "the extra `tables`: pip install pyarrow" in result.err
+    with pytest.raises(ImportError, match="pip install pyarrow"):
+        read_table("orders", bootstrap)

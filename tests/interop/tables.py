@@ -1,0 +1,31 @@
+"""`quorate.read_table` reads a broker of Apache Kafka, as it reads ours in `make test`."""
+
+from __future__ import annotations
+
+import traceback
+from collections.abc import Iterator
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+
+from jepsen.systems.kafka import Kafka
+from tests.cli.tables.reading import CHECKS, Topic
+from tests.interop.results import FAILED, PASSED, Result
+
+NAME = "tables: read_table reads Apache Kafka"
+
+
+def run() -> Iterator[tuple[str, list[Result]]]:
+    """The row, and its result."""
+    with TemporaryDirectory(prefix="quorate-interop-") as directory:
+        kafka, result = Kafka(Path(directory), nodes=(1,)), Result(PASSED, "")
+        try:
+            kafka.start()
+            for check in CHECKS:
+                check(Topic(kafka.bootstrap()))
+        except (Exception, pytest.fail.Exception):
+            result = Result(FAILED, traceback.format_exc())
+        finally:
+            kafka.stop()
+    yield NAME, [result]
