@@ -1,7 +1,9 @@
 """Decodes many Avro records at once: each step reads one field of all of them, with numpy.
 
 Native readers take a container file, which has no boundaries between records, so that one damaged
-record shifts the following ones. Here each record has its own position, and must end at its end.
+record shifts the following ones. Markers between the records are not enough: polars accepts an
+invalid index of a union, and reads the int 2**32 + 5 as 5. Here each value is checked, and each
+record has its own position and must end at its end.
 """
 
 from __future__ import annotations

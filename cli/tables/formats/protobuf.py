@@ -113,7 +113,7 @@ class _PlainCopy:
             copy.field.add(name="none", number=1, type=Field.TYPE_BOOL, label=Field.LABEL_OPTIONAL)
 
         def finish(array: pa.StructArray) -> pa.Array:
-            children = {name: each(array.field(n)) for n, (name, each) in enumerate(fields.items())}
+            children = {name: each(array.field(name)) for name, each in fields.items()}
             struct = struct_of(children, array.is_null())
             if descriptor.file.name == "google/protobuf/wrappers.proto":
                 return struct.flatten()[0]
@@ -123,7 +123,8 @@ class _PlainCopy:
 
     def _field(self, field: Any, copy: Field, outer: tuple[Any, ...]) -> Finish:
         self._count.add()
-        copy.name, copy.number, copy.type = f"field{field.number}", field.number, field.type
+        copy.name, copy.number, copy.type = field.name, field.number, field.type
+        copy.json_name = str(field.number)  # Those that are derived from the names can collide.
         copy.label = Field.LABEL_REPEATED if field.is_repeated else Field.LABEL_OPTIONAL
         finish: Finish = _unchanged
         if field.enum_type:

@@ -172,6 +172,7 @@ def test_logical_types(registry, count, kind, logical, value):
         (MONEY | {"precision": 2}, b"\2\x7f", REFUSED),
         (["null", "int"], b"\4\2", REFUSED),
         ("int", avro("long", 2**31), REFUSED),
+        ("int", avro("long", 2**32 + 5), REFUSED),
         ("string", b"\2\xff", REFUSED),
     ],
 )

@@ -146,6 +146,7 @@ def test_well_known_types_and_recursion(registry):
     "body, data, expected",
     [
         ("optional int32 x = 1 [default = 7];", b"\0", {"x": 7}),
+        ("optional int32 y = 2; optional int32 x = 1;", b"\0\x08\1\x10\2", {"x": 1, "y": 2}),
         ("required int32 x = 1;", b"\0", REFUSED),
         ("optional int32 x = 1;", b"\0\x10\1", REFUSED),
         ("optional int32 x = 1;", b"\x08\1", {"x": 1}),
