@@ -16,6 +16,7 @@ from cli.shared_options import registry_option, target_options
 from cli.tables.options import SAMPLE, Offsets, Options
 from cli.target import DEFAULT_TIMEOUT_S, Target
 from metadata.input.dates import moment_ms
+from metadata.input.units import duration_ms
 
 if TYPE_CHECKING:
     from cli.tables.table import TopicTable
@@ -31,6 +32,7 @@ def read_table(
     registry: str | None = None,
     since: Time = None,
     until: Time = None,
+    lateness: timedelta | str | None = None,
     partitions: Iterable[int] = (),
     start_offset: Offsets = None,
     end_offset: Offsets = None,
@@ -54,6 +56,8 @@ def read_table(
             of the commands, with the same variables of the environment and the same defaults.
         since, until: A datetime (UTC if it has no zone), a timedelta before now, milliseconds since
             1970, or text such as "1h" and "yesterday". `until` is excluded.
+        lateness: Stop in each partition at the first record that is this long past `until`.
+            Without it, the rest is searched for records whose timestamps are out of order.
         partitions: Only these are read; by default, all.
         start_offset, end_offset: One offset, or a dictionary by partition. The end is excluded.
         latest: Give only the latest value of each key that is not deleted.
@@ -70,6 +74,7 @@ def read_table(
     options = Options(
         since_ms=_milliseconds("since", since),
         until_ms=_milliseconds("until", until),
+        lateness_ms=_lateness_ms(lateness),
         partitions=tuple(partitions),
         start_offset=start_offset,
         end_offset=end_offset,
@@ -103,6 +108,15 @@ def read_table(
 def _target(target: Target) -> Target:
     """The options of the commands find the cluster, so that both always mean the same one."""
     return target
+
+
+def _lateness_ms(lateness: timedelta | str | None) -> int | None:
+    if isinstance(lateness, timedelta):
+        return lateness // timedelta(milliseconds=1)
+    try:
+        return None if lateness is None else int(duration_ms(str(lateness)))
+    except ValueError as error:
+        raise Invalid(f"lateness={lateness!r}: {error}") from None
 
 
 def _milliseconds(name: str, moment: Time) -> int | None:

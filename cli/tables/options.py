@@ -22,6 +22,7 @@ class Options:
 
     since_ms: int | None = None
     until_ms: int | None = None
+    lateness_ms: int | None = None
     partitions: tuple[int, ...] = ()
     start_offset: Offsets = None
     end_offset: Offsets = None
@@ -39,6 +40,8 @@ class Options:
                 raise Invalid(f"{name} is one of {', '.join(allowed)}, not {getattr(self, name)!r}")
         if self.until_ms is not None and (self.since_ms or 0) > self.until_ms:
             raise Invalid("`since` is after `until`")
+        if self.lateness_ms is not None and (self.until_ms is None or self.lateness_ms < 0):
+            raise Invalid("`lateness` needs `until`, and cannot be negative")
         if self.schema is not None and self.value_format in ("text", "bytes"):
             raise Invalid(f"values that are read as {self.value_format} take no schema")
         numbers = [self.sample, *self.partitions]

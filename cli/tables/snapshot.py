@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from typing import Final
 
 import numpy as np
 
@@ -15,9 +14,6 @@ from cli.tables.options import Offsets, Options
 from cli.target import Target
 from partitions.client import Client
 from partitions.client.offsets import EARLIEST, LATEST
-
-LATENESS_MS: Final = 3_600_000
-"""Timestamps need not rise with offsets, so reading goes on for this long after `until`."""
 
 
 class Snapshot:
@@ -45,7 +41,11 @@ class Snapshot:
 
         ends, firsts, since = await at(LATEST), await at(EARLIEST), await at(options.since_ms)
         until = await at(options.until_ms)
-        late = await at(None if options.until_ms is None else options.until_ms + LATENESS_MS)
+        # Timestamps need not rise with offsets, and no request finds the last record before a time.
+        # So only the user can tell that the rest of a partition has no row.
+        late = {}
+        if options.until_ms is not None and options.lateness_ms is not None:
+            late = await at(min(options.until_ms + options.lateness_ms, 2**63 - 1))
         for partition, end in ends.items():
             start = _bound(options.start_offset, partition, firsts[partition])
             if options.since_ms is not None:

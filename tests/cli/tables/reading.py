@@ -90,6 +90,9 @@ def bounds_hold_with_late_records(topic):
     assert topic.values(since="1h") == topic.values(partitions=[1]) == ["g"]
     assert topic.values(start_offset={0: 2}, end_offset=4) == ["c", "d", "g"]
     assert topic.values(until=datetime(2020, 1, 1)) == []
+    topic.send("years late", partition=1, timestamp=START_MS)
+    assert topic.values(until=START_MS + 6) == ["a", "c", "years late"]
+    assert topic.values(until=START_MS + 6, lateness="1h") == ["a", "c"]
 
 
 def latest_values_lack_deleted_keys(topic):

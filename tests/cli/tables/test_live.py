@@ -91,7 +91,9 @@ def test_times_limit_what_is_fetched(topic, bootstrap):
     for hour in range(9):
         topic.send("x", timestamp=START_MS + hour * HOUR_MS)
     target = Target((Address("127.0.0.1", int(bootstrap.rpartition(":")[2])),), PATIENCE_S)
-    options = Options(since_ms=START_MS + 2 * HOUR_MS, until_ms=START_MS + 4 * HOUR_MS)
+    options = Options(
+        since_ms=START_MS + 2 * HOUR_MS, until_ms=START_MS + 4 * HOUR_MS, lateness_ms=HOUR_MS
+    )
     assert Snapshot(target, topic.name, options, print).ranges[0] == range(2, 5)
 
 
@@ -105,7 +107,15 @@ def test_another_topic_of_the_same_name_is_an_error(topic, bootstrap):
 
 @pytest.mark.parametrize(
     "wrong",
-    [{"since": "soon"}, {"errors": "skip"}, {"partitions": [-1]}, {"schema": 5}, {"timeout": 0}],
+    [
+        {"since": "soon"},
+        {"lateness": "1h"},
+        {"lateness": 5, "until": "now"},
+        {"errors": "skip"},
+        {"partitions": [-1]},
+        {"schema": 5},
+        {"timeout": 0},
+    ],
 )
 def test_wrong_arguments(bootstrap, wrong):
     with pytest.raises(Invalid, match=next(iter(wrong))):
