@@ -24,6 +24,7 @@ ARGUMENTS = {
     "mirror status": (),
     "registry serve": ("--listen=0", "--timeout=0.3"),
     "schema check-topic": (),
+    "sql": ("from orders",),
     "queue work": ("thumbnails", "--", "true"),
 }
 """For commands whose example in the help names other machines, or files that do not exist."""
