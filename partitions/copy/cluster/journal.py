@@ -3,22 +3,23 @@
 A mirror changes only what it made, so it has to know that after any pause, and so has a second
 copier. It records a value before it writes it, beside the one that it replaces. Whatever the target
 has with another value is somebody else's. So a lost record only makes a mirror leave more alone.
+A process whose login lacks rights on the topic keeps its records in memory.
 
 A record's key is the JSON of [source cluster, section, key], and its value a list of texts.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
 from typing import Final
 
 from msgspec import MsgspecError, json
 
 from partitions.client import Client, ClientError, TopicPartition, offsets, records, results, topics
 from partitions.copy.batches import whole
-from partitions.copy.cluster.survey import latest_metadata
-from partitions.copy.model import JOURNAL, Refused, Unavailable, pages
+from partitions.copy.cluster.survey import hidden, latest_metadata
+from partitions.copy.model import JOURNAL, Unavailable, pages
 from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch, iter_records, split_batches
 
@@ -38,6 +39,10 @@ INHERITED: Final = "inherited"
 """Its keys are the subjects that a mirror without a journal has copied, until they are claimed.
 The empty key stays, so that this happens once."""
 
+DENIED: Final = (
+    f"this user lacks CREATE, READ or WRITE on the topic {JOURNAL}, so rules, quotas and resets of "
+    "groups follow the source only while the mirror runs: grant these rights, and start it again"
+)
 REPLICAS: Final = 3
 _PARTITION: Final = TopicPartition(JOURNAL, 0)
 _SETTINGS: Final = {
@@ -52,6 +57,8 @@ class Journal:
     """The records about one source. Each `Subject` of `entries` is a section too."""
 
     def __init__(self, client: Client) -> None:
+        self.is_denied = False
+        """The target has refused this login, and is not asked again."""
         self._client = client
         self._cluster_id = ""
         self._topic_id: bytes | None = None
@@ -70,24 +77,28 @@ class Journal:
     async def create(self, brokers: int) -> None:
         """Create the topic, and wait until the brokers list it."""
         client = self._client
+        self.is_denied = self.is_denied or bool(await hidden(client, [JOURNAL]))
+        if self.is_denied:
+            return
         try:
-            await topics.create(
-                client, JOURNAL, 1, min(REPLICAS, brokers), _SETTINGS, exist_ok=True
-            )
+            with self._unless_denied():
+                replicas = min(REPLICAS, brokers)
+                await topics.create(client, JOURNAL, 1, replicas, _SETTINGS, exist_ok=True)
         except ClientError as error:
             text = f"a mirror needs the topic {JOURNAL} in its target: {error.reason}"
-            is_denied = error.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED
-            raise (Refused if is_denied else Unavailable)(text) from error
+            raise Unavailable(text) from error
 
         async def find() -> None:
             await self.load(self._cluster_id)
-            if not self.exists:
+            if not self.exists and not self.is_denied:
                 raise ClientError.of(ErrorCode.LEADER_NOT_AVAILABLE, f"{JOURNAL} is too new")
 
         await client.retrying(find)
 
     async def load(self, cluster_id: str) -> None:
         """Read what is recorded about this source, if the topic exists."""
+        if self.is_denied and cluster_id == self._cluster_id:
+            return
         listed = (await latest_metadata(self._client)).topics
         topic_id = next((each.topic_id for each in listed if each.name == JOURNAL), None)
         if (cluster_id, topic_id) != (self._cluster_id, self._topic_id):
@@ -97,8 +108,13 @@ class Journal:
 
     async def catch_up(self) -> None:
         """Read what other copiers have recorded meanwhile. Several calls may run at once."""
+        if self.exists and not self.is_denied:
+            with self._unless_denied():
+                await self._read()
+
+    async def _read(self) -> None:
         known = self._offset
-        if not self.exists or (end := await self._bound(offsets.LATEST)) == known:
+        if (end := await self._bound(offsets.LATEST)) == known:
             return
         start = await self._bound(offsets.EARLIEST)
         if not start <= known <= end:
@@ -126,12 +142,26 @@ class Journal:
             if known.get(key) != value
         ]
         for some in pages(written):
-            batch = bytes(build_batch(some, base_timestamp=0))
-            offset = await records.produce(self._client, _PARTITION, batch, idempotent=True)
-            if offset == self._offset:
-                self._offset += len(some)
+            if not self.is_denied:
+                with self._unless_denied():
+                    await self._append(some)
             for record in some:
                 self._apply(record)
+
+    async def _append(self, written: list[Record]) -> None:
+        batch = bytes(build_batch(written, base_timestamp=0))
+        offset = await records.produce(self._client, _PARTITION, batch, idempotent=True)
+        if offset == self._offset:
+            self._offset += len(written)
+
+    @contextmanager
+    def _unless_denied(self) -> Iterator[None]:
+        try:
+            yield
+        except ClientError as error:
+            if error.code is not ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+                raise
+            self.is_denied = True
 
     async def _bound(self, time: int) -> int:
         return results(await offsets.list_offsets(self._client, {_PARTITION: time}))[

@@ -10,7 +10,15 @@ from msgspec import json
 from partitions.client import Client, ClientError, TopicPartition, configs, imports, offsets
 from partitions.client.configs import ResourceType
 from partitions.copy.cluster import marks, survey
-from partitions.copy.cluster.journal import COPIES, CURRENT, INHERITED, PURGED, SELECTIONS, Journal
+from partitions.copy.cluster.journal import (
+    COPIES,
+    CURRENT,
+    DENIED,
+    INHERITED,
+    PURGED,
+    SELECTIONS,
+    Journal,
+)
 from partitions.copy.cluster.marks import CopyMark
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.cluster.target import ClusterTarget
@@ -20,6 +28,7 @@ from partitions.copy.mirror import resuming
 from partitions.copy.mirror.groups import GroupFollower
 from partitions.copy.mirror.status import is_promoted, is_purged
 from partitions.copy.model import (
+    JOURNAL,
     Cause,
     Exists,
     Fault,
@@ -87,7 +96,7 @@ class MirrorTarget(ClusterTarget):
         names = {topic.name for topic in source.topics}
         present = {t.name: t for t in (await survey.latest_metadata(self._client)).topics if t.name}
         filled = await imports.sources(
-            self._client, [n for n in present if n not in INTERNAL_TOPICS]
+            self._client, [n for n in present if n not in INTERNAL_TOPICS and n != JOURNAL]
         )
         if names and names <= present.keys() and not names & filled.keys():
             raise NothingToMirror(
@@ -269,6 +278,8 @@ class Mirror(Copier):
             if purge.topic in ids and ids[purge.topic] not in journal.section(PURGED):
                 await journal.record(PURGED, {ids[purge.topic]: [text]})
                 self.target.differs(f"{text}; further purges of this topic are not named")
+        if journal.is_denied:
+            self.target.differs(DENIED)
         return done
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from typing import Final
 
 from partitions.client import Client, ClientError
 from partitions.client.groups.progress import Position
@@ -11,6 +12,9 @@ from partitions.copy.cluster.groups import GroupWriter, Offsets, Positions, comm
 from partitions.copy.cluster.journal import OFFSETS, Journal
 from partitions.copy.cluster.state import HAS_MEMBERS, StateWriter
 from partitions.copy.model import Committed, Group, Survey, pages
+from partitions.errors import ErrorCode
+
+_NOT_THE_MIRRORS: Final = (*HAS_MEMBERS, ErrorCode.GROUP_AUTHORIZATION_FAILED)
 
 
 def _key(group: Group, committed: Committed) -> str:
@@ -112,5 +116,5 @@ async def renew(client: Client, topics: Collection[str]) -> None:
         for result in (
             await client.gather({name: of_group(Group(name)) for name in some})
         ).values():
-            if isinstance(result, ClientError) and result.code not in HAS_MEMBERS:
+            if isinstance(result, ClientError) and result.code not in _NOT_THE_MIRRORS:
                 raise result

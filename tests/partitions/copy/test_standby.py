@@ -6,10 +6,11 @@ from copy import deepcopy
 
 import pytest
 
+from metadata.cluster.access_rules import Operation
 from partitions import wire
 from partitions.client import CONTROLLER, imports, offsets, topics, users
 from partitions.copy import comparison, entries
-from partitions.copy.cluster import survey
+from partitions.copy.cluster import journal, survey
 from partitions.copy.cluster.state import StateWriter
 from partitions.copy.cluster.target import RECHECK_S, ClusterTarget
 from partitions.copy.mirror import groups, resuming
@@ -65,6 +66,17 @@ class Standby(Pair):
             host="*", operation=2, permission_type=3,
         )  # fmt: skip
         self.run(client.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[rule])))
+
+    def deny_in_target(self, name, operation, kind=2):
+        """The mirror's login may do all but this with the resource."""
+        rules = [
+            wire.create_acls.AclCreation(
+                resource_type=kind, resource_name=name, resource_pattern_type=3, host="*",
+                principal="User:ANONYMOUS", operation=each, permission_type=permission,
+            )
+            for each, permission in ((Operation.ALL, 3), (operation, 2))
+        ]  # fmt: skip
+        self.run(self.new.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=rules)))
 
     def allowed(self):
         return [rule.resource_name for rule in self.run(survey.rules(self.new))]
@@ -183,6 +195,27 @@ def test_a_mirror_without_a_journal_is_continued():
     pair.run(show(pair, pair.old))
     assert pair.promote().is_open
     assert (pair.allowed(), pair.offset()) == (["own"], 3)
+
+
+@pytest.mark.parametrize("denied", ["ALL", "CREATE", "READ", "WRITE", "DESCRIBE_CONFIGS"])
+def test_a_login_without_rights_on_the_journal_goes_on(denied):
+    pair = Standby(SECURE | {"super.users": "User:other"})
+    pair.run(topics.delete(pair.new, JOURNAL))
+    pair.deny_in_target(JOURNAL, Operation[denied])
+    pair.deny_in_target("kafka-cluster", Operation.CREATE, kind=4)
+    pair.run(offsets.commit(pair.new, "local", {PLACE: 1}))
+    pair.deny_in_target("local", Operation.READ, kind=3)
+    own, mirror = pair.allowed(), pair.new_mirror()
+    pair.allow(pair.old, "copied")
+    pair.commit(3, pair.new)
+    assert pair.run(mirror.round()).faults == [] and "copied" in pair.allowed()
+    pair.run(show(pair, pair.old))
+    pair.run(mirror.round())
+    pair.run(pair.write("t", b"e"))
+    done = pair.promote()
+    assert (done.is_open, done.obstacles, pair.allowed(), pair.offset()) == (True, [], own, 3)
+    assert (journal.DENIED in done.notices) == (denied != "DESCRIBE_CONFIGS")
+    assert pair.run(values(pair.new, "t"))[-1] == b"e"
 
 
 def test_what_the_target_has_lost_comes_back():
