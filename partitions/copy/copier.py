@@ -366,7 +366,6 @@ class Copier:
                 is_copied_anew=True,
                 **read._asdict(),
             )
-            task.is_new = True
         elif not (task.is_new and read.kind is Kind.OVERTAKEN):
             is_cured = self._target.keeps_generations and read.kind in _CURED_BY_A_NEW_COPY
             is_cured = is_cured and task.anew < ANEW_MAX

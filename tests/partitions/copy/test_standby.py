@@ -261,6 +261,21 @@ def test_a_purge_blocks_nothing_once_all_groups_are_past_it():
     assert (pair.run(values(pair.new, "t")), pair.offset()) == ([b"h"], 7)
 
 
+def test_a_loss_just_after_a_purge_stops_the_topic():
+    pair = Standby()
+    pair.run(pair.write("t", b"e", b"f", b"g"))
+    pair.commit(5)
+    process = pair.process()
+
+    async def purge():
+        await pair.old.delete_records("t", 0, 5)
+        process.before["LIST_GROUPS"] = lambda: pair.old.delete_records("t", 0, 6)
+
+    process.before["IMPORT_BATCHES"] = purge
+    done = pair.run(process.mirror().round())
+    assert done.purges and [fault.kind for fault in done.faults] == [Kind.OVERTAKEN]
+
+
 def pause_beside_compaction(*, deletes, written_ms):
     pair = Standby()
     pair.run(pair.topic("table", 1, COMPACTED | {"delete.retention.ms": "1000"}))
