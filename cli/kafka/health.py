@@ -56,9 +56,7 @@ def summarize(found: Found) -> dict[str, Any]:
     rows += [_absent(node, voters or (), partitions) for node in _gone(brokers, voters, partitions)]
     rows += [_unknown(address) for address in _nobodys(found, brokers)]
     leaderless = _leaderless(main, rows, partitions)
-    missing = [
-        f"{t}-{p.partition_index}" for t, p in partitions if len(p.isr_nodes) < len(p.replica_nodes)
-    ]
+    missing = _incomplete(views, partitions)
     behind = _behind(views, partitions)
     # Leaders miss a dead broker's replicas before its session ends, and the metadata only then.
     lags = [each for view in views.values() for each in view.lagging or ()]
@@ -121,15 +119,26 @@ def _leaderless(main: View, rows: list[dict[str, Any]], partitions: Partitions) 
     ]
 
 
+def _incomplete(views: Mapping[int, View], partitions: Partitions) -> list[str]:
+    """The partitions that lack a replica. A leader's own word on lag is newer than `isr`."""
+    telling = {node for node, view in views.items() if view.lagging is not None}
+    return [
+        f"{topic}-{p.partition_index}"
+        for topic, p in partitions
+        if len(p.isr_nodes) < len(p.replica_nodes)
+        and (p.offline_replicas or p.leader_id not in telling)
+    ]
+
+
 def _behind(views: Mapping[int, View], partitions: Partitions) -> dict[int, list[tuple[str, int]]]:
     """For each running broker, the groups whose leaders say that it has not caught up. Replicas
     that are out of service have a reason of their own."""
-    in_service = {(t, p.partition_index): p.isr_nodes for t, p in partitions}
+    offline = {(t, p.partition_index): p.offline_replicas for t, p in partitions}
     found: dict[int, list[tuple[str, int]]] = {}
     for view in views.values():
         for topic, number, nodes in view.lagging or ():
             for node in views.keys() & nodes:
-                if topic in QUORUMS or node in in_service.get((topic, number), nodes):
+                if node not in offline.get((topic, number), ()):
                     found.setdefault(node, []).append((topic, number))
     return dict(sorted(found.items()))
 

@@ -5,6 +5,8 @@ has at most one leader per term, so rows merge without order: the higher term wi
 a majority resigns: then NOBODY leads that term, for good. Every change gets the table's next
 version; a peer that holds version v is sent what changed after v. Versions are local to one table
 and mean nothing to another.
+
+A leader also says which followers are out of sync. Within its term, the higher revision wins.
 """
 
 from __future__ import annotations
@@ -39,14 +41,25 @@ class LeaderRow(NamedTuple):
     node: int
 
 
-ROWS = Items(
+_ROW = Struct(
+    LeaderRow,
+    (("group", Int(1, _GROUP_MAX)), ("term", Int(0, MAX_TERM)), ("node", Int(NOBODY, _NODE_MAX))),
+)
+ROWS = Items(_ROW, ROWS_PER_MESSAGE_MAX)
+
+
+class OutOfSyncRow(NamedTuple):
+    """The nodes that a leader has found to be outside of `isr`."""
+
+    leadership: LeaderRow
+    revision: int
+    nodes: tuple[int, ...]
+
+
+OUT_OF_SYNC_ROWS = Items(
     Struct(
-        LeaderRow,
-        (
-            ("group", Int(1, _GROUP_MAX)),
-            ("term", Int(0, MAX_TERM)),
-            ("node", Int(NOBODY, _NODE_MAX)),
-        ),
+        OutOfSyncRow,
+        (("leadership", _ROW), ("revision", Int(1)), ("nodes", Items(Int(0, _NODE_MAX), 256))),
     ),
     ROWS_PER_MESSAGE_MAX,
 )
@@ -64,6 +77,8 @@ class LeaderDelta(NamedTuple):
 class _Slot(NamedTuple):
     version: int
     leader: Leader
+    revision: int = 0
+    out_of_sync: tuple[int, ...] = ()
 
 
 class LeaderTable:
@@ -105,8 +120,36 @@ class LeaderTable:
                 return False
             del self._slots[group]  # so that it is reinserted at the end
         self._version += 1
-        self._slots[group] = _Slot(self._version, Leader(term, node))
+        kept = known[2:] if known is not None and term == known.leader.term else (0, ())
+        self._slots[group] = _Slot(self._version, Leader(term, node), *kept)
         return True
+
+    def out_of_sync(self, group: int) -> tuple[int, ...]:
+        """The nodes that are outside of `isr`, as the group's last known leader has said."""
+        slot = self._slots.get(group)
+        return () if slot is None else slot.out_of_sync
+
+    def set_out_of_sync(
+        self, group: int, term: int, nodes: tuple[int, ...], revision: int | None = None
+    ) -> bool:
+        """Record what the leader of `term` has found; True if that is new. The leader itself gives
+        no `revision`, and gets the next one."""
+        known = self._slots.get(group)
+        if known is None or known.leader.term != term:
+            return False
+        if revision is None:
+            revision = known.revision + (nodes != known.out_of_sync)
+        if revision <= known.revision:
+            return False
+        del self._slots[group]
+        self._version += 1
+        self._slots[group] = _Slot(self._version, known.leader, revision, nodes)
+        return True
+
+    def out_of_sync_rows(self, rows: Iterable[LeaderRow]) -> list[OutOfSyncRow]:
+        """Return what the leaders in these rows of a delta have said about their followers."""
+        slots = [(row, self._slots[row.group]) for row in rows]
+        return [OutOfSyncRow(row, s.revision, s.out_of_sync) for row, s in slots if s.revision]
 
     def forget(self, groups: Iterable[int]) -> None:
         """Drop groups that no longer exist. Peers do the same from their own image."""

@@ -19,7 +19,15 @@ from collections.abc import Callable, Sequence
 from functools import cache
 
 from metadata.cluster.image import ImageDelta, MetadataImage
-from metadata.cluster.leaders import NOBODY, ROWS, LeaderDelta, LeaderRow, LeaderTable
+from metadata.cluster.leaders import (
+    NOBODY,
+    OUT_OF_SYNC_ROWS,
+    ROWS,
+    LeaderDelta,
+    LeaderRow,
+    LeaderTable,
+    OutOfSyncRow,
+)
 from metadata.rpc import Rpc
 from raftlog.boundary import Duty
 from raftlog.cbor_schema import BOOL
@@ -29,12 +37,14 @@ from raftlog.types import ReplicaId
 TOPIC = "leaders"
 RESIGNED = "leaders_resigned"
 """Topic for rows with NOBODY, which earlier releases would treat as malformed."""
+OUT_OF_SYNC = "out_of_sync"
+"""Earlier releases ignore it. It is sent first, so that no new leader shows with a full `isr`."""
 OWN_ONLY = "leaders_own"
 RELAYS = 4
 BATCH_US = 5_000
 EARLY_GROUPS_MAX = 100_000
 """Maximum rows to keep for groups that this broker's image does not have yet."""
-_Body = list[list[int]]
+_Body = list[list[object]]
 
 
 class LeaderNotices:
@@ -57,6 +67,7 @@ class LeaderNotices:
         self._pushes = Duty(reactor, "notices of leaders", self._push)
         rpc.listen(TOPIC, ROWS, self._receive)
         rpc.listen(RESIGNED, ROWS, self._receive)
+        rpc.listen(OUT_OF_SYNC, OUT_OF_SYNC_ROWS, self._receive_out_of_sync)
         rpc.listen(OWN_ONLY, BOOL, self._asked)
 
     def watch(self, watcher: Callable[[], None]) -> None:
@@ -65,9 +76,16 @@ class LeaderNotices:
 
     def local(self, group: int, term: int, leads: bool) -> None:
         """Record that this broker leads `group` in `term`, confirmed, or that it resigned without a
-        known successor."""
+        known successor. Followers that were out of sync under the last leader remain so."""
+        behind = tuple([node for node in self.table.out_of_sync(group) if node != self._me.node])
         if self.table.update(group, term, self._me.node if leads else NOBODY):
+            self.table.set_out_of_sync(group, term, behind)
             self._changed()
+
+    def local_out_of_sync(self, group: int, term: int, nodes: tuple[int, ...]) -> None:
+        """Record which followers are outside of `isr` in a group that this broker leads."""
+        if self.table.set_out_of_sync(group, term, nodes):
+            self._schedule()
 
     def connected(self, node: int) -> None:
         """Send the whole table to `node`."""
@@ -116,6 +134,12 @@ class LeaderNotices:
         if self.table.apply(rows):
             self._changed()
 
+    def _receive_out_of_sync(self, sender: ReplicaId, received: Sequence[OutOfSyncRow]) -> None:
+        self._receive(sender, [row.leadership for row in received])
+        for (group, term, _), revision, nodes in received:
+            if self.table.set_out_of_sync(group, term, nodes, revision):
+                self._schedule()
+
     def _changed(self) -> None:
         for watcher in self._watchers:
             watcher()
@@ -140,5 +164,6 @@ class LeaderNotices:
         delta, me = self.table.since(version), self._me.node
         led = [row for row in delta.rows if (row.node == me if own_only else row.node != NOBODY)]
         resigned = [row for row in delta.rows if row.node == NOBODY]
-        topics = ((TOPIC, led), (RESIGNED, resigned))
-        return delta, {topic: list(map(list, rows)) for topic, rows in topics if rows}
+        behind = self.table.out_of_sync_rows(led + resigned)
+        topics = ((OUT_OF_SYNC, behind), (TOPIC, led), (RESIGNED, resigned))
+        return delta, {topic: [list(row) for row in rows] for topic, rows in topics if rows}

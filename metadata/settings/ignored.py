@@ -63,7 +63,6 @@ NO_EFFECT: Mapping[str, tuple[Row, ...]] = {
         Row("replica.fetch.response.max.bytes", INT, "10485760", 0),
         Row("replica.fetch.wait.max.ms", INT, "500"),
         Row("replica.high.watermark.checkpoint.interval.ms", LONG, "5000"),
-        Row("replica.lag.time.max.ms", LONG, "30000"),
         Row("replica.socket.receive.buffer.bytes", INT, "65536"),
         Row("replica.socket.timeout.ms", INT, "30000"),
     ),

@@ -1,4 +1,4 @@
-"""Settings of replicas that are being added: how fast, and how many at the same time."""
+"""Settings of replicas that catch up: how fast, how many at once, and when they are in sync."""
 
 from __future__ import annotations
 
@@ -80,5 +80,15 @@ REPLICATION: tuple[ConfigDef, ...] = (
         dynamic=True,
         kafka_note=_NOTE,
         side_effects=True,
+    ),
+    ConfigDef(
+        "replica.lag.time.max.ms",
+        ConfigType.LONG,
+        "30000",
+        Scope.BROKER,
+        Whole(0, INT64),
+        "A follower that lacks records which were committed so long ago leaves `isr`, until it has "
+        "caught up. A write waits no longer for the replicas that `min.insync.replicas` needs.",
+        kafka_note="In Kafka, commits wait for the follower until then.",
     ),
 )

@@ -62,6 +62,7 @@ from partitions.ops.warnings import (
 from partitions.replicas.compaction import Compactor
 from partitions.replicas.disk_reports import serve_disk_reports
 from partitions.replicas.draining import Draining
+from partitions.replicas.isr import IsrTracker
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.reassignment import Reassignments
 from partitions.replicas.replica import PartitionReplica
@@ -213,6 +214,12 @@ class Broker:
             on_leadership=self._leadership,
             fail=fail,
         )
+        self._isr = IsrTracker(
+            engine=engine,
+            replicas=manager.replicas,
+            notices=notices,
+            lag_max_us=settings.integer("replica.lag.time.max.ms") * 1000,
+        )
         self._reassignments = Reassignments(reactor, rpc, engine, manager, control.client)
         serve_disk_reports(rpc, engine, manager, control.client)
         self.upkeep = LogUpkeep(
@@ -327,6 +334,7 @@ class Broker:
         self.services.coordinators.start()
         self._apply_quotas(self.metadata.image)
         self.manager.start_timers()
+        self._isr.start()
         self.watchdog.start()
         self._check_stranded_later()
 
@@ -433,6 +441,7 @@ class Broker:
             self._look_if_ready()
 
     def _leadership(self, replica: PartitionReplica) -> None:
+        self._isr.leadership(replica)
         self.services.leadership(replica)
         if replica.is_restoring:
             self.engine.reactor.call_soon(self.upkeep.tier)  # consumers wait for it
@@ -450,6 +459,7 @@ class Broker:
         self.engine.peer_connected(replica)
         self._mark.connected(replica.node)
         self.leader_notices.connected(replica.node)
+        self._isr.connected(replica.node)
         self.draining.connected(replica.node)
         self.engine.reactor.guard(self.manager.preferred.connected, replica)
 

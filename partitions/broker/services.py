@@ -112,6 +112,7 @@ class PartitionAccess:
         leader_notices.watch(self._tell_leaders)
         self.leader_changes = Watchers()
         self.leader = leader_notices.table.leader
+        self.out_of_sync = leader_notices.table.out_of_sync
         self.replica = manager.replica
         self.is_offline = manager.is_offline
         self.is_connected = manager.is_connected

@@ -7,7 +7,7 @@ is the only control entry, `min_insync` enforces a `min.insync.replicas` above t
 `full_disk` refuses writes when the disk is nearly full, `offline` describes a replica whose log is
 corrupt. `preferred_leaders` returns leaderships after failures, `draining` hands all of them over
 before a shutdown; both in batches, by `transfer_turns`. Periodic work visits all replicas in a
-`sweep`. `admission` says who may append.
+`sweep`. `admission` says who may append, and `isr` which followers clients are shown as in sync.
 
 Rules: the Raft group alone decides what is committed, not a list of in-sync replicas; nothing is
 served before the leader's no-op is committed; a peer's message never creates a replica.

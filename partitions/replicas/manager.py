@@ -39,7 +39,7 @@ from partitions.replicas.directories import orphans, sync_files
 from partitions.replicas.disk_usage import disk_usage, segments_bytes
 from partitions.replicas.full_disk import REPLICA_BYTES, DiskGuard, DiskSpace
 from partitions.replicas.interface import DiskUsage
-from partitions.replicas.min_insync import InsyncGate, with_reachable_minimum
+from partitions.replicas.min_insync import LAG_TIME_US, InsyncGate, with_reachable_minimum
 from partitions.replicas.offline import OfflineReplica, report
 from partitions.replicas.preferred_leaders import PreferredLeaders
 from partitions.replicas.reopening import PartitionReopener
@@ -84,6 +84,7 @@ class ReplicaSettings(NamedTuple):
     table_cache_bytes: int = CACHE_BYTES
     reads: ReadLimits = ReadLimits()
     remote: RemoteLimits = RemoteLimits()
+    lag_max_us: int = LAG_TIME_US
 
 
 class ReplicaManager:
@@ -123,7 +124,7 @@ class ReplicaManager:
         self._files = FileCache(fs, file_limits, self.readers, remote=self.remote, tables=tables)
         self.remover = self._files.use_background(reactor)
         engine.write_back.limit_bytes = file_limits.unsynced_bytes
-        self._insync = InsyncGate(reactor, engine.reachability.serves)
+        self._insync = InsyncGate(reactor, engine.reachability.serves, settings.lag_max_us)
         self._settings = settings
         self._guard = DiskGuard(
             fs, reactor, settings.directory, settings.free_bytes_min, _log_replication, fail

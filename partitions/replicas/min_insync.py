@@ -19,7 +19,7 @@ from raftlog.seams import Reactor
 from raftlog.types import ReplicaId, Role
 
 LAG_TIME_US = 30_000_000
-"""Kafka's `replica.lag.time.max.ms`: a replica that needs longer is not in sync."""
+"""The default of `replica.lag.time.max.ms`, which limits the wait for a replica."""
 
 
 def with_reachable_minimum(config: TopicConfig, topic: Topic | None) -> TopicConfig:
@@ -38,12 +38,18 @@ def with_reachable_minimum(config: TopicConfig, topic: Topic | None) -> TopicCon
 class InsyncGate:
     """Waits for the in-sync replicas of groups."""
 
-    __slots__ = ("_reactor", "_serves")
+    __slots__ = ("_lag_max_us", "_reactor", "_serves")
 
-    def __init__(self, reactor: Reactor, serves: Callable[[ReplicaId, int], bool]) -> None:
+    def __init__(
+        self,
+        reactor: Reactor,
+        serves: Callable[[ReplicaId, int], bool],
+        lag_max_us: int = LAG_TIME_US,
+    ) -> None:
         """`serves(replica, group)`: is the replica online, and connected or local?"""
         self._reactor = reactor
         self._serves = serves
+        self._lag_max_us = lag_max_us
 
     def check(self, group: Group, wanted: int) -> None:
         """Raise NOT_ENOUGH_REPLICAS unless `wanted` voters are connected; called before the
@@ -58,7 +64,7 @@ class InsyncGate:
     ) -> None:
         """Call `done` when `wanted` voters have the committed entry `index`, or when they
         cannot."""
-        self._check(group, index, wanted, self._reactor.now_us() + LAG_TIME_US, done)
+        self._check(group, index, wanted, self._reactor.now_us() + self._lag_max_us, done)
 
     def _check(
         self, group: Group, index: int, wanted: int, late_us: int, done: Callable[[ErrorCode], None]

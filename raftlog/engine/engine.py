@@ -186,6 +186,10 @@ class Engine:
         group.mark_dirty()
         return group
 
+    def awake_groups(self) -> list[Group]:
+        """The groups that do not hibernate."""
+        return self._schedule.groups()
+
     def remove_group(self, group_id: int) -> None:
         """Remove a group, for example because its topic was deleted. The group may also be one
         whose creation is staged and that does not run yet. The caller removes its files

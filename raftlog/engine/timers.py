@@ -32,6 +32,10 @@ class Schedule:
         """The number of groups with a deadline."""
         return len(self._deadlines)
 
+    def groups(self) -> list[Group]:
+        """The groups with a deadline."""
+        return list(self._deadlines.due)
+
     def update(self, group: Group) -> None:
         """Schedule the group's deadline after an event of the group, perhaps its last one."""
         if group.closed or group.offline:

@@ -132,7 +132,7 @@ class _Page:
             leader_id=node,
             leader_epoch=epoch,
             replica_nodes=state.nodes,
-            isr_nodes=state.in_service,
+            isr_nodes=state.in_sync,
             eligible_leader_replicas=[],
             last_known_elr=[],
             offline_replicas=[node for node in state.nodes if node in state.offline],

@@ -2,8 +2,7 @@
 
 Every leader is also in the response's list of brokers, with its address on the client's listener.
 Fenced brokers are omitted unless they lead, or may lead beyond a network cut (`leader_guesses`).
-`isr_nodes` shows the online replicas on live brokers,
-`offline_replicas` the others: Raft does not depend on a set of in-sync replicas.
+`isr_nodes` lacks the `offline_replicas`, and those that are behind (`partitions.replicas.isr`).
 
 A topic that is requested repeatedly is answered once, as in Kafka.
 
@@ -208,7 +207,7 @@ class _View:
             leader_id=node,
             leader_epoch=epoch,
             replica_nodes=state.nodes,
-            isr_nodes=state.in_service,
+            isr_nodes=state.in_sync,
             offline_replicas=[node for node in state.nodes if node in state.offline],
         )
 

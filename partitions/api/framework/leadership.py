@@ -50,11 +50,8 @@ class PartitionState(NamedTuple):
     that their broker has replaced."""
     leader: Leader | None
     """None if there is no active leader, as far as known."""
-
-    @property
-    def in_service(self) -> list[int]:
-        """Nodes of the other replicas, shown as Kafka's in-sync replicas."""
-        return [node for node in self.nodes if node not in self.offline]
+    in_sync: list[int]
+    """Kafka's `isr`. A replica that a reassignment adds enters when that is complete."""
 
 
 def endpoint(broker: Broker, listener: str) -> Listener | None:
@@ -165,7 +162,13 @@ class Leadership:
         leader = self._partitions.leader(group)
         if leader is not None and (leader.node not in live or leader.node in offline):
             leader = None
-        return PartitionState(tuple([r.node for r in replicas]), offline, leader)
+        nodes = tuple([r.node for r in replicas])
+        behind = self._partitions.out_of_sync(group)
+        if partition.former:
+            added = [r.node for r in partition.adding if leader is None or r.node != leader.node]
+            behind += tuple(added)
+        in_sync = [node for node in nodes if node not in offline and node not in behind]
+        return PartitionState(nodes, offline, leader, in_sync)
 
     def reachable(self, node: int, listener: str) -> tuple[Broker, Listener] | tuple[None, None]:
         """The live broker `node` and its address for clients of `listener`."""

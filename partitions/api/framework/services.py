@@ -156,13 +156,16 @@ class Partitions(Protocol):
     def leader(self, group: int) -> Leader | None:
         """The newest known leadership of a Raft group."""
 
+    def out_of_sync(self, group: int) -> tuple[int, ...]:
+        """The nodes that the group's leader has found to be behind."""
+
     @property
     def leader_changes(self) -> Watchers:
         """Notified when results of `leader` have changed."""
 
     @property
     def leaders_version(self) -> int:
-        """Changes whenever a result of `leader`, `is_offline` or `is_connected` may change."""
+        """Changes with the results of `leader`, `out_of_sync`, `is_offline` and `is_connected`."""
 
     @property
     def readers(self) -> ReadPool:

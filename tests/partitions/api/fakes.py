@@ -475,6 +475,9 @@ class FakeServices(BrokerServices):
     def replica(self, topic_id: bytes, partition: int) -> FakeReplica | None:
         return self.replicas.get((topic_id, partition))
 
+    def out_of_sync(self, group: int) -> tuple[int, ...]:
+        return ()
+
     def is_offline(self, group: int, replica: ReplicaId | None = None) -> bool:
         node = self.node_id if replica is None else replica.node
         return (group, node) in self.offline

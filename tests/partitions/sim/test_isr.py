@@ -1,0 +1,134 @@
+"""`isr` has Kafka's meaning, in the responses of every broker."""
+
+from __future__ import annotations
+
+import pytest
+
+from jepsen.simulated.mistakes import until
+from partitions import wire
+from partitions.replicas.isr import FIRST_ANSWER_US, LOOK_US, IsrTracker
+from partitions.testing import SimCluster
+from partitions.testing.network import US
+from raftlog.engine.network import links
+from tests.partitions.storage.kit import batch
+
+LAG_US = 4 * US
+
+
+class Scene:
+    """Four brokers, of which three have the partition."""
+
+    def __init__(self) -> None:
+        cluster = self.cluster = SimCluster(1, 4)
+        for broker in cluster.brokers.values():
+            broker.settings["replica.lag.time.max.ms"] = str(LAG_US // 1000)
+        cluster.start()
+        cluster.run(cluster.all_alive())
+        self.client = cluster.client()
+        cluster.run(self.client.create_topic("t", 1, 3))
+        self.write()
+        self.wait(2 * LAG_US)
+        self.leader = cluster.leader("t", 0)
+        self.all = frozenset(cluster.replicas("t", 0))
+        followers = self.all - {self.leader.node, cluster.controller().node}
+        self.follower = cluster.brokers[min(followers)]
+        self.others = self.all - {self.follower.node}
+
+    def wait(self, duration_us: int) -> None:
+        self.cluster.run(until(self.cluster, lambda: False, duration_us))
+
+    def write(self) -> None:
+        self.cluster.run(self.client.produce("t", 0, batch(-1, -1)))
+
+    def starve(self) -> None:
+        """The follower stays connected, and drops what it gets for the partition."""
+        self.follower.broker.engine.has_room = lambda group, *_: not group.id
+
+    def feed(self) -> None:
+        self.follower.broker.engine.has_room = lambda *_: True
+
+    def shown(self) -> set[frozenset[int]]:
+        """The different answers of the running brokers."""
+        request = wire.metadata.MetadataRequest(topics=None)
+        answers = [
+            self.cluster.run(self.client.request(each.node, request))
+            for each in self.cluster.running()
+        ]
+        return {frozenset(each.topics[0].partitions[0].isr_nodes) for each in answers}
+
+
+@pytest.mark.parametrize("has_broken_link", [False, True])
+def test_a_follower_leaves_after_the_lag_time_and_enters_when_it_has_caught_up(has_broken_link):
+    scene = Scene()
+    if has_broken_link:
+        (bystander,) = scene.cluster.brokers.keys() - scene.all
+        scene.cluster.cut_link(scene.leader.node, bystander)
+    scene.starve()
+    scene.write()
+    scene.wait(LAG_US - LOOK_US)
+    assert scene.shown() == {scene.all}
+    scene.wait(4 * LOOK_US)
+    assert scene.shown() == {scene.others}
+    scene.feed()
+    scene.wait(3 * US)
+    assert scene.shown() == {scene.all}
+
+
+@pytest.mark.parametrize("many_groups", [1, 1000])
+def test_a_follower_that_returns_behind_is_outside_from_the_start(monkeypatch, many_groups):
+    monkeypatch.setattr(links, "MANY_GROUPS", many_groups)
+    scene = Scene()
+    scene.follower.kill()
+    scene.wait(3 * US)
+    scene.write()
+    scene.wait(2 * LOOK_US)
+    assert scene.shown() == {scene.others}
+    scene.cluster.start()
+    scene.starve()
+    for _ in range(10):
+        scene.wait(LOOK_US)
+        assert scene.shown() == {scene.others}
+    scene.feed()
+    scene.wait(3 * US)
+    assert scene.shown() == {scene.all}
+
+
+def test_neither_a_new_leader_nor_a_restart_of_all_lets_it_in():
+    scene = Scene()
+    cluster = scene.cluster
+    scene.starve()
+    scene.write()
+    scene.wait(2 * LAG_US)
+    (successor,) = scene.others - {scene.leader.node}
+    scene.leader.broker.draining.want(True)
+    cluster.run(until(cluster, lambda: cluster.replicas("t", 0)[successor].is_leader, 5 * US))
+    assert cluster.leader("t", 0).node == successor
+    scene.wait(LOOK_US)
+    assert scene.shown() == {scene.others}
+    for broker in cluster.running():
+        broker.kill()
+    cluster.start()
+    scene.starve()
+    scene.write()
+    scene.wait(FIRST_ANSWER_US + 2 * LOOK_US)
+    assert scene.shown() == {scene.others}
+
+
+def test_a_follower_that_is_always_a_little_behind_stays_inside():
+    scene = Scene()
+    table = scene.leader.broker.leader_notices.table
+    version = table.version
+    scene.follower.slow(lambda *_: 400_000)
+    for _ in range(100):
+        scene.write()
+        scene.wait(US // 10)
+    assert (table.version, scene.shown()) == (version, {scene.all})
+
+
+def test_idle_partitions_are_not_visited(monkeypatch):
+    visits, visit = [], IsrTracker._visit
+    monkeypatch.setattr(IsrTracker, "_visit", lambda *given: visits.append(visit(*given)))
+    scene = Scene()
+    before = len(visits)
+    scene.wait(10 * US)
+    assert len(visits) == before > 0
