@@ -14,8 +14,11 @@ def by_reason(risks: Iterable[tuple[str, int, str]]) -> list[str]:
     names: dict[str, list[str]] = {}
     for topic, partition, reason in risks:
         names.setdefault(reason, []).append(f"{topic}-{partition}")
-    lines = []
-    for reason, found in sorted(names.items(), key=lambda each: -len(each[1])):
-        more = f" and {len(found) - NAMED_MAX} more" if len(found) > NAMED_MAX else ""
-        lines.append(f"{reason}: {', '.join(found[:NAMED_MAX])}{more}")
-    return lines
+    commonest = sorted(names.items(), key=lambda each: -len(each[1]))
+    return [f"{reason}: {some_of(found)}" for reason, found in commonest]
+
+
+def some_of(names: list[str]) -> str:
+    """The first few names, and the number of the others."""
+    more = f" and {len(names) - NAMED_MAX} more" if len(names) > NAMED_MAX else ""
+    return ", ".join(names[:NAMED_MAX]) + more

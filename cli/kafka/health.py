@@ -7,12 +7,13 @@ from typing import Any
 
 from cli.kafka import store
 from cli.kafka.connecting import told
-from cli.kafka.survey import TELLS_LAG, Found, View
+from cli.kafka.survey import TELLS_LAG, TELLS_OUTAGES, Found, View
 from metadata.cluster.feature_levels import STORE_MEMBERS
 from metadata.cluster.racks import has_majority_in_one_rack
 from partitions import wire
 from partitions.client import ClientError
 from partitions.client.cluster import QUORUM_TOPIC, STORE_TOPIC
+from partitions.stop_risks import some_of
 from raftlog.addresses import Address
 
 Partitions = list[tuple[str, wire.metadata.MetadataResponsePartition]]
@@ -31,13 +32,14 @@ OUT_OF_SERVICE = (
 def verdict(summary: Mapping[str, Any]) -> str:
     """One word for a summary.
 
-    unavailable: something does not work, for example writes to one partition or the creation of
-    topics. degraded: everything works, but a broker or a replica is missing or behind, the
+    unavailable: something does not work, for example writes to one partition, groups, or new
+    topics. degraded: everything works, but a broker, a disk or a replica is missing or behind, the
     object store fails, or a broker has lately contained an exception.
     """
     store_is_down = summary.get("store") and summary["store"]["leader"] is None
     is_denied = any(each["cause"] == DENIED for each in summary.get("unchecked", ()))
-    if (summary["controller"] is None and not is_denied) or summary["leaderless"] or store_is_down:
+    fails_clients = summary["leaderless"] or summary.get("outages")
+    if (summary["controller"] is None and not is_denied) or fails_clients or store_is_down:
         return UNAVAILABLE
     return OK if summary["healthy"] else DEGRADED
 
@@ -49,6 +51,8 @@ def summarize(found: Found) -> dict[str, Any]:
     """
     brokers = _addresses(found)
     views = {n: v for n, a in sorted(brokers.items()) if isinstance(v := found.get(a), View)}
+    misdirected = _misdirected(brokers, views)
+    views = {node: view for node, view in views.items() if node not in misdirected}
     main = _most_reliable(views, found)
     voters = next((view.voters for view in [*views.values(), *_all(found)] if view.voters), None)
     partitions = [(t.name or "", p) for t in main.topics for p in t.partitions]
@@ -56,6 +60,10 @@ def summarize(found: Found) -> dict[str, Any]:
     rows += [_absent(node, voters or (), partitions) for node in _gone(brokers, voters, partitions)]
     rows += [_unknown(address) for address in _nobodys(found, brokers)]
     leaderless = _leaderless(main, rows, partitions)
+    for row in rows:
+        if row["id"] in misdirected:
+            row.update(reachable=False, reason=misdirected[row["id"]])
+    outages = _outages(views, rows, partitions, set(leaderless))
     missing = _incomplete(views, partitions)
     behind = _behind(views, partitions)
     # Leaders miss a dead broker's replicas before its session ends, and the metadata only then.
@@ -69,6 +77,8 @@ def summarize(found: Found) -> dict[str, Any]:
         *_disagreements(views),
         *_out_of_service(rows, partitions),
         *_count(leaderless, "without a leader"),
+        *outages,
+        *dict.fromkeys(text for view in views.values() for text in view.degradations),
         *_count(missing, "without all replicas"),
         *(f"broker {n} has not caught up with {_groups(each)}" for n, each in behind.items()),
         *(
@@ -84,6 +94,7 @@ def summarize(found: Found) -> dict[str, Any]:
         "controller": main.controller,
         "healthy": not reasons,
         "reasons": reasons,
+        "outages": outages,
         "warnings": [
             *(each["text"] for each in unchecked),
             *dict.fromkeys(text for view in views.values() for text in view.warnings),
@@ -117,6 +128,40 @@ def _leaderless(main: View, rows: list[dict[str, Any]], partitions: Partitions) 
         for topic, p in partitions
         if p.leader_id < 0 or 2 * len(down.intersection(p.replica_nodes)) >= len(p.replica_nodes)
     ]
+
+
+def _misdirected(brokers: Mapping[int, Address], views: Mapping[int, View]) -> dict[int, str]:
+    """The brokers at whose advertised address clients may find another one, with a reason."""
+    reasons = {}
+    for node, view in views.items():
+        sharing = [other for other, at in brokers.items() if at == brokers[node] and other != node]
+        if view.node not in (None, node):
+            reasons[node] = f"broker {view.node} responds there; correct advertised.listeners"
+        elif view.node is None and sharing:
+            reasons[node] = f"broker {sharing[0]} has the same advertised.listeners"
+    return reasons
+
+
+def _outages(
+    views: Mapping[int, View],
+    rows: list[dict[str, Any]],
+    partitions: Partitions,
+    leaderless: set[str],
+) -> list[str]:
+    """What fails for clients in spite of a leader: what brokers say, and what none sees alone."""
+    unreachable = {row["id"] for row in rows if row["reason"]}
+    stalled = {node for node, view in views.items() if view.stores_nothing}
+    failing: dict[str, list[str]] = {}
+    for topic, p in partitions if unreachable or stalled else ():
+        if (name := f"{topic}-{p.partition_index}") in leaderless:
+            continue
+        own = stalled.intersection(p.replica_nodes)
+        if p.leader_id in unreachable:
+            failing.setdefault("the leader is out of reach", []).append(name)
+        elif own and 2 * len(own.union(p.offline_replicas)) >= len(p.replica_nodes):
+            failing.setdefault("no majority of the replicas can store a write", []).append(name)
+    said = dict.fromkeys(text for view in views.values() for text in view.outages)
+    return [*said, *(f"{cause}: {some_of(names)}" for cause, names in failing.items())]
 
 
 def _incomplete(views: Mapping[int, View], partitions: Partitions) -> list[str]:
@@ -154,13 +199,16 @@ def _unchecked(main: View, views: Mapping[int, View]) -> list[dict[str, str]]:
     """What is unknown, which does not count as missing."""
     if main.is_denied:
         text = (
-            "the controller, the store and the lag of replicas were not checked: this user lacks "
-            "DESCRIBE on the cluster"
+            "the controller, the store, disks and the lag of replicas were not checked: this user "
+            "lacks DESCRIBE on the cluster"
         )
         return [{"cause": DENIED, "text": text}]
-    older = [n for n, v in views.items() if v.levels and v.levels.highest < TELLS_LAG]
-    text = f"the lag of replicas was not checked where brokers {store.listed(older)} lead"
-    return [{"cause": UNSUPPORTED, "text": f"{text}: they run an earlier release"}] if older else []
+    found = []
+    for level, what in (TELLS_LAG, "the lag of replicas"), (TELLS_OUTAGES, "the room for writes"):
+        if older := [n for n, v in views.items() if v.levels and v.levels.highest < level]:
+            text = f"{what} was not checked where brokers {store.listed(older)} lead"
+            found.append({"cause": UNSUPPORTED, "text": f"{text}: they run an earlier release"})
+    return found
 
 
 def _crowded_racks(main: View, voters: tuple[int, ...], partitions: Partitions) -> list[str]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from cli.kafka import connecting, quorum, redundancy, store
 from cli.kafka.cluster_description import Levels, brokers, levels, metadata
@@ -29,6 +29,8 @@ ROUNDS_MAX = 3
 """Rounds of discovery: the bootstrap brokers, those they list, and those these list."""
 TELLS_LAG = 8
 """Releases that support this feature level say which replicas are behind, at any level."""
+TELLS_OUTAGES = 9
+"""Those that support this one also say what they would refuse their clients."""
 VOTERS, DRAINING = "controller.quorum.voters", "broker.drain.enable"
 
 
@@ -60,6 +62,13 @@ class View:
     """A sentence for each thing that the broker finds wrong while it still works."""
     is_denied: bool = False
     """The user may not describe the cluster, so the controller is unknown, and not missing."""
+    node: int | None = None
+    """The broker that has responded, if it says so."""
+    stores_nothing: bool = False
+    outages: tuple[str, ...] = ()
+    """A sentence for each thing that the broker would refuse its clients."""
+    degradations: tuple[str, ...] = ()
+    """A sentence for each thing that is missing although clients are served."""
 
 
 Found = Mapping[Address, View | ClientError]
@@ -123,8 +132,7 @@ async def view_of(client: Client, address: Address) -> View:
     if own and DRAINING not in own and known_levels is None:
         # Apache Kafka's voters need not be brokers, so none is missed.
         voters = tuple([node for node in voters or () if node in listed]) or None
-    tiering_problem, faults, warnings = await _health(client, address, listed)
-    return View(
+    view = View(
         answer.cluster_id,
         controller,
         listed,
@@ -133,34 +141,38 @@ async def view_of(client: Client, address: Address) -> View:
         own[DRAINING] == "true" if DRAINING in own else None,
         known_levels,
         own_store,
-        tiering_problem,
-        tuple(faults),
         lagging=lagging,
         racks=racks,
-        warnings=tuple(warnings),
         is_denied=is_denied,
     )
+    return await _with_findings(client, address, view)
 
 
-async def _health(
-    client: Client, address: Address, listed: Iterable[int]
-) -> tuple[str, list[str], list[str]]:
-    """Return the broker's problem with the object store, its faults and its warnings. Earlier
-    releases tell them as settings."""
+async def _with_findings(client: Client, address: Address, view: View) -> View:
+    """Add what the broker finds wrong. Earlier releases tell a part of that as settings."""
     try:
         found = await health.describe(client, address)
     except ClientError as error:
         _raise_if_silent(error)
-        return "", [], []
+        found = None
     if found is None:
         keys = REMOTE_STATE, CONTAINED_EXCEPTIONS, HEALTH_WARNINGS
-        own = await own_settings(client, address, listed, keys)
-        problem, faults, warnings = [own.get(key, "") for key in keys]
-        return problem, faults.splitlines(), warnings.splitlines()
-    return (
-        found.tiering_problem or "",
-        [each.message for each in found.faults],
-        [each.message for each in found.warnings],
+        own = await own_settings(client, address, view.brokers, keys)
+        return replace(
+            view,
+            tiering_problem=own.get(REMOTE_STATE, ""),
+            faults=tuple(own.get(CONTAINED_EXCEPTIONS, "").splitlines()),
+            warnings=tuple(own.get(HEALTH_WARNINGS, "").splitlines()),
+        )
+    return replace(
+        view,
+        node=found.node_id,
+        stores_nothing=found.stores_nothing,
+        tiering_problem=found.tiering_problem or "",
+        outages=tuple([each.message for each in found.outages]),
+        degradations=tuple([each.message for each in found.degradations]),
+        faults=tuple([each.message for each in found.faults]),
+        warnings=tuple([each.message for each in found.warnings]),
     )
 
 

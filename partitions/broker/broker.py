@@ -47,6 +47,7 @@ from partitions.broker.store import BrokerStore
 from partitions.broker.watchdog import Watchdog
 from partitions.delays.index import Indexes
 from partitions.delays.room import Rooms
+from partitions.ops import outages
 from partitions.ops.health import CertificateExpiry
 from partitions.ops.high_watermarks import HighWatermarks
 from partitions.ops.warnings import (
@@ -392,6 +393,7 @@ class Broker:
         """What only this broker can know to be wrong. Racks are in everybody's metadata."""
         node, now_s = self.me.node, self.engine.reactor.wall_ms() / 1000
         return [
+            *self._outages(),
             *of_refusals(self.identities.refusals()),
             *of_disk(
                 node, hangs=self.slow_disk.hangs, is_behind=self.engine.write_back.is_held_back
@@ -401,6 +403,18 @@ class Broker:
             *of_addresses(node, self.peers.outdated()),
             *of_rooms(self.rooms.problems()),
             *of_room_contents(self.rooms.keeping(), self.rooms.lacking_partitions()),
+        ]
+
+    def _outages(self) -> list[HealthWarning]:
+        image, replicas = self.metadata.image, self.manager.replicas.values()
+        backlog, is_low = self.engine.write_back.backlog, self.manager.disk_nearly_full
+        is_blocked = backlog.is_full or (backlog.is_stuck and backlog.is_behind)
+        serves = self.engine.reachability.serves
+        return [
+            *outages.of_storage(self.me.node, replicas, is_low=is_low, is_blocked=is_blocked),
+            *outages.of_minimums(replicas, serves, self.partitions.out_of_sync),
+            *(outages.of_coordinators(image, self.live.integer) if self.registered else ()),
+            *outages.of_listeners(image),
         ]
 
     def _drain_if_wanted(self) -> None:

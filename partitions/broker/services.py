@@ -128,6 +128,11 @@ class PartitionAccess:
         """Both numbers only increase, so their sum changes with either."""
         return self._table.version + self._manager.offline_version
 
+    @property
+    def has_room_to_follow(self) -> bool:
+        """Does the disk take the records of other leaders?"""
+        return not self._manager.disk.full
+
     def has_ended(self, replica: ReplicaId) -> bool:
         """A firewall may refuse connections too, but then the last one ended in silence."""
         return self._refuses(replica.node) and not self._reachability.fell_silent(replica)

@@ -12,6 +12,7 @@ format, or OpenMetrics on request), `/livez` and `/readyz`. Sockets and time-out
   `groups` for one of them; `raftlog.metrics` writes rows as text.
 - `high_watermarks`: what other brokers are asked before a scrape, for the lag of groups.
 - `health`: is the broker ready, and if not, why. `warnings`: what is wrong although it works.
+- `outages`: what clients would be refused now.
 - `http`: the HTTP protocol, on bytes.
 
 Rules: nothing is counted per record. A scrape is made in pieces, so that it does not block the

@@ -613,9 +613,8 @@ CLUSTER = Section(
             "quorate_health_warnings",
             _G,
             ("cause",),
-            "The warnings of `quorate cluster status` that this broker finds: certificate_expires, "
-            "former_address, old_copy, duplicate_node_id, disk_hangs, disk_behind and "
-            "waiting_room_stuck. "
+            "What this broker finds for `quorate cluster status`, by the causes of the "
+            "troubleshooting page. "
             "majority_in_one_rack counts partitions and the metadata quorum, on the controller.",
         ),
         Metric("quorate_ready", _G, (), "1 while /readyz returns 200."),

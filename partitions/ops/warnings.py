@@ -1,4 +1,4 @@
-"""What a broker finds wrong while everything still works: for `cluster status` and the metrics."""
+"""What a broker finds wrong while it runs: for `cluster status` and the metrics."""
 
 from __future__ import annotations
 
@@ -18,6 +18,11 @@ ROOMS_MAX = 20
 class Cause(Enum):
     """The values are labels of a metric."""
 
+    WRITES_REFUSED = "writes_refused"
+    NO_GROUPS = "no_group_coordinator"
+    NO_COORDINATOR = "no_other_coordinator"
+    DISK_FULL = "disk_full"
+    SHARED_ADDRESS = "shared_address"
     RACK = "majority_in_one_rack"
     CERTIFICATE = "certificate_expires"
     FORMER_ADDRESS = "former_address"
@@ -30,6 +35,12 @@ class Cause(Enum):
     ROOM_KEEPS = "waiting_room_keeps_records"
     ROOM_SPLITS_KEYS = "waiting_room_splits_keys"
     ROOM = "waiting_room_stuck"
+
+
+OUTAGES = frozenset({Cause.WRITES_REFUSED, Cause.NO_GROUPS})
+"""With one of these, the cluster's health is `unavailable`."""
+DEGRADATIONS = frozenset({Cause.DISK_FULL, Cause.DISK, Cause.SHARED_ADDRESS})
+"""With one of these it is `degraded`. The other causes do not change it."""
 
 
 class HealthWarning(NamedTuple):

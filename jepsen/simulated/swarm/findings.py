@@ -7,9 +7,7 @@ from typing import Final
 
 from jepsen.checkers.verdict import Verdict
 
-KNOWN: Final = {
-    "full-disks-are-healthy": "health does not ask whether the disks have room",
-}
+KNOWN: Final[dict[str, str]] = {}
 """These are counted, and leave a run valid. For each, a test of its own is expected to
 fail. Once it passes, the row has to go."""
 EXPECTED: Final = "expected failures"

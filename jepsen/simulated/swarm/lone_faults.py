@@ -73,8 +73,7 @@ class LoneFault:
         if failures and self._has_majority:
             self._findings.add("unavailable-majority", detail)
         if not await asking and failures and not await complaints(cluster):
-            is_known = name == "disks-small"
-            self._findings.add("full-disks-are-healthy" if is_known else "wrong-health", detail)
+            self._findings.add("wrong-health", detail)
         self._context.check_processes()
         self._cures.close()
         cluster.heal()

@@ -176,6 +176,10 @@ class Partitions(Protocol):
         """Tells which replicas are behind, and which groups need a broker."""
 
     @property
+    def has_room_to_follow(self) -> bool:
+        """Does the disk take the records of other leaders?"""
+
+    @property
     def disk_backlog(self) -> Backlog:
         """Tells whether the disk is behind with writes."""
 

@@ -361,6 +361,7 @@ class FakeServices(BrokerServices):
         """Calls of `catch_up` that wait; None: the image is current."""
         self.replicas: dict[tuple[bytes, int], FakeReplica] = {}
         self.leaders_version = 0
+        self.has_room_to_follow = True
         self.leader_changes = Watchers()
         self.leaders: dict[int, Leader] = {}
         self.offline: set[tuple[int, int]] = set()

@@ -1,0 +1,85 @@
+"""What a broker would refuse its clients now. It tells that from its state, and writes nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+
+from metadata.cluster.image import MetadataImage
+from partitions.internal_topics import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
+from partitions.ops.warnings import Cause, HealthWarning
+from partitions.replicas.min_insync import above_majority
+from partitions.replicas.replica import PartitionReplica
+from partitions.stop_risks import some_of
+from raftlog.addresses import is_loopback, join
+from raftlog.types import ReplicaId
+
+_COORDINATORS = (
+    (CONSUMER_OFFSETS, "offsets.topic", "consumer groups", Cause.NO_GROUPS),
+    (TRANSACTION_STATE, "transaction.state.log", "transactions", Cause.NO_COORDINATOR),
+    (SHARE_GROUP_STATE, "share.coordinator.state.topic", "share groups", Cause.NO_COORDINATOR),
+)
+
+
+def of_storage(
+    node: int, replicas: Iterable[PartitionReplica], *, is_low: bool, is_blocked: bool
+) -> Iterator[HealthWarning]:
+    """For a disk that is nearly full, or on which writes are stuck. Such a broker gives up its
+    leaderships, so clients only notice those that nobody else can take."""
+    if is_low:
+        text = f"broker {node}: its disk is nearly full (log.dirs.free.bytes.min)"
+        yield HealthWarning(Cause.DISK_FULL, text)
+    if (is_low or is_blocked) and (led := [each for each in replicas if each.is_leader]):
+        text = f"broker {node} refuses writes because of its disk: {_names(led)}"
+        yield HealthWarning(Cause.WRITES_REFUSED, text)
+
+
+def of_minimums(
+    replicas: Iterable[PartitionReplica],
+    serves: Callable[[ReplicaId, int], bool],
+    out_of_sync: Callable[[int], tuple[int, ...]],
+) -> Iterator[HealthWarning]:
+    """For the partitions that have a leader here, and too few replicas for acks=all."""
+    short = []
+    for replica in replicas:
+        wanted = replica.config.min_insync_replicas
+        if replica.is_leader and above_majority(replica.group_handle, wanted):
+            voters = replica.group_handle.node.configuration.voters
+            serving = {each.node for each in voters if serves(each, replica.group)}
+            if len(serving.difference(out_of_sync(replica.group))) < wanted:
+                short.append(replica)
+    if short:
+        text = f"writes with acks=all fail below min.insync.replicas: {_names(short)}"
+        yield HealthWarning(Cause.WRITES_REFUSED, text)
+
+
+def of_coordinators(image: MetadataImage, setting: Callable[[str], int]) -> Iterator[HealthWarning]:
+    """For the internal topics that the first group or transaction could not create."""
+    brokers, live = len(image.brokers), len(image.unfenced())
+    for topic, prefix, users, cause in _COORDINATORS:
+        factor = setting(name := f"{prefix}.replication.factor")
+        if image.topic(topic) is None and (factor > brokers or 2 * live <= factor):
+            yield HealthWarning(
+                cause,
+                f"{users} do not work: {topic} cannot be created with {factor} replicas while "
+                f"{live} of {brokers} brokers are live; start more, or lower {name}",
+            )
+
+
+def of_listeners(image: MetadataImage) -> Iterator[HealthWarning]:
+    """For live brokers that advertise the same address. On loopback, each machine has its own."""
+    nodes: dict[tuple[str, int], set[int]] = {}
+    for broker in image.unfenced():
+        for each in broker.registration.listeners:
+            nodes.setdefault((each.host.lower(), each.port), set()).add(broker.node)
+    for (host, port), sharing in nodes.items():
+        if len(sharing) > 1 and not is_loopback(host):
+            yield HealthWarning(
+                Cause.SHARED_ADDRESS,
+                f"brokers {', '.join(map(str, sorted(sharing)))} advertise {join(host, port)}, "
+                "where clients reach only one; correct advertised.listeners",
+            )
+
+
+def _names(replicas: list[PartitionReplica]) -> str:
+    places = sorted([(each.topic, each.partition) for each in replicas])
+    return some_of([f"{topic}-{partition}" for topic, partition in places])
