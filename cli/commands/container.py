@@ -161,21 +161,27 @@ def can_stop(config: Path | None, wait_s: float, output: str) -> None:
     """Exit with 0 once the cluster can do without this container, else with 1; a hook before stops.
 
     It asks the admin port what `quorate broker can-stop --ignore-unreplicated` asks, and needs no
-    login. A broker that has not joined a cluster, or does not respond, can be stopped.
+    login. It then reserves the stop: no other container may stop until this one has restarted, or
+    for two minutes. A broker that has not joined a cluster, or does not respond, can be stopped.
     """
     import trio
 
     from cli.container.settings import read_container
-    from cli.container.stopping import wait_until_spared
+    from cli.container.stopping import ticket_in, wait_until_spared
     from cli.container.survey import Survey
+    from metadata.settings import workers
+    from partitions.stop_risks import by_reason
 
     with _preconditions():
-        own = Survey(read_container(config, os.environ)).own
-        verdict = trio.run(wait_until_spared, own, wait_s)
+        here = read_container(config, os.environ)
+        numbers = range(here.settings.integer("broker.workers"))
+        with ticket_in([Path(workers.directory(str(here.data), n)) for n in numbers]) as ticket:
+            verdict = trio.run(wait_until_spared, Survey(here).own, wait_s, ticket)
     needing = [f"{risk.get('topic')}-{risk.get('partition')}" for risk in verdict.risks]
     emit_record(output, {"can_stop": verdict.can_stop, "needed_by": needing})
     if not verdict.can_stop:
-        raise Failed(f"partitions and quorums that need this broker: {len(needing)}")
+        reasons = by_reason([(r["topic"], r["partition"], r["reason"]) for r in verdict.risks])
+        raise Failed(f"this broker may not stop: {'; '.join(reasons)}")
 
 
 @container.command(epilog="Example: quorate container rack worker-7")

@@ -140,6 +140,7 @@ MEANINGS: Final = {
     "unreadable-partition": "no broker served a record, although intact replicas should have it",
     "unreplicated-write": "an entry was committed that no majority of the voters has",
     "stranded-store": "the store did not follow the voters of the metadata quorum",
+    "two-may-stop": "the hooks of two containers were both told that they may stop",
     "unavailable-majority": "a partition took no write although most of its replicas were healthy",
     "unbounded-wal": "the files of a write-ahead log grew beyond its bound",
     "unreadable-replica": "a replica returned nothing below its high watermark",

@@ -71,6 +71,7 @@ ACTIVITIES: Final = {
     "refill": 1,
     "healing": 1,
     "trims": 1,
+    "hooks": 1,
     "store": levels.STORE_MEMBERS,
     "backup": 1,
     "mirror": 1,

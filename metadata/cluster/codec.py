@@ -47,6 +47,7 @@ CONFIG_VALUE_CHARACTERS_MAX = 32_768
 LISTENERS_MAX = 16
 REPLICAS_MAX = 15
 VOTERS_MAX = 15
+STOPPING_MAX = 256
 _INT32 = 2**31 - 1
 _INT64 = 2**63 - 1
 
@@ -58,6 +59,7 @@ UUID = Id(16)
 NAME = Text(249, low=1)
 HOST = Text(255, low=1)
 PORT = Int(1, 65_535)
+STOPPING = Struct(r.StoppingBroker, (("node", NODE), ("incarnation", UUID)))
 LEVEL = Int(0, 65_535)
 
 
@@ -210,6 +212,7 @@ ROWS: tuple[Row, ...] = (
         r.PartitionRecreated,
         (("topic_id", UUID), ("partition", NODE), ("first_term", EPOCH)),
     ),
+    Row(40, 1, r.StopReserved, (("number", EPOCH), ("holders", Items(STOPPING, STOPPING_MAX)))),
 )
 
 

@@ -25,6 +25,7 @@ Until then, brokers only write what the release of the present level reads.
 | 9 | `format.version=6` in `meta.properties` |
 | | waiting rooms: steps of several batches, pages of cancellations, retries, copies |
 | | `WishSet`, `PartitionRecreated`, the dynamic settings of moves for space |
+| | `StopReserved` |
 
 A new format belongs to a new level, unless the newest level was never in use. A new level
 needs a new `directory_version`.
@@ -70,6 +71,7 @@ SHARE_BACKOFF: Final = 8
 WAITING_ROOMS: Final = 8
 ROOM_STATE: Final = 9
 WISHES: Final = 9
+STOP_RESERVATIONS: Final = 9
 """The level from which on the cluster may use each of these."""
 
 

@@ -108,6 +108,22 @@ class BrokerRemoved:
     epoch: int
 
 
+class StoppingBroker(NamedTuple):
+    """The process of a broker that was told that it may stop."""
+
+    node: int
+    incarnation: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class StopReserved:
+    """Only these brokers, the workers of one container, may stop. Without holders, any may ask."""
+
+    number: int = 0
+    """It rises with each of these records."""
+    holders: tuple[StoppingBroker, ...] = ()
+
+
 @dataclass(frozen=True, slots=True)
 class VotersSet:
     """The brokers that are to vote in the metadata quorum.
@@ -322,6 +338,7 @@ Record = (
     | BrokerFenced
     | BrokerUnfenced
     | BrokerRemoved
+    | StopReserved
     | VotersSet
     | StoreFoundersSet
     | TopicCreated

@@ -43,6 +43,7 @@ from metadata.quorum.controller_operations import (
     REMOVE_BROKER,
     REMOVE_VOTER,
     REPLACE_VOTER,
+    RESERVE_STOP,
     SETTLE,
     UPDATE_FEATURES,
 )
@@ -51,6 +52,7 @@ from metadata.quorum.members import QuorumMembers
 from metadata.quorum.object_store_proofs import ObjectStoreProofs
 from metadata.quorum.proposals import Proposals
 from metadata.quorum.replica import MetadataReplica
+from metadata.quorum.stop_reservations import StopReservations
 from metadata.quorum.wishes import Wishes
 from metadata.rpc import UNREACHABLE, Answer, OnAnswer, Rpc, contain_call
 from metadata.settings import BrokerLayers
@@ -118,6 +120,7 @@ class Controller:
         self._items: deque[Callable[[], None]] = deque()
         """Items of requests that wait, in order."""
         self._expiry = Duty(reactor, "fencing", self._expire)
+        reservations = StopReservations(reactor, app, self._deciding, lambda: self._active)
         app.watch_leadership(self._leadership)
         for operation, handler in (
             (REGISTER, lambda arguments, done: self._register((*arguments, FORMER_FEATURES), done)),
@@ -133,6 +136,7 @@ class Controller:
             (REMOVE_VOTER, partial(self._change_voters, self._members.remove, "directory")),
             (REPLACE_VOTER, partial(self._change_voters, self._members.replace, "successor")),
             (FOUND_STORE, lambda arguments, done: self._members.found_store(done)),
+            (RESERVE_STOP, reservations.reserve),
             (UPDATE_FEATURES, self._update_features),
             (SETTLE, self._settle),
             (ALTER_CONFIGS, self._alter_configs),

@@ -10,7 +10,7 @@ from typing import Final
 
 from metadata import rpc
 from metadata.cluster.access_rules import AclFilter
-from metadata.cluster.codec import FEATURE
+from metadata.cluster.codec import FEATURE, STOPPING_MAX
 from metadata.cluster.decisions import ConfigOperation
 from metadata.cluster.records import (
     Acl,
@@ -71,6 +71,8 @@ REMOVE_VOTER: Final = "remove_voter"
 UPDATE_FEATURES: Final = "update_features"
 REPLACE_VOTER: Final = "replace_voter"
 """Gives the vote of a lost broker to another one. Only earlier releases send it."""
+RESERVE_STOP: Final = "reserve_stop"
+"""-> whether these brokers hold the reservation for stopping now"""
 FOUND_STORE: Final = "found_store"
 """A broker wants a store, and the cluster has none yet. -> null"""
 FORGET_REMOTE_TOPIC: Final = "forget_remote_topic"
@@ -145,6 +147,7 @@ ARGUMENTS: Final[dict[str, Kind]] = {
     ),
     RECREATE_LOST: _items(validate_only=False, node=_INT),
     LIST_WISHES: _items(),
+    RESERVE_STOP: tuple_of(nodes=Items(_INT, STOPPING_MAX), seen=_INT),
     FOUND_STORE: tuple_of(),
     FORGET_REMOTE_TOPIC: tuple_of(topic_id=_ID),
     UPDATE_FEATURES: _items(level=_INT),

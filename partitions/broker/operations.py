@@ -38,7 +38,6 @@ def sources_of(
         clients,
         lambda: facts_of(broker),
         lambda: broker.control.quotas.throttles(broker.engine.reactor.now_us()),
-        broker.partitions.redundancy,
         broker.high_watermarks,
         lambda: {name: failed[name] for name in broker.sessions.logins.listeners},
         broker.certificates,

@@ -20,7 +20,7 @@ from partitions.ops.stored_data import ScrubStatistics
 from partitions.ops.warnings import HealthWarning
 from partitions.replicas.compaction import Compactions
 from partitions.replicas.manager import ReplicaManager
-from partitions.replicas.redundancy import Redundancy, is_in_sync
+from partitions.replicas.redundancy import is_in_sync
 from partitions.replicas.replica import PartitionReplica
 from partitions.replicas.traffic import Traffic
 from partitions.security.quotas import Throttle
@@ -84,7 +84,6 @@ class Sources:
     facts: Callable[[], ReadinessFacts]
     throttles: Callable[[], Iterable[Throttle]]
     """The clients that are over their quotas."""
-    redundancy: Redundancy
     high_watermarks: HighWatermarks
     failed_logins: Callable[[], Mapping[str, int]]
     """For each listener with logins."""

@@ -14,6 +14,11 @@ IGNORE: Final = "ignore-unreplicated"
 """With this in the query, groups that have too few replicas to spare one are only listed."""
 WITH: Final = "with"
 """`with=ID` in the query names another broker that stops at the same time."""
+RESERVE: Final = "reserve"
+"""`reserve=TICKET` asks for the reservation too. The ticket is the random name of an empty file,
+which the hook has put into the data directory to show that it runs in the broker's container."""
+TICKET_PREFIX: Final = "stop-ticket-"
+_TICKET: Final = re.compile(rf"{TICKET_PREFIX}[0-9a-f]{{32}}")
 _OTHER: Final = re.compile(rf"{WITH}=([0-9]{{1,10}})")
 
 
@@ -24,6 +29,17 @@ def nodes_of(node: int, query: str) -> list[int]:
     if len(others) < len(given) or len(others) >= NODES_MAX:
         raise ValueError(f"each {WITH}= needs the id of a broker, for fewer than {NODES_MAX}")
     return sorted({node, *others})
+
+
+def ticket_of(query: str) -> str | None:
+    """The ticket in the query, or None for a mere question. Raises ValueError with a sentence."""
+    for each in query.split("&"):
+        name, _, ticket = each.partition("=")
+        if name == RESERVE:
+            if not _TICKET.fullmatch(ticket):
+                raise ValueError(f"{RESERVE}= needs a ticket of `quorate container can-stop`")
+            return ticket
+    return None
 
 
 def can_stop(risks: list[Risk], query: str) -> bool:
@@ -46,7 +62,7 @@ def as_json(node: int, verdict: bool, risks: list[Risk]) -> str:
             "partition": risk.partition,
             "cause": risk.cause.name.lower(),
             "reason": risk.reason,
-            "brokers": sorted(risk.down + risk.behind),
+            "brokers": risk.brokers,
         }
         for risk in risks
     ]

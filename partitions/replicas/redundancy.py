@@ -12,6 +12,7 @@ from enum import Enum
 from functools import partial
 from typing import Final, NamedTuple
 
+from metadata.cluster.decisions.stops import others_stopping
 from metadata.cluster.image import MetadataImage
 from metadata.quorum.groups import STORE_GROUP
 from metadata.rpc import UNREACHABLE, UNSUPPORTED, Answer, OnAnswer, Rpc
@@ -45,6 +46,8 @@ class Cause(Enum):
     TOO_FEW_REPLICAS = "too few replicas to spare one"
     NO_LEADER = "no leader has answered"
     EARLIER_RELEASE = "the leader may run an earlier release, which cannot tell"
+    NOT_RESERVED = "the controller has not granted the reservation for stopping"
+    NO_TICKET = "the reservation for stopping is only for those who can write to log.dirs"
 
 
 class Risk(NamedTuple):
@@ -57,12 +60,20 @@ class Risk(NamedTuple):
     """The brokers of its other replicas that do not answer."""
     behind: tuple[int, ...] = ()
     """Those that answer, and whose replicas are not in sync."""
+    stopping: tuple[int, ...] = ()
+    """Those that hold the reservation for stopping."""
+
+    @property
+    def brokers(self) -> list[int]:
+        """All brokers that are waited for."""
+        return sorted({*self.down, *self.behind, *self.stopping})
 
     @property
     def reason(self) -> str:
         """The cause for people, with the brokers that are missed."""
         missed = [f"broker {node} is down" for node in self.down]
         missed += [f"broker {node} has not caught up" for node in self.behind]
+        missed += [f"broker {node} has reserved a stop" for node in self.stopping]
         is_explained = self.cause is Cause.OTHERS_BEHIND and bool(missed)
         return ", and ".join(missed if is_explained else [self.cause.value, *missed])
 
@@ -199,6 +210,8 @@ class Redundancy:
                 down = tuple([node for node in missed if node not in up])
                 behind = tuple([node for node in missed if node in up])
                 risks.append(Risk(*name, cause, down, behind))
+        if others := others_stopping(image, nodes):
+            risks.append(Risk(QUORUMS[METADATA_GROUP], 0, Cause.OTHERS_BEHIND, stopping=others))
         return sorted(risks, key=lambda risk: risk[:2])
 
     def _holders(self, image: MetadataImage) -> Iterator[tuple[int, set[int]]]:

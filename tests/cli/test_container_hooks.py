@@ -7,9 +7,10 @@ import trio
 import trio.testing
 
 from cli.container.kubernetes import node_label
-from cli.container.stopping import SILENCES_MAX, wait_until_spared
+from cli.container.stopping import ALIVE_S, SILENCES_MAX, ticket_in, wait_until_spared
+from cli.container.survey import PAUSE_S
 from cli.errors import PreconditionFailed
-from partitions.ops.stopping import as_json
+from partitions.ops.stopping import as_json, ticket_of
 from partitions.replicas.redundancy import Cause, Risk
 
 YES = as_json(1, True, []).encode()
@@ -20,6 +21,7 @@ NO = as_json(1, False, [Risk("t", 0, Cause.OTHERS_BEHIND)]).encode()
     ("answers", "can_stop"),
     [
         ([NO, NO, YES], True),
+        ([NO, as_json(1, False, [Risk("t", 0, Cause.NO_TICKET)]).encode()], False),
         ([NO] * 6, False),
         ([b"", b"", NO, b"", b"", NO], False),
         ([b"not ready: the volume is empty"] * SILENCES_MAX, True),
@@ -29,12 +31,30 @@ def test_the_hook_waits_for_the_others_but_not_for_a_silent_broker(answers, can_
     left = list(answers)
 
     async def ask(path: str) -> bytes:
-        assert path == "/can-stop?ignore-unreplicated"
+        if path == "/livez":
+            return b"alive"
+        assert path == "/can-stop?ignore-unreplicated&reserve=T"
         return left.pop(0)
 
     clock = trio.testing.MockClock(autojump_threshold=0)
-    assert trio.run(wait_until_spared, ask, 5, clock=clock).can_stop is can_stop
+    assert trio.run(wait_until_spared, ask, 5, "T", clock=clock).can_stop is can_stop
     assert not left
+
+
+def test_the_hook_gives_up_on_a_frozen_broker_soon() -> None:
+    async def hook() -> bool:
+        with trio.fail_after(SILENCES_MAX * (ALIVE_S + PAUSE_S)):
+            return (await wait_until_spared(lambda path: trio.Event().wait(), 600, "T")).can_stop
+
+    assert trio.run(hook, clock=trio.testing.MockClock(autojump_threshold=0))
+
+
+def test_a_ticket_lies_only_in_formatted_directories_and_is_removed(tmp_path) -> None:
+    (tmp_path / "meta.properties").touch()
+    (tmp_path / "empty").mkdir()
+    with ticket_in([tmp_path / "missing", tmp_path / "empty", tmp_path]) as ticket:
+        assert list(tmp_path.rglob(ticket)) == [tmp_path / ticket_of(f"reserve={ticket}")]
+    assert not list(tmp_path.rglob(ticket))
 
 
 def test_a_rack_is_asked_for_only_in_a_pod_with_an_account(tmp_path) -> None:

@@ -62,11 +62,12 @@ def health(ctx: click.Context, output: str, target: Target) -> None:
     """Show the cluster's health in one word, with the reasons.
 
     ok (exit code 0): all brokers respond and agree, nothing is missing. degraded (1): everything
-    works, but a broker or a replica is missing or behind, the object store fails, or a broker has
-    contained an unexpected exception in the last 15 minutes. unavailable (6): there is no
-    controller, or a partition or the brokers' store has no leader; 3 or 4 when no broker responds
-    at all. unknown (1): the brokers want another login. Warnings, such as what the user may not
-    check, do not change the exit code. `cluster status` shows details.
+    works, but a broker, a disk or a replica is missing or behind, the object store fails, or a
+    broker has contained an unexpected exception in the last 15 minutes. unavailable (6): a
+    partition cannot be written or read, no group can be formed, or the controller or the store's
+    leader is missing; 3 or 4 when no broker responds at all. unknown (1): the brokers want another
+    login. Warnings, such as what the user may not check, do not change the exit code. The check
+    writes nothing. `cluster status` shows details.
     """
     from cli.kafka.health import DEGRADED, OK, UNAVAILABLE, UNKNOWN, verdict
 

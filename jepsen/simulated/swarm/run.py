@@ -15,7 +15,7 @@ from jepsen.simulated.context import CLIENT_POOLS, ClientPool, SimulatedContext
 from jepsen.simulated.draw import FEATURES, STORM_S, UNSYNCED_BYTES, Draw
 from jepsen.simulated.plan import Plan
 from jepsen.simulated.run import LIMIT_US, REPLICAS, Run
-from jepsen.simulated.swarm import commands, lone_faults, recovering
+from jepsen.simulated.swarm import commands, lone_faults, recovering, stop_hooks
 from jepsen.simulated.swarm.copying import Backups, Copying, Mirroring
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.healing import Healing
@@ -119,6 +119,8 @@ class SwarmRun(Run):
             yield commands.move(context, random("moves"))
         if "trims" in drawn and self.tiers is None:
             yield background_tasks.trim(context, random("trims"))
+        if "hooks" in drawn:
+            yield stop_hooks.compete(context, random("hooks"), self._findings)
         if "store" in drawn:
             yield store.use_store(self.cluster, random("store"), lambda: context.healed)
         if "recovery" in drawn:

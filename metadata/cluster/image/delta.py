@@ -87,8 +87,8 @@ def compare(old: MetadataImage, new: MetadataImage, touched: Touched) -> ImageDe
     ]  # a topic that came and went within the entry is (None, None): no change
     return ImageDelta(
         position=new.position,
-        cluster=(old.cluster, old.voters, old.store_founders)
-        != (new.cluster, new.voters, new.store_founders),
+        cluster=(old.cluster, old.voters, old.store_founders, old.stop_reservation)
+        != (new.cluster, new.voters, new.store_founders, new.stop_reservation),
         brokers=_changes(old.brokers, new.brokers, sorted(touched.brokers)),
         topics_created=tuple([after for before, after in topics if after and not before]),
         topics_deleted=tuple([before for before, after in topics if before and not after]),

@@ -93,6 +93,7 @@ class _Draft:
         self._configured_groups = image.configured_groups
         self._users_bytes = image.users_bytes
         self._voters = image.voters
+        self._stop_reservation = image.stop_reservation
         self._store_founders = image.store_founders
         self._next_group_id = image.next_group_id
         self._next_producer_id = image.next_producer_id
@@ -130,6 +131,7 @@ class _Draft:
             remote_topics=self._remote_topics.result(),
             users_bytes=self._users_bytes,
             voters=self._voters,
+            stop_reservation=self._stop_reservation,
             store_founders=self._store_founders,
             next_group_id=self._next_group_id,
             next_producer_id=self._next_producer_id,
@@ -181,6 +183,11 @@ class _Draft:
         self._broker(record)
         self._brokers.remove(record.node)
         self._drop_settings(r.ConfigResource(r.ResourceType.BROKER, str(record.node)))
+
+    def stop_reserved(self, record: r.StopReserved) -> None:
+        if record.number <= self._stop_reservation.number:
+            raise ImageError(f"the number of the reservation can only rise: {record}")
+        self._stop_reservation = record
 
     def voters_set(self, record: r.VotersSet) -> None:
         if not record.nodes or len(set(record.nodes)) < len(record.nodes):
@@ -356,6 +363,7 @@ _APPLY: Mapping[type[Any], Callable[[_Draft, Any], None]] = {
     r.BrokerFenced: _Draft.broker_fenced,
     r.BrokerUnfenced: _Draft.broker_unfenced,
     r.BrokerRemoved: _Draft.broker_removed,
+    r.StopReserved: _Draft.stop_reserved,
     r.VotersSet: _Draft.voters_set,
     r.StoreFoundersSet: _Draft.store_founders_set,
     r.TopicCreated: _Draft.topic_created,

@@ -131,6 +131,8 @@ def _partition_records(image: MetadataImage) -> Iterator[r.Record]:
 
 
 def _member_records(image: MetadataImage) -> Iterator[r.Record]:
+    if image.stop_reservation.number:
+        yield image.stop_reservation
     if image.voters:
         yield r.VotersSet(image.voters)
     if image.store_founders is not None:

@@ -14,6 +14,7 @@ from metadata.cluster.records import (
     QuotaEntity,
     ResourceType,
     ScramCredential,
+    StopReserved,
     WishKey,
     WishKind,
 )
@@ -153,6 +154,7 @@ class MetadataImage:
     users_bytes: int = 0
     """Bytes of the text and keys in `configs`, `acls`, `credentials` and `quotas`; derived, for
     their limit."""
+    stop_reservation: StopReserved = field(default_factory=StopReserved)
 
     @property
     def feature_level(self) -> int:

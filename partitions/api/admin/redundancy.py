@@ -55,7 +55,7 @@ def needing(
 
 
 def _at_risk(risk: Risk) -> schema.ResponsePartitionData:
-    missed = [ReplicaId(node, bytes(16)) for node in sorted(risk.down + risk.behind)]
+    missed = [ReplicaId(node, bytes(16)) for node in risk.brokers]
     return _partition(risk.partition, missed, risk)
 
 

@@ -28,12 +28,14 @@ from partitions.broker.component_settings import quota_windows
 from partitions.broker.control_plane import Addresses
 from partitions.broker.leadership_log import LeadershipLog
 from partitions.broker.operations import sources_of
+from partitions.broker.stop_permission import ask_to_stop
 from partitions.object_stores.threads import ObjectStoreThreads
 from partitions.ops import stopping
 from partitions.ops.endpoints import Answer, answer, stop_answer, text_answer
 from partitions.ops.http import Request
 from partitions.ops.requests import RequestCounters
 from partitions.ops.sources import ConnectionStatistics, Sources
+from partitions.replicas.redundancy import Risk
 from partitions.server.host.admin import AdminPort
 from partitions.server.host.compaction import CompactionProcesses
 from partitions.server.host.connections import ConnectionLimits, Connections
@@ -201,7 +203,10 @@ class _Process:
                 nursery.start_soon(keep_running, boundary, "descriptors", follow)
                 nursery.start_soon(keep_running, boundary, "heap", AfterLoad().run)
                 if sockets.admin is not None:
-                    admin = _admin_port(sockets.admin, sources, lines, self._tls.admin, boundary)
+                    ask = partial(ask_to_stop, broker, partial(self._fs.listdir, ""))
+                    admin = _admin_port(
+                        sockets.admin, sources, ask, lines, self._tls.admin, boundary
+                    )
                     nursery.start_soon(admin.run)
                 serve = partial(
                     serve_store,
@@ -374,6 +379,7 @@ def _watch_loop(watch: LoopWatch) -> None:
 def _admin_port(
     sock: socket.socket,
     sources: Sources,
+    ask_to_stop: Callable[[str, Callable[[list[Risk]], None]], None],
     lines: Complaints,
     tls: TlsContext | None,
     boundary: Boundary,
@@ -386,10 +392,9 @@ def _admin_port(
         send, receive = trio.open_memory_channel[Answer](1)
         node = sources.node
         try:
-            nodes = stopping.nodes_of(node, request.query)
+            ask_to_stop(request.query, lambda r: send.send_nowait(stop_answer(node, request, r)))
         except ValueError as error:
             return text_answer(400, f"{error}\n")
-        sources.redundancy.risks(nodes, lambda r: send.send_nowait(stop_answer(node, request, r)))
         return await receive.receive()
 
     return AdminPort(sock, respond, lines, tls=tls, boundary=boundary)

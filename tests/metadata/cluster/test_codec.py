@@ -33,6 +33,7 @@ SAMPLES: list[r.Record] = [
     r.TopicCreated(uuid(5), "t"),
     r.TopicDeleted(uuid(5)),
     r.RemoteTopicSet(uuid(5), "t", True),
+    r.StopReserved(1, (r.StoppingBroker(1, uuid(6)),)),
     r.PartitionAssigned(uuid(5), 0, 2**63 - 1, (replica(1), replica(2)), 3),
     r.PartitionHistory(uuid(5), 0, 3, (replica(1),), 7),
     r.PartitionRecreated(uuid(5), 0, 9),

@@ -1,0 +1,51 @@
+"""The hooks of all containers ask during the storm. No two may be told that they can stop."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from random import Random
+from typing import Final
+
+from jepsen.simulated.context import SimulatedContext
+from jepsen.simulated.swarm.findings import Findings
+from metadata.cluster.feature_levels import STOP_RESERVATIONS
+from metadata.quorum.stop_reservations import RESERVED_US
+from partitions.broker.broker import Broker
+from partitions.broker.stop_permission import ask_to_stop
+from partitions.ops import stopping
+from partitions.testing.broker import SimBroker
+
+TICKET: Final = stopping.TICKET_PREFIX + "0" * 32
+QUERY: Final = f"{stopping.IGNORE}&{stopping.RESERVE}={TICKET}"
+
+
+def run_hook(broker: SimBroker, on_done: Callable[[bool], None], query: str = QUERY) -> None:
+    """Ask once, as the broker's container does. A broker that ends meanwhile never answers."""
+    ask = partial(ask_to_stop, broker.broker, lambda: [TICKET], query)
+    broker.broker.engine.reactor.call_soon(
+        lambda: ask(lambda risks: on_done(stopping.can_stop(risks, query)))
+    )
+
+
+async def compete(context: SimulatedContext, random: Random, findings: Findings) -> None:
+    """A permission counts until its process ends, which the storm sees to, or until it expires."""
+    cluster = context.cluster
+    allowed_until_us: dict[Broker, int] = {}
+
+    def told(asker: Broker, asked_us: int, can_stop: bool) -> None:
+        findings.checked["hooks before a stop"] += 1
+        if can_stop:
+            allowed_until_us[asker] = asked_us + RESERVED_US
+            now_us = context.now_us()
+            nodes = [
+                b.node for b in cluster.running() if allowed_until_us.get(b.broker, 0) > now_us
+            ]
+            if len(nodes) > 1:
+                findings.add("two-may-stop", f"the hooks let brokers {nodes} stop together")
+
+    while not context.healed:
+        for each in cluster.running():
+            if each.broker.metadata.image.feature_level >= STOP_RESERVATIONS:
+                run_hook(each, partial(told, each.broker, context.now_us()))
+        await context.pause(random.uniform(0.05, 0.6))

@@ -1,0 +1,60 @@
+"""Answers the route `/can-stop`, and takes the reservation if the broker's own container asks."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Final
+
+from metadata.cluster.feature_levels import STOP_RESERVATIONS
+from metadata.quorum.controller_operations import RESERVE_STOP
+from metadata.rpc import Answer
+from partitions.broker.broker import Broker
+from partitions.ops import stopping
+from partitions.replicas.redundancy import QUORUMS, Cause, Risk
+from raftlog.cbor_schema import BOOL
+from raftlog.types import METADATA_GROUP
+
+RESERVE_US: Final = 2_000_000
+
+
+def ask_to_stop(
+    broker: Broker,
+    list_directory: Callable[[], list[str]],
+    query: str,
+    on_done: Callable[[list[Risk]], None],
+) -> None:
+    """Call back with what speaks against a stop. With a ticket in the query, that includes a
+    reservation which was not granted. Raises ValueError for a malformed query."""
+    nodes, ticket = stopping.nodes_of(broker.me.node, query), stopping.ticket_of(query)
+    seen = broker.metadata.image.stop_reservation.number
+
+    def judged(risks: list[Risk]) -> None:
+        def refuse(cause: Cause) -> None:
+            on_done([*risks, Risk(QUORUMS[METADATA_GROUP], 0, cause)])
+
+        def answered(answer: Answer) -> None:
+            if answer.error is None and answer.value:
+                on_done(risks)
+            else:
+                refuse(Cause.NOT_RESERVED)
+
+        has_level = broker.metadata.image.feature_level >= STOP_RESERVATIONS
+        if ticket is None or not has_level or not stopping.can_stop(risks, query):
+            on_done(risks)
+        elif not _is_listed(ticket, list_directory):
+            refuse(Cause.NO_TICKET)
+        elif not broker.control.has_caught_up():  # Its registration would look like its return.
+            refuse(Cause.NOT_RESERVED)
+        else:
+            broker.control.client.call(
+                RESERVE_STOP, [nodes, seen], answered, timeout_us=RESERVE_US, answer=BOOL
+            )
+
+    broker.partitions.redundancy.risks(nodes, judged)
+
+
+def _is_listed(name: str, list_directory: Callable[[], list[str]]) -> bool:
+    with suppress(OSError):
+        return name in list_directory()
+    return False
