@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any, Final, NamedTuple
 
-from cli.monitoring.queries import BROKER, of_job
+from cli.monitoring.queries import BROKER, OUTAGES, of_job
 from raftlog.engine.network.certificates import EXPIRES_SOON
 
 RUNBOOK: Final = "docs/operate/troubleshooting.md"
@@ -23,11 +23,18 @@ class Alert(NamedTuple):
     summary: str
     section: str
     """The anchor in the troubleshooting page."""
+    for_one_job: str = ""
+    """A further query that fires it, if the rules are for a job that is known to be ours."""
 
 
 def _rises(counter: str) -> str:
     """A counter that has no row before its first event has no increase then."""
     return f"increase({counter}{{}}[15m]) > 0 or ({counter}{{}} unless {counter}{{}} offset 15m)"
+
+
+def _has_vanished(metric: str) -> str:
+    """The jobs that had the metric within a day. Targets may vanish together with their `up`."""
+    return f"group by (job) (last_over_time({metric}{{}}[1d])) unless on (job) {metric}{{}}"
 
 
 def _in_store(query: str) -> str:
@@ -39,6 +46,7 @@ _AT: Final = "{{ $labels.instance }}{{ with $labels.broker }} (broker {{ . }}){{
 _JOB: Final = "{{ $labels.job }}"
 _SOON_S: Final = int(EXPIRES_SOON.total_seconds())
 _LAG: Final = 'max by (job, group) (quorate_group_lag_records{group!=""})'
+_WITH_OWN_ALERT: Final = f"{OUTAGES}|certificate_expires|disk_full|waiting_room_keeps_records"
 _PLACE: Final = "job, group, topic, partition"
 
 BROKERS: Final = (
@@ -49,6 +57,15 @@ BROKERS: Final = (
         "2m",
         f"{_AT} does not respond to Prometheus.",
         "a-broker-is-down",
+    ),
+    Alert(
+        "QuorateClusterDown",
+        CRITICAL,
+        _has_vanished("quorate_build_info"),
+        "2m",
+        f"Nothing of {_JOB} responds to Prometheus.",
+        "a-broker-is-down",
+        for_one_job="absent(up{}) or max by (job) (up{}) == 0",
     ),
     Alert(
         "QuorateBrokerDown",
@@ -168,9 +185,17 @@ BROKERS: Final = (
         "tiered-storage-fails",
     ),
     Alert(
+        "QuorateClientsRefused",
+        CRITICAL,
+        f'sum by (job, cause) (quorate_health_warnings{{cause=~"{OUTAGES}"}}) > 0',
+        "2m",
+        f"Clients of {_JOB} fail: {{{{ $labels.cause }}}}. `quorate cluster health` says where.",
+        "warnings",
+    ),
+    Alert(
         "QuorateHealthWarning",
         WARNING,
-        'sum by (job, cause) (quorate_health_warnings{cause!="certificate_expires"}) > 0',
+        f'sum by (job, cause) (quorate_health_warnings{{cause!~"{_WITH_OWN_ALERT}"}}) > 0',
         "15m",
         f"`quorate cluster status` has a warning about {_JOB}: {{{{ $labels.cause }}}}.",
         "warnings",
@@ -268,6 +293,52 @@ CLIENTS: Final = (
         "Consumers of {{ $labels.topic }}-{{ $labels.partition }} wait for an open transaction.",
         "consumers-wait-for-a-transaction",
     ),
+    Alert(
+        "QuorateDelayedRecordsRefused",
+        WARNING,
+        "sum by (job) (increase(quorate_delay_refused_records_total{}[15m])) > 0",
+        "1m",
+        f"The target of a waiting room of {_JOB} has refused records.",
+        "delayed-records-do-not-arrive",
+    ),
+    Alert(
+        "QuorateDeadLettersStuck",
+        WARNING,
+        "quorate_dead_letters_waiting{} > 0 and rate(quorate_dead_letter_errors_total{}[5m]) > 0",
+        "5m",
+        f"{_AT} cannot write dead letters.",
+        "dead-letters-are-stuck",
+    ),
+)
+
+COPIES: Final = (
+    Alert(
+        "QuorateCopyDown",
+        CRITICAL,
+        "group by (job) (up{} == 0 and on (job, instance)"
+        " last_over_time(quorate_copy_lag_seconds{}[1d]))"
+        f" or ({_has_vanished('quorate_copy_lag_seconds')})",
+        "10m",
+        f"A backup or a mirror of {_JOB} does not respond to Prometheus.",
+        "a-backup-or-a-mirror-fails",
+    ),
+    Alert(
+        "QuorateCopyLagging",
+        WARNING,
+        "quorate_copy_lag_seconds{} > 900",
+        "5m",
+        f"The backup or mirror {_AT} is {{{{ $value | humanizeDuration }}}} behind its source.",
+        "a-backup-or-a-mirror-fails",
+    ),
+    Alert(
+        "QuorateCopyIncomplete",
+        CRITICAL,
+        "quorate_copy_stopped_topics{} > 0 or increase(quorate_copy_faults_total{}[15m]) > 0"
+        " or (quorate_copy_faults_total{} > 0 unless quorate_copy_faults_total{} offset 15m)",
+        "1m",
+        f"The backup or mirror {_AT} could not continue a partition.",
+        "a-backup-or-a-mirror-fails",
+    ),
 )
 
 STORE: Final = (
@@ -304,7 +375,12 @@ STORE: Final = (
     ),
 )
 
-GROUPS: Final = {"quorate-brokers": BROKERS, "quorate-clients": CLIENTS, "quorate-store": STORE}
+GROUPS: Final = {
+    "quorate-brokers": BROKERS,
+    "quorate-clients": CLIENTS,
+    "quorate-copies": COPIES,
+    "quorate-store": STORE,
+}
 
 
 def rule_file(job: str = "", runbook: str = RUNBOOK) -> dict[str, Any]:
@@ -318,9 +394,10 @@ def rule_file(job: str = "", runbook: str = RUNBOOK) -> dict[str, Any]:
 
 
 def _rule(alert: Alert, job: str, runbook: str) -> dict[str, Any]:
+    query = f"({alert.query}) or {alert.for_one_job}" if job and alert.for_one_job else alert.query
     return {
         "alert": alert.name,
-        "expr": of_job(alert.query, job),
+        "expr": of_job(query, job),
         "for": alert.lasts,
         "labels": {"severity": alert.severity},
         "annotations": {"summary": alert.summary, "runbook_url": f"{runbook}#{alert.section}"},

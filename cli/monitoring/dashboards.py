@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 
-from cli.monitoring.queries import BROKER, of_job
+from cli.monitoring.queries import BROKER, OUTAGES, of_job
 
 _WIDTH: Final = 24
 """Grafana's grid has this many columns."""
@@ -24,6 +24,7 @@ class Panel(NamedTuple):
     """By legend."""
     is_figure: bool = False
     is_bad_above_zero: bool = False
+    bad_below: int | None = None
 
 
 class Dashboard(NamedTuple):
@@ -39,6 +40,17 @@ class Dashboard(NamedTuple):
 
 def _figure(title: str, query: str, unit: str = "short", *, bad: bool = False) -> Panel:
     return Panel(title, unit, {"": query}, is_figure=True, is_bad_above_zero=bad)
+
+
+def _at_least(title: str, query: str, minimum: int) -> Panel:
+    return Panel(title, "none", {"": query}, is_figure=True, bad_below=minimum)
+
+
+def _last_known(*metrics: str) -> str:
+    """The sum of figures that every broker has, also when no broker is left to tell them."""
+    present = " + ".join([f"{metric}{{}}" for metric in metrics])
+    last = " + ".join([f"last_over_time({metric}{{}}[1d])" for metric in metrics])
+    return f"(max({present}) or max({last}))"
 
 
 def _plot(title: str, unit: str, legend: str, query: str) -> Panel:
@@ -57,16 +69,27 @@ def _top(query: str) -> str:
     return f"topk(20, {query})"
 
 
+_ACTIVE: Final = "max(quorate_brokers_active{})"
+_UP: Final = f"(count(quorate_brokers_active{{}}) < {_ACTIVE} or {_ACTIVE} or vector(0))"
+"""Without a controller nobody is fenced, so a broker also has to respond to Prometheus."""
+_REGISTERED: Final = _last_known("quorate_brokers_active", "quorate_brokers_fenced")
+_PARTITIONS: Final = _last_known("quorate_cluster_partitions")
+_LEADERLESS: Final = (
+    "max(quorate_cluster_partitions_offline{} and quorate_controller_active{} == 1)"
+    f" or clamp_min({_PARTITIONS} - (sum(quorate_partitions_led{{}}) or vector(0)), 0)"
+)
 _CLUSTER: Final = {
     "Health": (
-        _figure("Brokers up", "max(quorate_brokers_active{})"),
-        _figure("Brokers down", "max(quorate_brokers_fenced{})", bad=True),
-        _figure("Controller", "max(quorate_metadata_controller{})", "none"),
-        _figure("Partitions", "max(quorate_cluster_partitions{})"),
-        _figure("Without a leader", "max(quorate_cluster_partitions_offline{})", bad=True),
+        _at_least("Brokers up", _UP, 1),
+        _figure("Brokers down", f"{_REGISTERED} - {_UP}", bad=True),
+        _at_least("Controller", "max(quorate_metadata_controller{}) or vector(-1)", 0),
+        _figure("Partitions", _PARTITIONS),
+        _figure("Without a leader", _LEADERLESS, bad=True),
         _figure("Under-replicated", "sum(quorate_partitions_under_replicated{})", bad=True),
         _figure("Below min ISR", "sum(quorate_partitions_under_min_isr{})", bad=True),
         _figure("Offline replicas", "sum(quorate_replicas_offline{})", bad=True),
+        _figure("Full disks", "sum(quorate_disk_nearly_full{})", bad=True),
+        _figure("Refusals", f'sum(quorate_health_warnings{{cause=~"{OUTAGES}"}})', bad=True),
     ),
     "Traffic": (
         _plot("Records in", "cps", _EACH, _rate("quorate_messages_in_total")),
@@ -212,7 +235,7 @@ _TOPICS: Final = {
 
 _STORE: Final = {
     "Health": (
-        _figure("Members with a leader", "sum(etcd_server_has_leader{})"),
+        _at_least("Members with a leader", "sum(etcd_server_has_leader{}) or vector(0)", 1),
         _figure("Members without", "sum(1 - etcd_server_has_leader{})", bad=True),
         _figure("Keys", "max(etcd_debugging_mvcc_keys_total{})"),
         _figure("Leases", "max(quorate_store_leases{})"),
@@ -331,20 +354,27 @@ def _panels(dashboard: Dashboard) -> list[dict[str, Any]]:
         place = {"x": 0, "y": top, "w": _WIDTH, "h": 1}
         found.append({"type": "row", "title": title, "gridPos": place})
         columns, height = (len(panels), 4) if panels[0].is_figure else (3, 8)
-        width = _WIDTH // columns
         for number, panel in enumerate(panels):
             line, column = divmod(number, columns)
-            place = {"x": column * width, "y": top + 1 + line * height, "w": width, "h": height}
+            left = column * _WIDTH // columns
+            width = (column + 1) * _WIDTH // columns - left
+            place = {"x": left, "y": top + 1 + line * height, "w": width, "h": height}
             found.append({**_panel(panel), "gridPos": place})
         top = place["y"] + height
     return found
 
 
+def _thresholds(*colors: tuple[str, int | None]) -> dict[str, Any]:
+    """Grafana also uses the first color for a figure without data, so that is never green."""
+    return {"mode": "absolute", "steps": [{"color": c, "value": value} for c, value in colors]}
+
+
 def _panel(panel: Panel) -> dict[str, Any]:
     defaults: dict[str, Any] = {"unit": panel.unit}
     if panel.is_bad_above_zero:
-        steps = [{"color": "green", "value": None}, {"color": "red", "value": 1}]
-        defaults["thresholds"] = {"mode": "absolute", "steps": steps}
+        defaults["thresholds"] = _thresholds(("text", None), ("green", 0), ("red", 1))
+    elif panel.bad_below is not None:
+        defaults["thresholds"] = _thresholds(("red", None), ("text", panel.bad_below))
     elif panel.is_figure:
         defaults["color"] = {"mode": "fixed", "fixedColor": "text"}
     return {

@@ -7,6 +7,8 @@ from typing import Final
 
 BROKER: Final = "instance, broker"
 """The labels that tell brokers apart: several workers share an instance."""
+OUTAGES: Final = "writes_refused|no_group_coordinator|shared_address"
+"""The causes of `quorate_health_warnings` with which clients fail."""
 
 
 def of_job(query: str, job: str) -> str:

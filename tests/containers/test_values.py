@@ -62,6 +62,13 @@ def test_internal_topics_need_no_more_brokers_than_there_are(replicas):
     assert {found[name] for name in INTERNAL_FACTORS} == {min(replicas, 3)}
 
 
+def test_only_a_new_installation_balances_itself_unasked():
+    name = "auto.replica.rebalance.enable"
+    assert settings(template())[name] is True
+    assert settings(template(f"settings: {{{name}: false}}"))[name] is False
+    assert name not in settings(template("", "--is-upgrade"))
+
+
 def test_settings_may_be_nested():
     found = settings(
         template("settings: {log.retention.ms: 3d}", "--set=settings.num.partitions=3")

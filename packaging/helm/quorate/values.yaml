@@ -14,7 +14,8 @@ voters: 3
 
 # Settings of the brokers (docs/reference/configuration.md), such as `log.retention.ms: 3d`. The chart
 # sets ids, listeners and directories itself. The replication factors, also of the internal topics, are 3
-# unless there are fewer brokers. The admin is added to super.users.
+# unless there are fewer brokers. The admin is added to super.users. A new installation has
+# auto.replica.rebalance.enable, and so has all that `helm template` or Argo CD renders.
 settings: {}
 # Further variables. Use them for settings that are secret, with valueFrom.
 extraEnv: []
@@ -124,10 +125,11 @@ securityContext:
 # RollingUpdate, or OnDelete to restart each broker yourself.
 updateStrategy:
   type: RollingUpdate
-# Time for clients to find a restarted broker, before the next one stops.
+# Time for clients to find a restarted broker, before the next one stops. Kubernetes 1.34.3 waits for it;
+# 1.33.4 and earlier do not, because the pods start in parallel. The hook below works without it.
 minReadySeconds: 30
-# Before a broker stops, it waits until the other replicas have caught up, but no longer than this:
-# Kubernetes lets no pod refuse. 0: it does not wait.
+# Before a broker stops, it waits until the other replicas have caught up and no other broker is
+# stopping, but no longer than this: Kubernetes lets no pod refuse. 0: it does not wait.
 canStopSeconds: 600
 # The time for the shutdown itself, after that.
 terminationGracePeriodSeconds: 60

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from cli.monitoring.alerts import GROUPS, as_yaml, rule_file
+from cli.monitoring.dashboards import for_grafana
 
 pytestmark = pytest.mark.skipif(
     shutil.which("promtool") is None, reason="promtool (Debian's prometheus) is not installed"
@@ -54,6 +55,12 @@ HEALTHY = {
     'quorate_share_group_deliveries_total{group="g"}': "0+600000",
     "quorate_partition_last_stable_offset_lag": "10",
     "quorate_partition_last_stable_offset": "0+10",
+    "quorate_delay_refused_records_total": "4",
+    "quorate_dead_letters_waiting": "3",
+    "quorate_dead_letter_errors_total": "2",
+    'quorate_copy_lag_seconds{instance="copy"}': "60",
+    "quorate_copy_stopped_topics": "0",
+    "quorate_copy_faults_total": "1",
     "quorate_store_feature_level": "2",
     "etcd_server_has_leader": "1",
     "etcd_server_is_leader": "1",
@@ -63,7 +70,14 @@ HEALTHY = {
 }
 """A busy cluster with a reassignment and a restart. The last term of a series lasts to the end."""
 FAULTS = {
-    "NotScraped": {"up": "1x30 0", "quorate_build_info": "1x30 stale _"},
+    "NotScraped": {'up{instance="b"}': "1x30 0"},
+    "ClusterDown": {"up": "1x30 stale _", "quorate_build_info": "1x30 stale _"},
+    "ClientsRefused": {'quorate_health_warnings{cause="no_group_coordinator"}': "1"},
+    "DelayedRecordsRefused": {"quorate_delay_refused_records_total": "0x45 1"},
+    "DeadLettersStuck": {"quorate_dead_letter_errors_total": "0+1"},
+    "CopyDown": {'quorate_copy_lag_seconds{instance="copy"}': "1x30 stale _"},
+    "CopyLagging": {'quorate_copy_lag_seconds{instance="copy"}': "0+60"},
+    "CopyIncomplete": {"quorate_copy_faults_total": "_x45 1"},
     "BrokerDown": {"quorate_brokers_fenced": "0x45 1"},
     "BrokerNotReady": {"quorate_ready": "0"},
     "BrokerRestarting": {"process_start_time_seconds": "1x40 2 3 4"},
@@ -114,7 +128,8 @@ def cluster(job: str, changes: dict[str, str]) -> list[dict[str, str]]:
     series = []
     for selector, values in (HEALTHY | changes).items():
         metric, _, labels = selector.rstrip("}").partition("{")
-        named = f'{metric}{{job="{job}",instance="a",{labels}}}'
+        instance = "" if "instance=" in labels else 'instance="a",'
+        named = f'{metric}{{job="{job}",{instance}{labels}}}'
         series.append({"series": named, "values": f"{values}x{MINUTES}"})
     return series
 
@@ -127,7 +142,6 @@ def test_promtool_accepts_the_rules(tmp_path: Path, job: str) -> None:
 
 def test_each_fault_fires_its_alert_and_no_other_in_its_own_job(tmp_path: Path) -> None:
     assert {f"Quorate{name}" for name in FAULTS} == {a.name for g in GROUPS.values() for a in g}
-    (tmp_path / "rules.yaml").write_text(as_yaml(rule_file()))
     clusters = {"healthy": {}, **FAULTS}
     series = [each for job, changes in clusters.items() for each in cluster(job, changes)]
     firing = {
@@ -137,7 +151,48 @@ def test_each_fault_fires_its_alert_and_no_other_in_its_own_job(tmp_path: Path) 
             {"labels": f'{{job="{job}",alertname="Quorate{job}"}}', "value": 1} for job in FAULTS
         ],
     }
-    test = {"interval": "1m", "input_series": [*series, *OTHERS], "promql_expr_test": [firing]}
+    evaluate(tmp_path, [*series, *OTHERS], [firing])
+
+
+@pytest.mark.parametrize("up", ["0", "_"])
+def test_a_named_job_is_missed_although_it_was_never_seen(tmp_path: Path, up: str) -> None:
+    firing = {
+        "expr": 'group by (job, severity) (ALERTS{alertstate="firing"})',
+        "eval_time": "5m",
+        "exp_samples": [{"labels": '{job="a",severity="critical"}', "value": 1}],
+    }
+    evaluate(tmp_path, [{"series": 'up{job="a"}', "values": f"{up}x9"}], [firing], job="a")
+
+
+@pytest.mark.parametrize("alive", [3, 1, 0])
+def test_the_dashboard_counts_brokers_that_nobody_is_left_to_fence(tmp_path: Path, alive) -> None:
+    led = 2 if alive == 3 else 0
+    figures = {"brokers_active": 3, "brokers_fenced": 0, "cluster_partitions": 6}
+    figures |= {"partitions_led": led, "cluster_partitions_offline": 0, "controller_active": 0}
+    series = [
+        {
+            "series": f'quorate_{name}{{job="a",instance="{node}"}}',
+            "values": f"{value}x9" if node < alive else f"{value} stale",
+        }
+        for name, value in figures.items()
+        for node in range(3)
+    ]
+    shown = {"Brokers up": alive, "Brokers down": 3 - alive, "Without a leader": 6 - 3 * led}
+    panels = {panel["title"]: panel for panel in for_grafana("cluster")["panels"]}
+    queries = [
+        {
+            "expr": panels[title]["targets"][0]["expr"].replace("$job", "a"),
+            "eval_time": "9m",
+            "exp_samples": [{"labels": "{}", "value": value}],
+        }
+        for title, value in shown.items()
+    ]
+    evaluate(tmp_path, series, queries)
+
+
+def evaluate(tmp_path: Path, series: list[dict], queries: list[dict], job: str = "") -> None:
+    (tmp_path / "rules.yaml").write_text(as_yaml(rule_file(job)))
+    test = {"interval": "1m", "input_series": series, "promql_expr_test": queries}
     file = {"rule_files": ["rules.yaml"], "evaluation_interval": "1m", "tests": [test]}
     (tmp_path / "tests.yaml").write_text(json.dumps(file))
     promtool("test", "rules", tmp_path / "tests.yaml")

@@ -11,7 +11,9 @@ import pytest
 from cli.monitoring import alerts, chart
 from cli.monitoring.dashboards import DASHBOARDS, for_grafana
 from cli.monitoring.queries import of_job
+from partitions.copy.metrics import SECTION
 from partitions.ops.collector import TABLE
+from partitions.ops.warnings import OUTAGES, Cause
 from raftlog.metrics.metric import Kind
 from tests.pages.test_references import ROOT, anchors
 
@@ -25,7 +27,7 @@ GROUPING = re.compile(r"\b(?:by|on) \(([^)]*)\)")
 def series() -> dict[str, set[str]]:
     """The labels of each name that a scrape may have."""
     found: dict[str, set[str]] = {"up": set()}
-    for metric in (each for same in TABLE.names.values() for each in same):
+    for metric in (each for same in (*TABLE.names.values(), SECTION.metrics) for each in same):
         labels = set(metric.labels)
         if metric.kind is Kind.HISTOGRAM:
             found |= {f"{metric.name}_sum": labels, f"{metric.name}_count": labels}
@@ -65,6 +67,13 @@ def test_alerts_name_what_exists_and_link_to_a_section() -> None:
         assert unknown(alert.query, re.findall(r"\$labels\.(\w+)", alert.summary)) == [], alert
         assert alert.section in anchors(ROOT / alerts.RUNBOOK), alert
     assert len({alert.name for alert in ALERTS}) == len(ALERTS)
+
+
+def test_every_outage_has_a_critical_alert_and_every_cause_a_row_in_the_manual() -> None:
+    critical = " ".join(alert.query for alert in ALERTS if alert.severity == alerts.CRITICAL)
+    assert [cause for cause in OUTAGES if cause.value not in critical] == []
+    page = (ROOT / alerts.RUNBOOK).read_text()
+    assert [cause for cause in Cause if cause.value not in page] == []
 
 
 @pytest.mark.parametrize("name", DASHBOARDS)

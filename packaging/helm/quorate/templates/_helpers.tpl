@@ -82,6 +82,11 @@ ssl.ca.location=/etc/quorate/tls/{{ .Values.tls.ca }}
 {{- range list "default" "offsets.topic" "transaction.state.log" "share.coordinator.state.topic" -}}
 {{- $_ := set $all (print . ".replication.factor") (max 1 (min 3 $.Values.replicas)) -}}
 {{- end -}}
+{{- /* A new installation balances itself. An upgrade keeps what the installation has had. */ -}}
+{{- $former := (lookup "v1" "ConfigMap" .Release.Namespace (include "quorate.name" .)).data | default dict -}}
+{{- if or .Release.IsInstall (contains "\"auto.replica.rebalance.enable\" = true" (get $former "broker.toml")) -}}
+{{- $_ := set $all "auto.replica.rebalance.enable" true -}}
+{{- end -}}
 {{- if .Values.tls.enabled -}}
 {{- $_ := set $all "ssl.keystore.location" (printf "/etc/quorate/tls/%s" .Values.tls.keyAndChain) -}}
 {{- $_ := set $all "ssl.truststore.location" (printf "/etc/quorate/tls/%s" .Values.tls.ca) -}}

@@ -16,7 +16,8 @@ metadata:
 spec:
   serviceName: {{ $name }}-headless
   replicas: {{ .Values.replicas }}
-  # No broker is ready before a majority runs.
+  # No broker is ready before a majority runs. With this policy an update may delete a pod while another
+  # is down, and it ignores the disruption budget. Only the hook keeps stops apart.
   podManagementPolicy: Parallel
   updateStrategy: {{- toYaml .Values.updateStrategy | nindent 4 }}
   minReadySeconds: {{ .Values.minReadySeconds }}
