@@ -37,7 +37,7 @@ class ImageDelta:
     position: LogPosition
     """Position of the newer image."""
     cluster: bool
-    """The cluster or its store was created, its feature level raised, or its voters changed."""
+    """The cluster, its store, its feature level, its voters or the stop reservation changed."""
     brokers: tuple[Change[Broker], ...]
     topics_created: tuple[Topic, ...]
     topics_deleted: tuple[Topic, ...]
