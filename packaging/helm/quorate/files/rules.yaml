@@ -9,6 +9,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}{{ with $labels.broker }} (broker {{ . }}){{ end }} does not respond to Prometheus."
           runbook_url: "@RUNBOOK@#a-broker-is-down"
+      - alert: "QuorateClusterDown"
+        expr: "(group by (job) (last_over_time(quorate_build_info{job=\"@JOB@\"}[1d])) unless on (job) quorate_build_info{job=\"@JOB@\"}) or absent(up{job=\"@JOB@\"}) or max by (job) (up{job=\"@JOB@\"}) == 0"
+        for: "2m"
+        labels:
+          severity: "critical"
+        annotations:
+          summary: "Nothing of {{ $labels.job }} responds to Prometheus."
+          runbook_url: "@RUNBOOK@#a-broker-is-down"
       - alert: "QuorateBrokerDown"
         expr: "max by (job) (quorate_brokers_fenced{job=\"@JOB@\"}) > 0"
         for: "2m"
@@ -121,8 +129,16 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}{{ with $labels.broker }} (broker {{ . }}){{ end }} has a problem with the object store."
           runbook_url: "@RUNBOOK@#tiered-storage-fails"
+      - alert: "QuorateClientsRefused"
+        expr: "sum by (job, cause) (quorate_health_warnings{job=\"@JOB@\", cause=~\"writes_refused|no_group_coordinator|shared_address\"}) > 0"
+        for: "2m"
+        labels:
+          severity: "critical"
+        annotations:
+          summary: "Clients of {{ $labels.job }} fail: {{ $labels.cause }}. `quorate cluster health` says where."
+          runbook_url: "@RUNBOOK@#warnings"
       - alert: "QuorateHealthWarning"
-        expr: "sum by (job, cause) (quorate_health_warnings{job=\"@JOB@\", cause!=\"certificate_expires\"}) > 0"
+        expr: "sum by (job, cause) (quorate_health_warnings{job=\"@JOB@\", cause!~\"writes_refused|no_group_coordinator|shared_address|certificate_expires|disk_full|waiting_room_keeps_records\"}) > 0"
         for: "15m"
         labels:
           severity: "warning"
@@ -211,6 +227,48 @@ groups:
         annotations:
           summary: "Consumers of {{ $labels.topic }}-{{ $labels.partition }} wait for an open transaction."
           runbook_url: "@RUNBOOK@#consumers-wait-for-a-transaction"
+      - alert: "QuorateDelayedRecordsRefused"
+        expr: "sum by (job) (increase(quorate_delay_refused_records_total{job=\"@JOB@\"}[15m])) > 0"
+        for: "1m"
+        labels:
+          severity: "warning"
+        annotations:
+          summary: "The target of a waiting room of {{ $labels.job }} has refused records."
+          runbook_url: "@RUNBOOK@#delayed-records-do-not-arrive"
+      - alert: "QuorateDeadLettersStuck"
+        expr: "quorate_dead_letters_waiting{job=\"@JOB@\"} > 0 and rate(quorate_dead_letter_errors_total{job=\"@JOB@\"}[5m]) > 0"
+        for: "5m"
+        labels:
+          severity: "warning"
+        annotations:
+          summary: "{{ $labels.instance }}{{ with $labels.broker }} (broker {{ . }}){{ end }} cannot write dead letters."
+          runbook_url: "@RUNBOOK@#dead-letters-are-stuck"
+  - name: quorate-copies
+    rules:
+      - alert: "QuorateCopyDown"
+        expr: "group by (job) (up{job=\"@JOB@\"} == 0 and on (job, instance) last_over_time(quorate_copy_lag_seconds{job=\"@JOB@\"}[1d])) or (group by (job) (last_over_time(quorate_copy_lag_seconds{job=\"@JOB@\"}[1d])) unless on (job) quorate_copy_lag_seconds{job=\"@JOB@\"})"
+        for: "10m"
+        labels:
+          severity: "critical"
+        annotations:
+          summary: "A backup or a mirror of {{ $labels.job }} does not respond to Prometheus."
+          runbook_url: "@RUNBOOK@#a-backup-or-a-mirror-fails"
+      - alert: "QuorateCopyLagging"
+        expr: "quorate_copy_lag_seconds{job=\"@JOB@\"} > 900"
+        for: "5m"
+        labels:
+          severity: "warning"
+        annotations:
+          summary: "The backup or mirror {{ $labels.instance }}{{ with $labels.broker }} (broker {{ . }}){{ end }} is {{ $value | humanizeDuration }} behind its source."
+          runbook_url: "@RUNBOOK@#a-backup-or-a-mirror-fails"
+      - alert: "QuorateCopyIncomplete"
+        expr: "quorate_copy_stopped_topics{job=\"@JOB@\"} > 0 or increase(quorate_copy_faults_total{job=\"@JOB@\"}[15m]) > 0 or (quorate_copy_faults_total{job=\"@JOB@\"} > 0 unless quorate_copy_faults_total{job=\"@JOB@\"} offset 15m)"
+        for: "1m"
+        labels:
+          severity: "critical"
+        annotations:
+          summary: "The backup or mirror {{ $labels.instance }}{{ with $labels.broker }} (broker {{ . }}){{ end }} could not continue a partition."
+          runbook_url: "@RUNBOOK@#a-backup-or-a-mirror-fails"
   - name: quorate-store
     rules:
       - alert: "QuorateStoreNoLeader"
