@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 
 import click
+from click.core import ParameterSource
 
 from cli import parent_exit
 from cli.commands.broker import log_format_option
@@ -156,13 +157,22 @@ def apply(
 @container.command("can-stop", epilog="Example: quorate container can-stop --wait 5m")
 @config_option
 @wait_option("How long to wait for the other replicas to catch up.", 0.0)
+@click.option(
+    "--reserve/--no-reserve",
+    default=None,
+    help="Reserve the stop, or only ask. [default: reserve if --wait is given]",
+)
 @output_option
-def can_stop(config: Path | None, wait_s: float, output: str) -> None:
+@click.pass_context
+def can_stop(
+    ctx: click.Context, config: Path | None, wait_s: float, reserve: bool | None, output: str
+) -> None:
     """Exit with 0 once the cluster can do without this container, else with 1; a hook before stops.
 
     It asks the admin port what `quorate broker can-stop --ignore-unreplicated` asks, and needs no
-    login. It then reserves the stop: no other container may stop until this one has restarted, or
-    for two minutes. A broker that has not joined a cluster, or does not respond, can be stopped.
+    login. Without options, it changes nothing. A hook, which has --wait, also reserves the stop: no
+    other container may stop until this one has restarted, or for two minutes. A broker that has
+    not joined a cluster, or does not respond, can be stopped.
     """
     import trio
 
@@ -172,10 +182,13 @@ def can_stop(config: Path | None, wait_s: float, output: str) -> None:
     from metadata.settings import workers
     from partitions.stop_risks import by_reason
 
+    if reserve is None:
+        reserve = ctx.get_parameter_source("wait_s") is not ParameterSource.DEFAULT
     with _preconditions():
         here = read_container(config, os.environ)
         numbers = range(here.settings.integer("broker.workers"))
-        with ticket_in([Path(workers.directory(str(here.data), n)) for n in numbers]) as ticket:
+        directories = [Path(workers.directory(str(here.data), number)) for number in numbers]
+        with ticket_in(directories) if reserve else nullcontext() as ticket:
             verdict = trio.run(wait_until_spared, Survey(here).own, wait_s, ticket)
     needing = [f"{risk.get('topic')}-{risk.get('partition')}" for risk in verdict.risks]
     emit_record(output, {"can_stop": verdict.can_stop, "needed_by": needing})

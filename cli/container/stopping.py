@@ -49,11 +49,11 @@ def ticket_in(directories: Iterable[Path]) -> Iterator[str]:
                 path.unlink()
 
 
-async def wait_until_spared(ask: Ask, wait_s: float, ticket: str) -> Verdict:
+async def wait_until_spared(ask: Ask, wait_s: float, ticket: str | None) -> Verdict:
     """The last verdict. A broker that gives none several times in a row has not joined, or hangs:
-    nothing rests on it, and it must not delay its own restart."""
+    nothing rests on it, and it must not delay its own restart. Without a ticket, it only asks."""
     deadline, silences = trio.current_time() + wait_s, 0
-    path = f"{PATH}&{stopping.RESERVE}={ticket}"
+    path = PATH if ticket is None else f"{PATH}&{stopping.RESERVE}={ticket}"
     while True:
         try:
             verdict = msgspec.json.decode(await _ask_if_alive(ask, path), type=Verdict)

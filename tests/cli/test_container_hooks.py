@@ -8,7 +8,7 @@ import trio.testing
 
 from cli.container.kubernetes import node_label
 from cli.container.stopping import ALIVE_S, SILENCES_MAX, ticket_in, wait_until_spared
-from cli.container.survey import PAUSE_S
+from cli.container.survey import PAUSE_S, Survey
 from cli.errors import PreconditionFailed
 from partitions.ops.stopping import as_json, ticket_of
 from partitions.replicas.redundancy import Cause, Risk
@@ -47,6 +47,25 @@ def test_the_hook_gives_up_on_a_frozen_broker_soon() -> None:
             return (await wait_until_spared(lambda path: trio.Event().wait(), 600, "T")).can_stop
 
     assert trio.run(hook, clock=trio.testing.MockClock(autojump_threshold=0))
+
+
+@pytest.mark.parametrize(
+    ("options", "reserves"),
+    [("", False), ("--wait 5s", True), ("--wait 5s --no-reserve", False), ("--reserve", True)],
+)
+def test_a_hook_reserves_and_a_question_does_not(quorate, monkeypatch, tmp_path, options, reserves):
+    (tmp_path / "meta.properties").touch()
+    monkeypatch.setenv("QUORATE_LOG_DIRS", str(tmp_path))
+    asked = []
+
+    async def own(survey: Survey, path: str) -> bytes:
+        asked.append((ticket_of(path), [each.name for each in tmp_path.glob("stop-ticket-*")]))
+        return YES
+
+    monkeypatch.setattr(Survey, "own", own)
+    assert quorate("container", "can-stop", *options.split()).code == 0
+    ticket, files = asked[-1]
+    assert (bool(ticket), files) == (reserves, [ticket] if reserves else [])
 
 
 def test_a_ticket_lies_only_in_formatted_directories_and_is_removed(tmp_path) -> None:
