@@ -71,6 +71,8 @@ def _effect(health: Health) -> str:
         return f"{counted(len(summary['leaderless']), 'partition')} cannot be read or written"
     if summary["controller"] is None:
         return "without a controller, nothing can be created or changed"
+    if summary.get("outages"):
+        return "some requests of clients fail"
     return "the store has no leader"
 
 

@@ -7,6 +7,8 @@ from dataclasses import replace
 import pytest
 
 from cli.kafka.health import summarize, verdict
+from cli.servers.console import advice
+from cli.servers.console.health import Health
 from jepsen.simulated.mistakes import until
 from partitions.client import ClientError
 from partitions.ops.outages import of_listeners
@@ -88,6 +90,12 @@ def test_an_address_at_which_another_broker_answers_is_an_outage_for_its_leaders
     assert "broker 1 responds" in found["brokers"][2]["reason"]
     follower = replace(WELL, topics=(topic(1, 2),))
     assert verdict(summarize(asked(*[replace(follower, node=n) for n in (1, 2, 1)]))) == "degraded"
+
+
+def test_the_console_names_an_outage():
+    found = summarize(asked(*[replace(WELL, outages=("groups do not work",))] * 3))
+    status = advice.status(Health(verdict(found), found, (), {}, {}, frozenset()), "a:1")
+    assert status.sentence == "Groups do not work; some requests of clients fail."
 
 
 def test_a_shared_address_is_found_although_brokers_do_not_say_who_they_are():
