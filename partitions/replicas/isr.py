@@ -120,7 +120,9 @@ class IsrTracker:
             has_returned = self._connected_us.get(follower.node, 0) > self._looked_before_us
             is_learner = follower in group.node.configuration.learners
             if follower.node in before or is_learner or (has_returned and not own):
-                own, is_inside = [], self._has_caught_up(progress, now_us)
+                # A new leader's `caught_up_us` may stem from before it knew what is committed.
+                own = [each for each in own[:1] if each.entry > progress.match]
+                is_inside = not own and self._has_caught_up(progress, now_us)
             else:
                 own = self._unmet(own, group, progress, now_us)
                 is_inside = now_us <= own[0].due_us

@@ -95,7 +95,7 @@ def is_in_sync(engine: Engine, group: Group, replica: ReplicaId) -> bool:
     if progress is None or progress.state is not ProgressState.REPLICATE:
         return False
     is_recent = progress.caught_up_us >= max(0, engine.reactor.now_us() - LAG_MAX_US)
-    has_caught_up = progress.match >= node.commit or is_recent
+    has_caught_up = progress.match >= node.commit or (is_recent and progress.match > 0)
     return has_caught_up and engine.reachability.serves(replica, group.id)
 
 

@@ -6,7 +6,9 @@ import pytest
 
 from jepsen.simulated.mistakes import until
 from partitions import wire
+from partitions.client import Node
 from partitions.replicas.isr import FIRST_ANSWER_US, LOOK_US, IsrTracker
+from partitions.replicas.redundancy import is_in_sync
 from partitions.testing import SimCluster
 from partitions.testing.network import US
 from raftlog.engine.network import links
@@ -51,7 +53,7 @@ class Scene:
         """The different answers of the running brokers."""
         request = wire.metadata.MetadataRequest(topics=None)
         answers = [
-            self.cluster.run(self.client.request(each.node, request))
+            self.cluster.run(self.client.request(Node(each.node), request))
             for each in self.cluster.running()
         ]
         return {frozenset(each.topics[0].partitions[0].isr_nodes) for each in answers}
@@ -100,7 +102,8 @@ def test_neither_a_new_leader_nor_a_restart_of_all_lets_it_in():
     scene.write()
     scene.wait(2 * LAG_US)
     (successor,) = scene.others - {scene.leader.node}
-    scene.leader.broker.draining.want(True)
+    group = cluster.replicas("t", 0)[scene.leader.node].group_handle
+    group.transfer(cluster.brokers[successor].replica)
     cluster.run(until(cluster, lambda: cluster.replicas("t", 0)[successor].is_leader, 5 * US))
     assert cluster.leader("t", 0).node == successor
     scene.wait(LOOK_US)
@@ -110,6 +113,9 @@ def test_neither_a_new_leader_nor_a_restart_of_all_lets_it_in():
     cluster.start()
     scene.starve()
     scene.write()
+    leader = cluster.leader("t", 0)
+    group = cluster.replicas("t", 0)[leader.node].group_handle
+    assert not is_in_sync(leader.broker.engine, group, scene.follower.replica)
     scene.wait(FIRST_ANSWER_US + 2 * LOOK_US)
     assert scene.shown() == {scene.others}
 
