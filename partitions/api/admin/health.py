@@ -21,10 +21,11 @@ def describe(
     services: AdminServices, context: RequestContext, request: schema.DescribeHealthRequest
 ) -> schema.DescribeHealthResponse:
     """Answer from what this broker knows, without asking another."""
+    if services.access.is_allowed(context, Operation.DESCRIBE_CONFIGS, CLUSTER):
+        return _health(services)
     services.access.require(context, Operation.DESCRIBE, CLUSTER)
     health = _health(services)
-    if not services.access.is_allowed(context, Operation.DESCRIBE_CONFIGS, CLUSTER):
-        health.faults, health.warnings, health.tiering_problem = [], [], None
+    health.faults, health.warnings, health.tiering_problem = [], [], None
     return health
 
 

@@ -65,7 +65,10 @@ def test_a_cluster_whose_brokers_agree_is_healthy() -> None:
 def test_a_dead_broker_that_is_still_listed_is_seen_to_be_dead() -> None:
     found = summarize(asked(WELL, WELL, REFUSED))
     assert not found["healthy"]
-    assert found["reasons"] == ["broker 3 at host:9003: unreachable, connection refused"]
+    assert found["reasons"] == [
+        "broker 3 at host:9003: unreachable, connection refused",
+        "the leader is out of reach: t-2",
+    ]
     assert [row["reachable"] for row in found["brokers"]] == [True, True, False]
 
 
@@ -81,7 +84,8 @@ def test_an_address_that_nobody_advertises_explains_a_broker_out_of_reach() -> N
     found = summarize(asked(WELL, WELL, REFUSED) | {other: WELL})
     assert found["reasons"][1:] == [
         "other:9003 responds, but no broker advertises it: are the advertised.listeners of the "
-        "unreachable ones right?"
+        "unreachable ones right?",
+        "the leader is out of reach: t-2",
     ]
     assert summarize(asked(WELL, WELL, WELL) | {other: WELL})["healthy"]
 
@@ -282,7 +286,8 @@ def test_a_silent_address_beside_a_good_one_is_shown(
     ("answers", "word", "code"),
     [
         ((WELL, WELL, WELL), "ok", ExitCode.OK),
-        ((WELL, WELL, REFUSED), "degraded", ExitCode.FAILED),
+        ((WELL, WELL, REFUSED), "unavailable", ExitCode.UNAVAILABLE),
+        ((*[replace(WELL, topics=(topic(1, 2),))] * 2, REFUSED), "degraded", ExitCode.FAILED),
         ((replace(WELL, topics=(topic(1, -1, 3),)),) * 3, "unavailable", ExitCode.UNAVAILABLE),
         ((replace(WELL, controller=None),) * 3, "unavailable", ExitCode.UNAVAILABLE),
         ((REFUSED,) * 3, "unavailable", ExitCode.UNREACHABLE),
