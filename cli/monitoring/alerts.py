@@ -296,7 +296,8 @@ CLIENTS: Final = (
     Alert(
         "QuorateDelayedRecordsRefused",
         WARNING,
-        "sum by (job) (increase(quorate_delay_refused_records_total{}[15m])) > 0",
+        "sum by (job) (quorate_delay_kept_records{}) > 0"
+        " or sum by (job) (increase(quorate_delay_refused_records_total{}[15m])) > 0",
         "1m",
         f"The target of a waiting room of {_JOB} has refused records.",
         "delayed-records-do-not-arrive",
@@ -328,6 +329,14 @@ COPIES: Final = (
         "quorate_copy_lag_seconds{} > 900",
         "5m",
         f"The backup or mirror {_AT} is {{{{ $value | humanizeDuration }}}} behind its source.",
+        "a-backup-or-a-mirror-fails",
+    ),
+    Alert(
+        "QuorateCopyRefused",
+        WARNING,
+        "quorate_copy_refused_changes{} > 0",
+        "5m",
+        f"The target of the mirror {_AT} refuses offsets, settings, rules, quotas or users.",
         "a-backup-or-a-mirror-fails",
     ),
     Alert(

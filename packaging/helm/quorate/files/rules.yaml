@@ -228,7 +228,7 @@ groups:
           summary: "Consumers of {{ $labels.topic }}-{{ $labels.partition }} wait for an open transaction."
           runbook_url: "@RUNBOOK@#consumers-wait-for-a-transaction"
       - alert: "QuorateDelayedRecordsRefused"
-        expr: "sum by (job) (increase(quorate_delay_refused_records_total{job=\"@JOB@\"}[15m])) > 0"
+        expr: "sum by (job) (quorate_delay_kept_records{job=\"@JOB@\"}) > 0 or sum by (job) (increase(quorate_delay_refused_records_total{job=\"@JOB@\"}[15m])) > 0"
         for: "1m"
         labels:
           severity: "warning"
@@ -260,6 +260,14 @@ groups:
           severity: "warning"
         annotations:
           summary: "The backup or mirror {{ $labels.instance }}{{ with $labels.broker }} (broker {{ . }}){{ end }} is {{ $value | humanizeDuration }} behind its source."
+          runbook_url: "@RUNBOOK@#a-backup-or-a-mirror-fails"
+      - alert: "QuorateCopyRefused"
+        expr: "quorate_copy_refused_changes{job=\"@JOB@\"} > 0"
+        for: "5m"
+        labels:
+          severity: "warning"
+        annotations:
+          summary: "The target of the mirror {{ $labels.instance }}{{ with $labels.broker }} (broker {{ . }}){{ end }} refuses offsets, settings, rules, quotas or users."
           runbook_url: "@RUNBOOK@#a-backup-or-a-mirror-fails"
       - alert: "QuorateCopyIncomplete"
         expr: "quorate_copy_stopped_topics{job=\"@JOB@\"} > 0 or increase(quorate_copy_faults_total{job=\"@JOB@\"}[15m]) > 0 or (quorate_copy_faults_total{job=\"@JOB@\"} > 0 unless quorate_copy_faults_total{job=\"@JOB@\"} offset 15m)"
