@@ -39,7 +39,9 @@ class Cause(Enum):
 
 OUTAGES = frozenset({Cause.WRITES_REFUSED, Cause.NO_GROUPS})
 """With one of these, the cluster's health is `unavailable`."""
-DEGRADATIONS = frozenset({Cause.DISK_FULL, Cause.DISK, Cause.SHARED_ADDRESS})
+DEGRADATIONS = frozenset(
+    {Cause.DISK_FULL, Cause.DISK, Cause.SHARED_ADDRESS, Cause.MOVE, Cause.TOO_FEW_REPLICAS}
+)
 """With one of these it is `degraded`. The other causes do not change it."""
 
 

@@ -84,6 +84,15 @@ def test_health_finds_that_no_group_can_be_formed_and_writes_nothing(quorate, si
     assert rounds == [each.broker.engine.wal.last_round for each in simulated.running()]
 
 
+@pytest.mark.parametrize("finding", ["stuck", "incomplete"])
+def test_what_the_reconciler_cannot_reach_degrades_health(quorate, simulated, monkeypatch, finding):
+    wait(simulated, US)
+    assert health(quorate) == ("ok", "")
+    reconciler = simulated.controller().broker.control.reconciler
+    monkeypatch.setattr(reconciler, finding, lambda: ["t-0 waits"])
+    assert health(quorate) == ("degraded", "t-0 waits")
+
+
 def test_an_address_at_which_another_broker_answers_is_an_outage_for_its_leaderships():
     found = summarize(asked(*[replace(WELL, node=node) for node in (1, 2, 1)]))
     assert verdict(found) == "unavailable"
