@@ -15,11 +15,12 @@ import pytest
 
 from cli.dev.ports import try_to_listen
 from cli.shared_options import Address
+from jepsen.simulated.swarm.stop_hooks import QUERY
 from raftlog import free_ports
 from tests.live.clients import Record
 from tests.live.clients.confluent_client import ConfluentClient
 from tests.live.cluster import ROOT
-from tests.live.conftest import COMMAND_S
+from tests.live.conftest import COMMAND_S, command
 from tests.live.test_admin_port import get, scrape
 from tests.live.waiting import wait_for
 
@@ -132,6 +133,17 @@ def exchange(client: ConfluentClient, before: int) -> None:
         client.produce("t", [Record(b"x")] * RECORDS, partition=partition)
         stored = client.consume("t", before + RECORDS, partition=partition)
         assert len(stored) == before + RECORDS
+
+
+def test_the_hook_reserves_the_stop_of_all_workers_and_a_stranger_cannot(machine, tmp_path):
+    hook = machine.command("container", "can-stop", "--wait", "30s")
+    with machine.running():
+        subprocess.run(hook, cwd=ROOT, timeout=COMMAND_S, check=True)
+        assert not list(tmp_path.rglob("stop-ticket-*"))
+        refused = get(machine.admin, f"/can-stop?{QUERY}")
+        assert refused.status == 503 and "log.dirs" in refused.text
+        asked = command(str(machine.kafka[0]), "broker", "can-stop", "1", "-o", "json")
+        assert [1001, 2001] in [risk["brokers"] for risk in json.loads(asked.out)["risks"]]
 
 
 def test_clients_use_all_workers_and_one_that_is_killed_returns(machine: Machine) -> None:
