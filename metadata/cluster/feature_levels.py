@@ -26,6 +26,7 @@ Until then, brokers only write what the release of the present level reads.
 | | waiting rooms: steps of several batches, pages of cancellations, retries, copies |
 | | `WishSet`, `PartitionRecreated`, the dynamic settings of moves for space |
 | | `StopReserved` |
+| | updates of the states of share groups |
 
 A new format belongs to a new level, unless the newest level was never in use. A new level
 needs a new `directory_version`.
@@ -72,6 +73,7 @@ WAITING_ROOMS: Final = 8
 ROOM_STATE: Final = 9
 WISHES: Final = 9
 STOP_RESERVATIONS: Final = 9
+SHARE_UPDATES: Final = 9
 """The level from which on the cluster may use each of these."""
 
 

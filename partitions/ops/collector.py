@@ -166,6 +166,7 @@ def _front(sources: Sources) -> Iterator[Rows]:
     yield one("quorate_dead_letters_total", clients.dead_letters)
     yield one("quorate_dead_letter_errors_total", clients.dead_letter_errors)
     yield one("quorate_dead_letters_waiting", clients.dead_letters_waiting)
+    yield one("quorate_dead_letters_stuck_seconds", clients.dead_letters_stuck_s)
 
 
 def _refusals(sources: Sources) -> Iterator[Rows]:

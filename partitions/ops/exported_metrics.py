@@ -154,6 +154,12 @@ REQUESTS = Section(
         _LETTERS,
         _LETTER_ERRORS,
         Metric(
+            "quorate_dead_letters_stuck_seconds",
+            _G,
+            (),
+            "For how long this broker has failed to write the dead letters of some group, or 0.",
+        ),
+        Metric(
             "quorate_dead_letters_waiting",
             _G,
             (),

@@ -163,6 +163,12 @@ SHARE_GROUPS = Section(
             "Records whose locks expired before a member acknowledged them.",
         ),
         Metric(
+            "quorate_share_group_deleted_offsets_total",
+            _C,
+            ("group",),
+            "Offsets that retention or a trim has deleted before the group was done with them.",
+        ),
+        Metric(
             "quorate_share_group_given_up_total",
             _C,
             ("group",),

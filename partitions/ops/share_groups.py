@@ -117,6 +117,7 @@ def rows(seen: ShareSurvey, traffic: GroupTraffic) -> Iterator[Rows]:
     for name, counter in (
         ("deliveries", attrgetter("delivered")),
         ("lock_timeouts", attrgetter("timed_out")),
+        ("deleted_offsets", attrgetter("deleted")),
         ("given_up", attrgetter("given_up")),
     ):
         yield Rows(f"quorate_share_group_{name}_total", partial(_counted, traffic, counter))

@@ -59,6 +59,7 @@ class ConnectionStatistics(NamedTuple):
     dead_letters: int
     dead_letter_errors: int
     dead_letters_waiting: int
+    dead_letters_stuck_s: float = 0.0
 
 
 @dataclass(frozen=True)

@@ -8,8 +8,11 @@ The leader handles the batch like one of a producer.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 
+from metadata.cluster.decisions.delays import target_of
 from metadata.rpc import Rpc
+from metadata.settings.delays import DELAY_MAX, DELAY_TARGET
 from metadata.settings.kinds import Writer
 from partitions.api.data.produce import ALL, accepted
 from partitions.api.data.record_checks import RecordChecks
@@ -24,7 +27,9 @@ from partitions.api.framework.leader_calls import (
 from partitions.api.framework.leadership import Leadership, asked_topic
 from partitions.api.framework.services import BaseServices
 from partitions.api.framework.topic_creation import TopicCreation, new_topic
+from partitions.coordinators.groups.share.dead_letter_batch import Demands
 from partitions.coordinators.groups.share.dead_letters import Destination, OnWritten
+from partitions.delays.times import DELIVER_AFTER, DELIVER_AT, due_ms
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import Replica
 
@@ -63,8 +68,21 @@ class DeadLetterAccess:
         if not configs[ENABLED].value:
             text = f"topic {topic} does not accept dead letters: set its {ENABLED}=true"
             raise KafkaError(ErrorCode.INVALID_CONFIG, text)
-        size = min(int(str(configs["max.message.bytes"].value)), BATCH_BYTES_MAX)
-        return Destination(found, source.partition % len(found.partitions), size)
+        return Destination(found, source.partition % len(found.partitions), self._demands(topic))
+
+    def _demands(self, topic: str) -> Demands:
+        """A waiting room also demands what the topics behind it do."""
+        image, chain = self._services.image(), [self._configs.of_topic(topic)]
+        while (target := target_of(image, image.topic_config(topic))) is not None:
+            topic = target.name
+            chain.append(self._configs.of_topic(topic))
+        size = min(BATCH_BYTES_MAX, *[int(str(each["max.message.bytes"].value)) for each in chain])
+        needs_keys = "compact" in str(chain[-1]["cleanup.policy"].value)
+        limits = [int(str(each[DELAY_MAX].value)) for each in chain if each[DELAY_TARGET].value]
+        if not limits:
+            return Demands(size, needs_keys)
+        refuses = partial(_is_refused_delay, self._services.reactor.wall_ms(), min(limits))
+        return Demands(size, needs_keys, refuses)
 
     def _check_name(self, topic: str, source: Replica) -> None:
         prefix = self._services.settings.dead_letters_prefix
@@ -113,3 +131,12 @@ class DeadLetterAccess:
             on_done=lambda outcome: reply(appended(outcome)),
             writer=Writer.DELIVERY,
         )
+
+
+def _is_refused_delay(now_ms: int, max_ms: int, name: str, value: bytes | None) -> bool:
+    if name not in (DELIVER_AT, DELIVER_AFTER):
+        return False
+    try:
+        return due_ms([(name, value)], now_ms) > now_ms + max_ms
+    except ValueError:
+        return True

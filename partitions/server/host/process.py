@@ -532,4 +532,5 @@ def _front(
         dead_letters=services.dead_letters.written,
         dead_letter_errors=services.dead_letters.failures,
         dead_letters_waiting=services.share_leader.failed,
+        dead_letters_stuck_s=services.dead_letters.stuck_s,
     )

@@ -2,12 +2,15 @@
 
 A letter has headers that say which record failed, where and why. With `copies` it also has the
 record's key, value and headers, unless it would be too large for the dead-letter topic.
+
+A letter that its topic refuses would stop the group. So a letter gets a key where it needs one, and
+a header that the topic refuses gets another name. A replay undoes both.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from itertools import takewhile
 from typing import NamedTuple
 
@@ -43,6 +46,18 @@ _EXHAUSTED = "Offset delivery count exceeded the threshold."
 _TOO_LARGE = " The record is not copied: it is too large for this topic."
 _TOO_MANY_HEADERS = " The record is not copied: it has too many headers."
 _UNREADABLE = " The record is not copied: it cannot be decoded."
+ADDED_KEY = "__dlq.errors.key.added"
+"""A letter has this header if its key is not the record's."""
+RENAMED = "__dlq.errors.header."
+"""This is put before the name of a header that the topic would refuse."""
+
+
+class Demands(NamedTuple):
+    """What the dead-letter topic accepts."""
+
+    bytes_max: int
+    needs_keys: bool = False
+    refuses_header: Callable[[str, bytes | None], bool] | None = None
 
 
 class Letters(NamedTuple):
@@ -73,13 +88,12 @@ def build_letters(
     failed: list[Failed],
     *,
     copies: bool,
-    bytes_max: int,
+    demands: Demands,
     now_ms: int,
 ) -> Letters:
-    """Letters for the first of these records, as many as fit. `bytes_max`: the largest batch that
-    the dead-letter topic accepts. Raises KafkaError if the log cannot be read, and WouldBlock for
-    the first record."""
-    encoder = _Encoder(group_id, replica, copies=copies)
+    """Letters for the first of these records, as many as fit. Raises KafkaError if the log cannot
+    be read, and WouldBlock for the first record."""
+    encoder, bytes_max = _Encoder(group_id, replica, demands, copies=copies), demands.bytes_max
     data, count, end, headers = bytearray(), 0, failed[-1].last + 1, 0
     for source in _sources(replica, failed):
         if isinstance(source, _NotInMemory):
@@ -111,7 +125,9 @@ def _batch(records: Buffer, count: int, now_ms: int) -> Buffer:
 class _Encoder:
     """Only the offset differs between the headers of neighbours: the others are encoded once."""
 
-    def __init__(self, group_id: str, replica: Replica, *, copies: bool) -> None:
+    def __init__(self, group_id: str, replica: Replica, demands: Demands, *, copies: bool) -> None:
+        self._demands = demands
+        self._key_prefix = f"{group_id}:{replica.topic}:{replica.partition}:".encode()
         self._group_id = group_id
         self._copies = copies
         self._place = _headers(topic=replica.topic, partition=replica.partition)
@@ -128,6 +144,11 @@ class _Encoder:
         if not self._copies:
             record = Record(record.offset)
         others = [each for each in record.headers if each[0] not in _NAMES]
+        if (refuses := self._demands.refuses_header) is not None:
+            others = [(RENAMED + n if refuses(n, value) else n, value) for n, value in others]
+        if record.key is None and self._demands.needs_keys:
+            record = record._replace(key=self._key_prefix + b"%d" % record.offset)
+            others.append((ADDED_KEY, b"true"))
         body = bytearray(2)  # neither attributes nor a timestamp of its own
         write_varint(body, number)
         write_bytes(body, record.key)

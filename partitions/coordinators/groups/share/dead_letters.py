@@ -17,7 +17,7 @@ from functools import partial
 from typing import NamedTuple, Protocol
 
 from metadata.cluster.image import Topic
-from partitions.coordinators.groups.share.dead_letter_batch import build_letters
+from partitions.coordinators.groups.share.dead_letter_batch import Demands, build_letters
 from partitions.coordinators.groups.share.leader import GroupRules, LedSharePartition
 from partitions.errors import KafkaError
 from partitions.replicas.interface import Replica
@@ -47,8 +47,7 @@ class Destination(NamedTuple):
 
     topic: Topic
     partition: int
-    bytes_max: int
-    """The largest batch that it accepts."""
+    demands: Demands
 
 
 OnWritten = Callable[[KafkaError | None], None]
@@ -109,6 +108,12 @@ class DeadLetterWriter:
         self.failures = 0
         """Batches that could not be written."""
 
+    @property
+    def stuck_s(self) -> float:
+        """For how long the letters of some group have failed to be written."""
+        now_us = self._reactor.now_us()
+        return max([now_us - each.since_us for each in self._troubles.values()], default=0) / 1e6
+
     def write(self, led: LedSharePartition) -> None:
         """Write the letters of `led.failed`, unless that is under way or fails."""
         if led not in self._busy:
@@ -151,7 +156,7 @@ class DeadLetterWriter:
                 led.replica,
                 failed,
                 copies=rules.copies_records,
-                bytes_max=place.bytes_max,
+                demands=place.demands,
                 now_ms=self._reactor.wall_ms(),
             )
         if letters.records:

@@ -41,6 +41,7 @@ from raftlog.deadlines import Deadlines
 from raftlog.errors import ReadFailed, WouldBlock
 from raftlog.only_reads import only_reads
 from raftlog.seams import Reactor
+from raftlog.thresholds import threshold
 
 AGAIN_US = 200_000
 """Pause before the coordinator is asked again."""
@@ -51,6 +52,10 @@ RANGES_MAX = 2_000_000
 no new records."""
 READS_MAX = 10
 """Reads for one delivery, if they find nothing but markers and aborted transactions."""
+WHOLE_RANGES_MAX = threshold(32, tiny=(0, 2))
+"""A window with more ranges is written as updates, until these are as large as it is."""
+UPDATES_MAX = threshold(500, tiny=(1, 3))
+"""The most updates that follow one snapshot."""
 NOT_READY = (
     ErrorCode.COORDINATOR_NOT_AVAILABLE,
     ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
@@ -108,6 +113,7 @@ class LedSharePartition:
         """Acknowledgements that no write has yet."""
         self._sent: list[Done] = []
         self._changed = self._writing = False
+        self._updates_left = self._updated_ranges = 0
         self.failed: list[Failed] = []
         """Records whose dead letters are missing, as of the last write."""
         self._failed_sent: list[Failed] = []
@@ -252,17 +258,27 @@ class LedSharePartition:
         self._sent += self._waiting
         self._waiting.clear()
         self._changed = False
-        before, partition = self._snapshot, self.partition
+        value, partition, write = self._snapshot, self.partition, self._leader.states.write
         if partition is not None:
-            before = before._replace(state=partition.durable(), done=partition.done)
+            state = partition.take_changes()
+            self._updated_ranges += len(state.batches)
+            if self._updates_left and len(partition) > max(WHOLE_RANGES_MAX, self._updated_ranges):
+                self._updates_left -= 1
+                write = self._leader.states.update
+            else:
+                self._updates_left = UPDATES_MAX if self._leader.states.takes_updates else 0
+                self._updated_ranges = 0
+                state = partition.durable()
+            value = value._replace(state=state, done=partition.done)
             self._failed_sent = partition.failed
-        self._snapshot = before._replace(snapshot_epoch=before.snapshot_epoch + 1)
-        self._leader.states.write(self.key, self._snapshot, self._written)
+        self._snapshot = value._replace(snapshot_epoch=value.snapshot_epoch + 1)
+        write(self.key, self._snapshot, self._written)
 
     def _written(self, error: ErrorCode) -> None:
         if self.closed is not None:
             return
         if error in NOT_READY:
+            self._updates_left = 0  # The coordinator may or may not have the last changes.
             self._reactor.call_at(self._reactor.now_us() + AGAIN_US, self._write)
         elif error is not ErrorCode.NONE:
             self._leader.drop(self, error)

@@ -27,13 +27,13 @@ the number of deliveries that have ended.
 
 from __future__ import annotations
 
-from bisect import bisect_left, bisect_right
+from bisect import bisect_left, bisect_right, insort
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import IntEnum
 from functools import partial
 from itertools import groupby
-from operator import attrgetter
-from typing import NamedTuple
+from operator import attrgetter, itemgetter
+from typing import NamedTuple, TypeVar
 
 from partitions.coordinators.groups.share.backoff import Backoff
 from partitions.coordinators.groups.share.traffic import ShareTraffic
@@ -97,6 +97,19 @@ class DurableState(NamedTuple):
 
     start: int
     batches: tuple[StateBatch, ...] = ()
+
+    def updated(self, changes: DurableState) -> DurableState:
+        """Return the state after a result of `SharePartition.take_changes`."""
+        batches = list(self.batches)
+        before_start = StateBatch(-1, changes.start - 1, RecordState.AVAILABLE, 0)
+        for new in (before_start, *changes.batches):
+            low = bisect_left(batches, new.first - 1, key=attrgetter("last"))
+            high = bisect_right(batches, new.last + 1, key=_FIRST)
+            touched = batches[low:high]
+            left = [x._replace(last=new.first - 1) for x in touched if x.first < new.first]
+            right = [x._replace(first=new.last + 1) for x in touched if x.last > new.last]
+            batches[low:high] = _merged(filter(_is_stored, [*left, new, *right]))
+        return DurableState(changes.start, tuple(batches))
 
 
 class Acknowledgement(NamedTuple):
@@ -163,6 +176,45 @@ _Part = tuple[int, int, Callable[[_Range], _Range]]
 """(first, last) of some records, and what becomes of them."""
 _TYPES = frozenset(AcknowledgeType)
 _FIRST = attrgetter("first")
+_Records = TypeVar("_Records", _Range, StateBatch)
+
+
+class _Index:
+    """Finds the ranges of a window by their state, so that no request visits all of them."""
+
+    def __init__(self) -> None:
+        self.records = dict.fromkeys(RecordState, 0)
+        self.ready: list[_Range] = []
+        self.locked: list[_Range] = []
+        self.archiving: list[_Range] = []
+        self.deadlines: list[tuple[int, _Range]] = []
+        """The ends of locks and pauses. All four lists are sorted."""
+
+    def add(self, each: _Range) -> None:
+        self.records[each.state] += each.last + 1 - each.first
+        if (similar := self._list_of(each)) is not None:
+            insort(similar, each)
+        if each.until_us:
+            insort(self.deadlines, (each.until_us, each))
+
+    def remove(self, each: _Range) -> None:
+        self.records[each.state] -= each.last + 1 - each.first
+        if (similar := self._list_of(each)) is not None:
+            del similar[bisect_left(similar, each)]
+        if each.until_us:
+            del self.deadlines[bisect_left(self.deadlines, (each.until_us, each))]
+
+    def _list_of(self, each: _Range) -> list[_Range] | None:
+        if each.state is RecordState.AVAILABLE:
+            return None if each.until_us else self.ready
+        if each.state is RecordState.ARCHIVING:
+            return self.archiving
+        return self.locked if each.member else None
+
+    def due(self, now_us: int) -> list[_Range]:
+        """Return the ranges whose lock or pause is over, in the order of their offsets."""
+        count = bisect_right(self.deadlines, now_us, key=itemgetter(0))
+        return sorted([each for _, each in self.deadlines[:count]])
 
 
 class SharePartition:
@@ -185,6 +237,9 @@ class SharePartition:
         self._log_start = 0
         self._ranges: list[_Range] = []
         """Without gaps from `start` to `end`."""
+        self._index = _Index()
+        self._unwritten: set[tuple[int, int]] = set()
+        """(first, last) of what has changed since `take_changes`."""
         self._undecided: list[tuple[int, int]] = []
         if durable.batches:
             self._extend(durable.batches[-1].last + 1)
@@ -204,31 +259,36 @@ class SharePartition:
 
     def durable(self) -> DurableState:
         """The state to write. A delivery under way does not count."""
-        kept = []
-        for each in self._ranges:
-            if each.state is RecordState.ACQUIRED:
-                each = _available(each, each.deliveries - 1)
-            elif _pauses(each):
-                each = _ready(each)
-            if each.state is not RecordState.AVAILABLE or each.deliveries:
-                kept.append(each)
-        return DurableState(self.start, tuple([StateBatch(*each[:4]) for each in _merged(kept)]))
+        batches = filter(_is_stored, map(_durable, self._ranges))
+        return DurableState(self.start, tuple(_merged(batches)))
+
+    def take_changes(self) -> DurableState:
+        """Return the durable state of the records that have changed since the last call."""
+        changed: list[_Range] = []
+        at = self.start
+        for first, last in sorted(self._unwritten):
+            if last >= at:
+                changed += self._between(max(first, at), last)
+                at = last + 1
+        self._unwritten.clear()
+        return DurableState(self.start, tuple(_merged(map(_durable, changed))))
 
     @property
     def done(self) -> int:
         """Offsets in the window that are done, while an earlier one is not."""
-        return self._count(lambda each: each.state.is_done)
+        records = self._index.records
+        return records[RecordState.ACKNOWLEDGED] + records[RecordState.ARCHIVED]
 
     @property
     @only_reads
     def size(self) -> int:
         """Records that take room in the window."""
-        return self._count(lambda each: each.state is not RecordState.ARCHIVED)
+        return self.end - self.start - self._index.records[RecordState.ARCHIVED]
 
     @property
     def locked(self) -> int:
         """Records that members have."""
-        return self._count(lambda each: each.state is RecordState.ACQUIRED)
+        return self._index.records[RecordState.ACQUIRED]
 
     @property
     def redelivered(self) -> int:
@@ -249,9 +309,8 @@ class SharePartition:
     def next_offset(self) -> int | None:
         """Where to read for the next member; None if the window is full and nothing in it is
         available."""
-        for each in self._ranges:
-            if each.state is RecordState.AVAILABLE and not each.until_us:
-                return each.first
+        if self._index.ready:
+            return self._index.ready[0].first
         return self.end if self.size < self.limits.record_locks else None
 
     # --- deliveries
@@ -405,7 +464,7 @@ class SharePartition:
     @property
     def failed(self) -> list[Failed]:
         """The records whose dead letters are missing, in order."""
-        return _failed_of(self._ranges)
+        return _failed_of(self._index.archiving)
 
     def still_failed(self, before: Iterable[Failed]) -> list[Failed]:
         """The part of an earlier `failed` whose dead letters are still missing."""
@@ -442,14 +501,14 @@ class SharePartition:
     def _change_locked(
         self, chosen: Callable[[_Range], bool], change: Callable[[_Range], _Range]
     ) -> bool:
-        found = [each for each in self._ranges if each.member and chosen(each)]
+        found = [each for each in self._index.locked if chosen(each)]
         self._change([(each.first, each.last, change) for each in found])
         self._advance()
         return bool(found)
 
     def end_pauses(self, now_us: int) -> bool:
         """End the pauses whose time is over. Returns whether there were any."""
-        over = [each for each in self._ranges if _pauses(each) and each.until_us <= now_us]
+        over = [each for each in self._index.due(now_us) if _pauses(each)]
         self._change([(each.first, each.last, _ready) for each in over])
         return bool(over)
 
@@ -470,7 +529,7 @@ class SharePartition:
     @property
     def deadline(self) -> int | None:
         """When the next lock or pause ends."""
-        return min([each.until_us for each in self._ranges if each.until_us], default=None)
+        return self._index.deadlines[0][0] if self._index.deadlines else None
 
     def trim(self, log_start: int) -> bool:
         """The log begins at `log_start`. Returns whether that has moved the window."""
@@ -478,9 +537,14 @@ class SharePartition:
         if log_start <= self.start:
             return False
         self._extend(log_start)
-        self._change([(self.start, log_start - 1, _archived)])
+        self._change([(self.start, log_start - 1, self._deleted)])
         self._advance()
         return True
+
+    def _deleted(self, records: _Range) -> _Range:
+        if not records.state.is_done:
+            self._traffic.deleted += records.last + 1 - records.first
+        return _archived(records)
 
     # --- ranges
 
@@ -488,11 +552,14 @@ class SharePartition:
         if end > self.end:
             first, self.end = self.end, end
             self._ranges.append(_Range(first, end - 1, RecordState.AVAILABLE))
+            self._index.add(self._ranges[-1])
 
     def _advance(self) -> None:
         """Forget the records at the start that are done."""
         ranges = self._ranges
         count = next((i for i, each in enumerate(ranges) if not each.state.is_done), len(ranges))
+        for each in ranges[:count]:
+            self._index.remove(each)
         del ranges[:count]
         self.start = ranges[0].first if ranges else self.end
 
@@ -512,10 +579,32 @@ class SharePartition:
 
     def _change(self, parts: Sequence[_Part]) -> None:
         """Change some records, in order, as far as they are in the window."""
-        if parts:
-            low, high = self._span(parts[0][0], parts[-1][1])
-            low, high = max(0, low - 1), high + 1  # the neighbours may have the same state now
-            self._ranges[low:high] = _merged(_changed(self._ranges[low:high], parts))
+        if not parts:
+            return
+        low, high = self._span(parts[0][0], parts[-1][1])
+        if len(parts) > 1 and high - low > 4 * len(parts):  # Most ranges between them stay.
+            self._change(parts[: len(parts) // 2])
+            self._change(parts[len(parts) // 2 :])
+            return
+        low, high = max(0, low - 1), high + 1  # the neighbours may have the same state now
+        before = self._ranges[low:high]
+        self._ranges[low:high] = after = _merged(_changed(before, parts))
+        for each in before:
+            self._index.remove(each)
+        for each in after:
+            self._index.add(each)
+        self._unwritten.update([part[:2] for part in parts])
+
+
+def _durable(records: _Range) -> StateBatch:
+    first, last, state, deliveries = records[:4]
+    if state is RecordState.ACQUIRED:
+        return StateBatch(first, last, RecordState.AVAILABLE, deliveries - 1)
+    return StateBatch(first, last, state, deliveries)
+
+
+def _is_stored(batch: StateBatch) -> bool:
+    return batch.state is not RecordState.AVAILABLE or batch.deliveries > 0
 
 
 def _changed(ranges: Iterable[_Range], parts: Iterable[_Part]) -> Iterator[_Range]:
@@ -539,9 +628,9 @@ def _changed(ranges: Iterable[_Range], parts: Iterable[_Part]) -> Iterator[_Rang
             yield each._replace(first=at)
 
 
-def _merged(ranges: Iterable[_Range]) -> list[_Range]:
+def _merged(ranges: Iterable[_Records]) -> list[_Records]:
     """Join neighbours with the same state."""
-    found: list[_Range] = []
+    found: list[_Records] = []
     for each in ranges:
         if found and found[-1][2:] == each[2:] and found[-1].last + 1 == each.first:
             found[-1] = found[-1]._replace(last=each.last)

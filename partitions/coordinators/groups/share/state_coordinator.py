@@ -8,11 +8,17 @@ set the offset.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from itertools import count
 
 from partitions.coordinators.groups.share import state_records
 from partitions.coordinators.groups.share.share_partition import DurableState, RecordState
-from partitions.coordinators.groups.share.state_records import NO_OFFSET, ShareKey, ShareSnapshot
-from partitions.coordinators.runtime.coordinator import PartitionCoordinator
+from partitions.coordinators.groups.share.state_records import (
+    NO_OFFSET,
+    ShareKey,
+    ShareSnapshot,
+    UpdateKey,
+)
+from partitions.coordinators.runtime.coordinator import PartitionCoordinator, State
 from partitions.coordinators.runtime.state import Change, Done
 from partitions.errors import ErrorCode
 from partitions.replicas.interface import Replica
@@ -23,6 +29,7 @@ from raftlog.time_slices import slices
 LIVE_BYTES_MAX = 64 * 1024 * 1024
 """Limit of the records in one partition; above it, further partitions of groups are refused."""
 SLICE_KEYS = 500
+SLICE_UPDATES = 50
 
 OnSnapshot = Callable[[ErrorCode, ShareSnapshot | None], None]
 
@@ -45,6 +52,8 @@ class ShareStateCoordinator(PartitionCoordinator):
         self._pending: dict[ShareKey, ShareSnapshot | None] = {}
         """The last values that are not committed yet. Decisions use them: what they exclude is
         excluded even if they are lost, since a newer leader exists."""
+        self._updates: dict[ShareKey, dict[int, ShareSnapshot]] = {}
+        """The committed updates that are not deleted yet, by their slots."""
         self._live_bytes = 0
         self._know_topics = know_topics
         self._remind = remind
@@ -52,12 +61,53 @@ class ShareStateCoordinator(PartitionCoordinator):
         self._start()
 
     def _apply(self, change: Change) -> None:
+        if isinstance(change.key, UpdateKey):
+            self._apply_update(ShareKey(*change.key[:3]), change.key.slot, change.value)
+            return
         before = self.committed.pop(change.key, None)
         if before is not None:
             self._live_bytes -= state_records.size_of(Change(change.key, before))
         if change.value is not None:
             self.committed[change.key] = change.value
             self._live_bytes += state_records.size_of(change)
+
+    def _apply_update(self, key: ShareKey, slot: int, update: ShareSnapshot | None) -> None:
+        slots = self._updates.setdefault(key, {})
+        if update is None:
+            slots.pop(slot, None)
+            if not slots:
+                del self._updates[key]
+            return
+        slots[slot] = update
+        if self.state is not State.LOADING:
+            self._merge(key, update)
+
+    def _merge(self, key: ShareKey, update: ShareSnapshot) -> None:
+        known = self.committed.get(key)
+        if known is not None and update.snapshot_epoch == known.snapshot_epoch + 1:
+            self._apply(Change(key, known.updated(update)))
+
+    def _restore(self) -> Iterator[None]:
+        """Records are loaded in any order, so updates are merged afterwards."""
+        for key, slots in self._updates.items():
+            ordered = sorted(slots.values(), key=lambda update: update.snapshot_epoch)
+            for some in slices(ordered, SLICE_UPDATES):
+                for update in some:
+                    self._merge(key, update)
+                yield
+
+    def _free_slot(self, key: ShareKey) -> UpdateKey:
+        slots = self._updates.get(key, {})
+        return UpdateKey(*key, next(slot for slot in count(len(slots)) if slot not in slots))
+
+    def _replacement(self, key: ShareKey, value: ShareSnapshot | None) -> list[Change]:
+        """Return a snapshot with the deletion of all updates. Only the first records may be
+        committed: then no state lacks its updates, and none gets those of a deleted one."""
+        outdated = [UpdateKey(*key, slot) for slot in self._updates.get(key, ())]
+        if self._appender.is_pending(newest := self._free_slot(key)):
+            outdated.append(newest)
+        snapshot, deletions = [Change(key, value)], [Change(each, None) for each in outdated]
+        return deletions + snapshot if self.get(key) is None else snapshot + deletions
 
     @only_reads
     def get(self, key: ShareKey) -> ShareSnapshot | None:
@@ -68,11 +118,21 @@ class ShareStateCoordinator(PartitionCoordinator):
         """The committed states of a group."""
         return {key: value for key, value in self.committed.items() if key.group_id == group_id}
 
-    def _write(self, key: ShareKey, value: ShareSnapshot | None, done: Done) -> None:
-        change = Change(key, value)
-        if state_records.size_of(change) > self._replica.max_message_bytes:
+    def _write(
+        self,
+        key: ShareKey,
+        value: ShareSnapshot | None,
+        done: Done,
+        update: ShareSnapshot | None = None,
+    ) -> None:
+        """With an `update` that leads to the value, only that is appended."""
+        if state_records.size_of(Change(key, value)) > self._replica.max_message_bytes:
             self._reactor.call_soon(lambda: done(ErrorCode.MESSAGE_TOO_LARGE))
             return
+        if update is None or key in self._pending:
+            changes = self._replacement(key, value)
+        else:
+            changes = [Change(self._free_slot(key), update)]
         self._pending[key] = value
 
         def written(error: ErrorCode) -> None:
@@ -80,7 +140,7 @@ class ShareStateCoordinator(PartitionCoordinator):
                 del self._pending[key]
             done(error)
 
-        self._submit([change], written)
+        self._submit(changes, written)
 
     def _next(self, known: ShareSnapshot | None, value: ShareSnapshot) -> ShareSnapshot:
         now_ms = self._reactor.wall_ms()
@@ -108,9 +168,11 @@ class ShareStateCoordinator(PartitionCoordinator):
         value = self._next(known, value._replace(leader_epoch=leader_epoch))
         self._write(key, value, lambda error: done(error, None if error else value))
 
-    def write(self, key: ShareKey, value: ShareSnapshot, done: Done) -> None:
+    def write(
+        self, key: ShareKey, value: ShareSnapshot, done: Done, *, is_update: bool = False
+    ) -> None:
         """A leader's new state. Its snapshot epoch is higher than before: an earlier write that was
-        delayed on its way does nothing."""
+        delayed on its way does nothing. An update must follow the last write directly."""
         known = self.get(key)
         if known is None:
             done(ErrorCode.INVALID_REQUEST)  # it was deleted, or the leader has not read it
@@ -120,8 +182,13 @@ class ShareStateCoordinator(PartitionCoordinator):
             done(ErrorCode.FENCED_STATE_EPOCH)
         elif value.snapshot_epoch <= known.snapshot_epoch:
             done(ErrorCode.INVALID_REQUEST)
-        else:
+        elif not is_update:
             self._write(key, self._next(known, value), done)
+        elif value.snapshot_epoch == known.snapshot_epoch + 1:
+            update = self._next(known, value)
+            self._write(key, known.updated(update), done, update)
+        else:
+            done(ErrorCode.INVALID_REQUEST)
 
     def begin_at(self, key: ShareKey, start: int, done: Done) -> None:
         """The group continues at `start`, in a new state epoch."""
@@ -143,6 +210,8 @@ class ShareStateCoordinator(PartitionCoordinator):
 
     def expire(self) -> None:
         """Delete the states of deleted topics, and remind leaders of missing dead letters."""
+        for key in [each for each in self._updates if self.get(each) is None]:
+            self._write(key, None, lambda error: None)
         keys = list(self.committed)  # later ones may be of topics that are not in the answer
         self._know_topics(lambda topics: self._in_slices(self._keep(keys, topics)))
 

@@ -2,6 +2,7 @@
 
     read_share_state    [group, topic id, partition, leader epoch]
     write_share_state   [group, topic id, partition, state]
+    update_share_state  [group, topic id, partition, changes of the state]
     begin_share_group   [group, topic id, partition, offset]
     delete_share_state  [group, topic id, partition]
 
@@ -21,8 +22,10 @@ from __future__ import annotations
 
 from base64 import urlsafe_b64encode
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any, NamedTuple
 
+from metadata.cluster.feature_levels import SHARE_UPDATES
 from metadata.cluster.image import MetadataImage
 from metadata.rpc import Answer, OnAnswer, Rpc
 from partitions.coordinators.groups.share.state_coordinator import OnSnapshot, ShareStateCoordinator
@@ -134,6 +137,11 @@ class ShareStateCoordinators(Coordinators[ShareStateCoordinator]):
             self.remind,
         )
 
+    @property
+    def takes_updates(self) -> bool:
+        """Can all brokers read updates, besides whole states?"""
+        return self._image().feature_level >= SHARE_UPDATES
+
     def leader_of(self, key: ShareKey, leaders: Leaders) -> int | None:
         """The node that leads the group's partition, as far as known."""
         topic = self._image().topics.get(key.topic_id)
@@ -160,6 +168,8 @@ class ShareStates:
         self._coordinators = coordinators
         self._serve("read_share_state", ShareStateCoordinator.read, leader_epoch=Int(0))
         self._serve("write_share_state", ShareStateCoordinator.write, state=_State())
+        update = partial(ShareStateCoordinator.write, is_update=True)
+        self._serve("update_share_state", update, state=_State())
         self._serve("begin_share_group", ShareStateCoordinator.begin_at, offset=Int(0))
         self._serve("delete_share_state", ShareStateCoordinator.delete)
         rpc.serve("list_share_states", tuple_of(group_id=Text(ID_BYTES_MAX)), self._serve_list)
@@ -171,6 +181,14 @@ class ShareStates:
 
     def write(self, key: ShareKey, value: ShareSnapshot, done: Done) -> None:
         self._ask("write_share_state", key, [encode_value(value)], lambda error, _: done(error))
+
+    @property
+    def takes_updates(self) -> bool:
+        """Does the cluster's feature level allow `update`?"""
+        return self._coordinators.takes_updates
+
+    def update(self, key: ShareKey, value: ShareSnapshot, done: Done) -> None:
+        self._ask("update_share_state", key, [encode_value(value)], lambda error, _: done(error))
 
     def begin_at(self, key: ShareKey, start: int, done: Done) -> None:
         self._ask("begin_share_group", key, [start], lambda error, _: done(error))

@@ -1,7 +1,9 @@
 """Records of `__share_group_state` as bytes: Kafka's own schemas, so that Kafka's tools read them.
 
-Every change is written as a ShareSnapshot, which has the whole state. Kafka also writes
-ShareUpdates, which have only the changes: such a log could not be compacted by keys.
+A ShareSnapshot has the whole state. A small change of a large state is an update: a value of the
+same form, with only the batches that have changed. Kafka's ShareUpdates share one key, so their log
+cannot be compacted. Ours have a type and numbered keys of their own, and the next snapshot deletes
+them.
 """
 
 from __future__ import annotations
@@ -22,10 +24,12 @@ NO_EPOCH = -1
 NO_OFFSET = -1
 _SNAPSHOT = bytes(2)
 """The type of a key. 1 would be a ShareUpdate."""
+_UPDATE = (21000).to_bytes(2)
+_SLOT_BYTES = 4
 _BATCH_BYTES = 20
 _DONE_MAX = 2**31 - 1
 """The field has 32 bits, and a gap in the window may be wider."""
-_OVERHEAD_BYTES = 96
+_OVERHEAD_BYTES = 96 + _SLOT_BYTES
 
 
 class ShareKey(NamedTuple):
@@ -34,6 +38,15 @@ class ShareKey(NamedTuple):
     group_id: str
     topic_id: bytes
     partition: int
+
+
+class UpdateKey(NamedTuple):
+    """One of the updates that follow a partition's snapshot."""
+
+    group_id: str
+    topic_id: bytes
+    partition: int
+    slot: int
 
 
 class ShareSnapshot(NamedTuple):
@@ -52,6 +65,10 @@ class ShareSnapshot(NamedTuple):
     created_ms: int = 0
     written_ms: int = 0
 
+    def updated(self, update: ShareSnapshot) -> ShareSnapshot:
+        """Return the whole state after an update."""
+        return update._replace(state=self.state.updated(update.state))
+
 
 def size_of(change: Change) -> int:
     """Upper limit of a record's size in a batch."""
@@ -59,8 +76,10 @@ def size_of(change: Change) -> int:
     return _OVERHEAD_BYTES + 4 * len(change.key.group_id) + _BATCH_BYTES * batches
 
 
-def encode_key(key: ShareKey) -> bytes:
+def encode_key(key: ShareKey | UpdateKey) -> bytes:
     """The record's key."""
+    if isinstance(key, UpdateKey):
+        return _UPDATE + encode_key(ShareKey(*key[:3]))[2:] + key.slot.to_bytes(_SLOT_BYTES)
     group, topic_id, partition = key
     return encode_data(record_keys.ShareKey(group=group, topic_id=topic_id, partition=partition), 0)
 
@@ -89,16 +108,25 @@ def decode(key: bytes | None, value: bytes | None) -> Change | None:
     """Decode a record; None if the type of its key is unknown. Raises BadRecord."""
     if key is None:
         raise BadRecord("a record has no key")
-    if key_type(key):
+    found: ShareKey | UpdateKey
+    if key.startswith(_UPDATE):
+        found = UpdateKey(*_place(key[:-_SLOT_BYTES]), int.from_bytes(key[-_SLOT_BYTES:]))
+    elif key_type(key):
         return None
-    place = read_key(record_keys.ShareKey, key)
-    found = ShareKey(place.group, place.topic_id, place.partition)
+    else:
+        found = _place(key)
     return Change(found, None if value is None else decode_value(value))
+
+
+def _place(key: bytes) -> ShareKey:
+    place = read_key(record_keys.ShareKey, key)
+    return ShareKey(place.group, place.topic_id, place.partition)
 
 
 def is_as_written(key: bytes) -> bool:
     """Is the key in the form of `encode_key`?"""
-    return key[:2] == _SNAPSHOT and len(key) == 24 + int.from_bytes(key[2:4])
+    rest = len(key) - 24 - int.from_bytes(key[2:4])
+    return (key[:2], rest) in ((_SNAPSHOT, 0), (_UPDATE, _SLOT_BYTES))
 
 
 def decode_value(data: bytes) -> ShareSnapshot:

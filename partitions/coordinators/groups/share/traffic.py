@@ -11,7 +11,7 @@ GROUPS_MAX = 1000
 class ShareTraffic:
     """Records of one group on this broker: a few additions for each request."""
 
-    __slots__ = ("acknowledged", "delivered", "given_up", "timed_out")
+    __slots__ = ("acknowledged", "deleted", "delivered", "given_up", "timed_out")
 
     def __init__(self) -> None:
         self.delivered = 0
@@ -22,6 +22,8 @@ class ShareTraffic:
         """Their locks ended."""
         self.given_up = 0
         """They are not delivered again, since the last delivery failed."""
+        self.deleted = 0
+        """Retention or a trim has removed these offsets before they were done."""
 
 
 class GroupTraffic:
