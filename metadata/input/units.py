@@ -19,6 +19,11 @@ _ISO: Final = re.compile(
     r"P(?=.)(?:(\d{1,9})D)?(?:T(?=.)(?:(\d{1,9})H)?(?:(\d{1,9})M)?(?:(\d{1,9}(?:\.\d{1,9})?)S)?)?",
     re.ASCII | re.IGNORECASE,
 )
+_ISO_PART: Final = r"(?:([0-9]+(?:[.,][0-9]+)?){})?"
+_ANY_ISO: Final = re.compile(
+    "P(?=.){}{}{}{}(?:T(?=.){}{}{})?".format(*map(_ISO_PART.format, "YMWDHMS")),
+    re.ASCII | re.IGNORECASE,
+)
 _SIZE: Final = re.compile(rf"({_NUMBER}) *(?:([kmgtp])(i?))?(b|bytes?)?", re.ASCII | re.IGNORECASE)
 _BITS: Final = re.compile(r"([KMGTP]i?|k|[0-9 ])b$")
 _DAY_MS: Final = 86_400_000
@@ -49,10 +54,18 @@ def iso_duration_ms(text: str) -> int:
 
 
 def duration_ms(text: str) -> Fraction:
-    """`90s`, `1h30m`, `1.5 hours` or `PT30M`. A number without a unit is refused."""
+    """`90s`, `1h30m`, `1.5 hours` or ISO 8601 like `P1W`. A number without a unit is refused."""
     text = _trimmed(text)
     if _ISO.fullmatch(text):
         return Fraction(iso_duration_ms(text))
+    if found := _ANY_ISO.fullmatch(text):
+        years, months, *rest = [Fraction(part.replace(",", ".")) for part in found.groups("0")]
+        if years or months:
+            raise ValueError(
+                "months and years differ in length: write days (P30D), or minutes as PT5M"
+            )
+        weeks, days, hours, minutes, seconds = rest
+        return ((((weeks * 7 + days) * 24 + hours) * 60 + minutes) * 60 + seconds) * 1000
     parts = _PART.findall(text)
     words = [word for _, word in parts]
     if words == ["M"] or any(word.lower() in ("mo", "month", "months") for word in words):

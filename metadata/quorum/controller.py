@@ -16,6 +16,7 @@ from metadata.cluster import decisions as decide
 from metadata.cluster.decisions import Capacity, Sessions, TopicDefaults
 from metadata.cluster.decisions.lost_partitions import recreate_lost
 from metadata.cluster.decisions.tiering import is_tiered, store_url
+from metadata.cluster.decisions.topics import CreatedTopic
 from metadata.cluster.errors import MetadataError
 from metadata.cluster.feature_levels import FORMER_FEATURES, LEVEL_MAX
 from metadata.cluster.image import MetadataImage
@@ -53,6 +54,7 @@ from metadata.quorum.object_store_proofs import ObjectStoreProofs
 from metadata.quorum.proposals import Proposals
 from metadata.quorum.replica import MetadataReplica
 from metadata.quorum.stop_reservations import StopReservations
+from metadata.quorum.targets_first import TargetsFirst
 from metadata.quorum.wishes import Wishes
 from metadata.rpc import UNREACHABLE, Answer, OnAnswer, Rpc, contain_call
 from metadata.settings import BrokerLayers
@@ -252,8 +254,17 @@ class Controller:
 
     def _create_topics(self, arguments: Any, on_answer: OnAnswer) -> None:
         validate_only = arguments["validate_only"]
+        configs = {item["name"]: item["configs"] for item in arguments["items"]}
+        order = TargetsFirst(configs, self._reactor.call_soon)
+
+        def in_turn(item: Mapping[str, Any], gather: _ItemOutcome) -> None:
+            order.begin(item["name"], partial(self._work_on, create, item, gather))
 
         def create(item: Mapping[str, Any], gather: _ItemOutcome) -> None:
+            if not self._active:
+                order.ended(item["name"])
+                gather.failed(Answer(error=NOT_CONTROLLER, message="the controller has changed"))
+                return
             request = decide.NewTopic(
                 item["name"],
                 item["partitions"],
@@ -262,33 +273,46 @@ class Controller:
                 item["configs"],
             )
             topic_id = self._reactor.random.randbytes(16)
-            self._decide_settings(
-                request.configs,
-                validate_only,
-                lambda image, is_trial: decide.create_topic(
+
+            def creation(image: MetadataImage) -> decide.Decision[CreatedTopic]:
+                return decide.create_topic(
                     image,
                     request,
                     topic_id,
                     self._settings.defaults(),
-                    validate_only=is_trial,
                     capacity=self._settings.capacity,
                     full=self.full_disks,
                     broker=self._settings.layers(),
-                ),
-                lambda made: gather.done(
+                )
+
+            def created(made: CreatedTopic) -> None:
+                order.ended(request.name)
+                gather.done(
                     {
                         "topic_id": made.topic_id,
                         "partitions": made.partitions,
                         "replication_factor": made.replication_factor,
                     }
+                )
+
+            def refused(answer: Answer) -> None:
+                order.ended(request.name)
+                gather.failed(answer)
+
+            self._decide_settings(
+                request.configs,
+                validate_only,
+                lambda image, is_trial: (
+                    order.trial(request.name, image, creation) if is_trial else creation(image)
                 ),
-                gather.failed,
+                created,
+                refused,
             )
 
         usual = self._settings.defaults().replication_factor
         factors = [item["replication_factor"] for item in arguments["items"]]
         factor = max([usual if each == -1 else each for each in factors], default=0)
-        begin = partial(self._each, arguments["items"], on_answer, create)
+        begin = partial(self._each, arguments["items"], on_answer, in_turn)
         self._when_started(factor, self._reactor.now_us() + STARTING_US, begin)
 
     def _when_started(self, wanted: int, until_us: int, go_on: Callable[[], None]) -> None:

@@ -276,8 +276,8 @@ class ConfigDef:
     side_effects: bool = False
     """It makes a cluster reach out, or move or remove something. Copies get it only on request."""
     read_only: bool = False
-    """Our own code sets it on a topic. DescribeConfigs says so, which keeps other tools from
-    copying it, and a request that replaces all settings keeps it."""
+    """Our own code sets it on a topic. DescribeConfigs does not count it among the topic's own
+    settings, which other tools copy and compare. A request that replaces all of those keeps it."""
 
     @property
     def broker_name(self) -> str:

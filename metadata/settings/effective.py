@@ -289,7 +289,8 @@ def _in_force(d: ConfigDef, overrides: Mapping[str, str], layers: BrokerLayers) 
 
 def _topic_entry(name: str, overrides: Mapping[str, str], layers: BrokerLayers) -> ConfigEntry:
     definition = every_topic_config()[name]
-    own = Synonym(name, definition.shown(overrides[name]), ConfigSource.DYNAMIC_TOPIC)
+    source = ConfigSource.DEFAULT if definition.read_only else ConfigSource.DYNAMIC_TOPIC
+    own = Synonym(name, definition.shown(overrides[name]), source)
     synonyms = [own, *_broker_synonyms(definition, layers)]
     return _entry(name, definition, synonyms, read_only=definition.read_only)
 

@@ -56,6 +56,7 @@ TOPICS: tuple[ConfigDef, ...] = (
         dynamic=True,
         kafka=False,
         copied=False,
+        read_only=True,
     ),
     ConfigDef(
         "compression.type",

@@ -55,6 +55,7 @@ from partitions.ops.warnings import (
     of_addresses,
     of_certificates,
     of_disk,
+    of_idle_delays,
     of_moves,
     of_refusals,
     of_room_contents,
@@ -399,6 +400,11 @@ class Broker:
                 node, hangs=self.slow_disk.hangs, is_behind=self.engine.write_back.is_held_back
             ),
             *of_moves(self.control.reconciler.stuck(), self.control.reconciler.incomplete()),
+            *of_idle_delays(
+                self.services.for_data.idle_delays.topics(
+                    self.services.for_data.image(), int(now_s * 1000)
+                )
+            ),
             *of_certificates(node, self.certificates(), now_s),
             *of_addresses(node, self.peers.outdated()),
             *of_rooms(self.rooms.problems()),

@@ -111,7 +111,7 @@ class BatchEntries:
                 raise invalid("a record's length or offset is invalid")
             if base + delta >= low:
                 try:
-                    due = _due_ms(data, at, now_ms, served_ms)
+                    due = _due_ms(data, at, now_ms, served_ms, is_stored=True)
                 except ValueError:
                     due = _NO_TIME
                 due = default_ms if due == _NO_TIME else due
@@ -149,7 +149,9 @@ def _write_record(data: bytearray, number: int, body: Buffer) -> None:
     data += body
 
 
-def _due_ms(data: bytes, at: int, now_ms: int, served_ms: int = _NO_TIME) -> int:
+def _due_ms(
+    data: bytes, at: int, now_ms: int, served_ms: int = _NO_TIME, is_stored: bool = False
+) -> int:
     """`times.due_ms` of the body at `at`, which decodes no other header. As in `records.scan`, the
     usual lengths are read without a call; their lowest bit is the sign. A `deliver-at` up to
     `served_ms` counts as none."""
@@ -173,7 +175,7 @@ def _due_ms(data: bytes, at: int, now_ms: int, served_ms: int = _NO_TIME) -> int
             has_time, time = True, value
         elif name == _AFTER:
             has_delay, delay = True, value
-    due = at_ms(time) if has_time else _NO_TIME
+    due = at_ms(time, is_stored) if has_time else _NO_TIME
     if due <= served_ms:
         due = _NO_TIME
     return max(due, now_ms + after_ms(delay)) if has_delay else due

@@ -33,6 +33,7 @@ _ISO: Final = re.compile(
     re.ASCII,
 )
 """Java's ZonedDateTime adds the name of the zone in brackets."""
+_DATE_AS_DIGITS: Final = re.compile(r"(19|2[0-2])\d\d(0[1-9]|1[0-2])[0-3]\d[0-2]\d[0-5]\d")
 _FORMS: Final = "write milliseconds since 1970, or a time like 2026-11-28T13:30:00Z"
 
 
@@ -45,13 +46,16 @@ def due_ms(headers: Iterable[tuple[str, bytes | None]], now_ms: int, default_ms:
     return max(times, default=now_ms + default_ms)
 
 
-def at_ms(value: bytes | None) -> int:
-    """The value of `deliver-at`: milliseconds since 1970, or ISO 8601 with a zone."""
+def at_ms(value: bytes | None, is_stored: bool = False) -> int:
+    """The value of `deliver-at`: milliseconds since 1970, or ISO 8601 with a zone. A record that
+    `is_stored` keeps the time that an earlier release has read."""
     if value is not None and len(value) == 13 and value.isdigit() and value[0] != 0x30:
         return int(value)
     text = _text(DELIVER_AT, value)
     try:
         number = _NUMBER.fullmatch(text)
+        if number is not None and not is_stored and _DATE_AS_DIGITS.fullmatch(number[1]):
+            raise ValueError(f"it looks like a date and a time without a zone; {_FORMS}")
         return _calendar_ms(text.upper()) if number is None else _number_ms(number)
     except ValueError as error:
         raise _refusal(DELIVER_AT, text, error) from None

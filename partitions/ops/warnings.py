@@ -29,6 +29,7 @@ class Cause(Enum):
     OLD_COPY = "old_copy"
     MOVE = "move_stuck"
     TOO_FEW_REPLICAS = "too_few_replicas"
+    IDLE_DELAY = "delay_without_waiting_room"
     TWIN = "duplicate_node_id"
     DISK = "disk_hangs"
     DISK_BEHIND = "disk_behind"
@@ -50,6 +51,16 @@ class HealthWarning(NamedTuple):
 
     cause: Cause
     text: str
+
+
+def of_idle_delays(topics: Iterable[str]) -> Iterator[HealthWarning]:
+    """For the ordinary topics that producers take for waiting rooms."""
+    for topic in topics:
+        yield HealthWarning(
+            Cause.IDLE_DELAY,
+            f"{topic} gets records with a delay, but is no waiting room, so they are not "
+            "delivered; save them, delete the topic, and run `quorate delay create`",
+        )
 
 
 def of_certificates(

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from metadata.cluster.decisions.decision import Decision
 from metadata.cluster.decisions.delays import bound_id, check_room, check_room_partitions, is_copy
-from metadata.cluster.decisions.kinds import check_kind, survives_replacement
+from metadata.cluster.decisions.kinds import check_kind, check_registry, survives_replacement
 from metadata.cluster.decisions.tiering import check_store, tier_topic
 from metadata.cluster.decisions.topics import (
     CONFIGS_PER_REQUEST_MAX,
@@ -90,6 +90,7 @@ def alter_configs(
     after = {key: value for key, value in {**present, **changed}.items() if value is not None}
     records: list[ConfigSet] = []
     if resource.type is ResourceType.TOPIC:
+        check_registry(resource.name, changed, present, broker)
         require_consistent(after)
         check_kind(resource.name, present, after, broker)
         check_room(image, resource.name, after, broker)

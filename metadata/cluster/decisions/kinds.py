@@ -7,6 +7,8 @@ from collections.abc import Mapping
 from metadata.cluster.decisions.tiering import is_tiered
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.settings import TOPIC_CONFIGS, BrokerLayers, topic_entries
+from metadata.settings.delays import DELAY_TARGET
+from metadata.settings.effective import broker_value
 from metadata.settings.kinds import KINDS, STATES, TopicKind, kind_of
 from metadata.settings.tiering import ENABLE
 
@@ -38,6 +40,29 @@ def check_kind(
             raise MetadataError(ErrorCode.INVALID_CONFIG, text)
     _check_storage(name, kind, after, broker, is_new=kind is not former)
     _check_state(name, kind, before, after)
+
+
+def check_registry(
+    name: str,
+    given: Mapping[str, str | None],
+    before: Mapping[str, str],
+    broker: BrokerLayers,
+) -> None:
+    """Protect the schema registry's topic from the settings that a request gives or removes.
+    Raises INVALID_CONFIG."""
+    registry = broker_value("schema.registry.topic", broker)
+    if given.get(DELAY_TARGET) == registry:
+        raise _invalid(
+            DELAY_TARGET, f"{registry} cannot be a target: it has the registry's schemas"
+        )
+    is_removed = _POLICY in given and given[_POLICY] is None
+    if name == registry and is_removed and before.get(_POLICY) == "compact":
+        if topic_entries({}, broker)[_POLICY].text != "compact":
+            raise _invalid(
+                _POLICY,
+                f"without it, retention would delete the schemas in {name}: include "
+                f"{_POLICY}=compact, or {_POLICY}=delete if you mean that",
+            )
 
 
 def _check_storage(

@@ -15,7 +15,7 @@ from metadata.cluster.decisions.delays import (
     is_copy,
     target_of,
 )
-from metadata.cluster.decisions.kinds import check_kind
+from metadata.cluster.decisions.kinds import check_kind, check_registry
 from metadata.cluster.decisions.placement import Candidate, Replicas, extend, place
 from metadata.cluster.decisions.tiering import require_tiering_level, tier_topic
 from metadata.cluster.errors import ErrorCode, MetadataError
@@ -129,6 +129,7 @@ def create_topic(
     if len(topic_id) != 16 or topic_id in image.topics or topic_id == bytes(16):
         raise MetadataError(ErrorCode.INVALID_REQUEST, f"topic id {topic_id.hex()} is not usable")
     configs = _checked_configs(request.configs)
+    check_registry(request.name, configs, {}, broker)
     require_readable(image, configs, topic_definition)
     check_kind(request.name, None, configs, broker)
     configs.pop(DELAY_TARGET_ID, None)

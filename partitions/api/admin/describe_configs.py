@@ -20,6 +20,7 @@ from metadata.cluster.live_settings import ALL_BROKERS
 from metadata.settings import ConfigEntry, ConfigSource, ConfigType, cluster_entries
 from metadata.settings.definition import Scope
 from metadata.settings.tiering import REMOTE_STATE
+from metadata.settings.topics import IMPORT_SOURCE
 from partitions.api.admin import health, tiering_as_settings
 from partitions.api.admin.list_config_resources import ResourceKind
 from partitions.api.admin.loggers import check_this_broker, logger_entries
@@ -32,6 +33,8 @@ from partitions.wire import describe_configs as schema
 ENTRIES_MAX = 50_000
 """Settings in one response. Defaults of topics are shared objects and count a quarter. The limit is
 some 4,000 topics, or 30 MB of objects and bytes for a moment."""
+_OWN_COMMANDS = ("quorate-copy", "quorate-cli")
+"""Those of release 857b1237 recognize their copies only by a setting of the topic's own."""
 
 
 def handle(
@@ -144,7 +147,10 @@ def _entries(
             raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"the name of a topic {fault}")
         if services.image().topic(name) is None:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"there is no topic {name}")
-        return services.configs.of_topic(name)
+        entries = services.configs.of_topic(name)
+        if context.client_id in _OWN_COMMANDS and (filled := entries[IMPORT_SOURCE]).read_only:
+            return {**entries, IMPORT_SOURCE: filled._replace(source=ConfigSource.DYNAMIC_TOPIC)}
+        return entries
     if kind == ResourceKind.BROKER and not name:
         return cluster_entries(services.image().config(ALL_BROKERS))
     if not name:

@@ -16,6 +16,7 @@ from functools import partial
 
 from metadata.cluster.image import Topic
 from metadata.settings import TopicConfig
+from partitions.api.data.idle_delays import ROOM_PREFIX
 from partitions.api.data.recompression import recompressed
 from partitions.api.data.record_checks import RecordChecks, RecordsRefused
 from partitions.api.data.services import DataServices
@@ -205,6 +206,8 @@ class _Produce(Gather[schema.ProduceResponse]):
         if (self._checks.starts is not None or self._services.schemas.waiting) and not has_waited:
             if self._waits_for_schemas(topic, replica, rules, sent, acks, answer):
                 return
+        if topic.name.startswith(ROOM_PREFIX):
+            self._services.idle_delays.look(replica, records, now_ms)
         if self.transactional is not None and header.transactional:
             if acks != ALL:
                 text = f"acks is {acks}; transactions need acks=all"

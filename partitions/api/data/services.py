@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from partitions.api.data.fetch_sessions import FetchSessions
+from partitions.api.data.idle_delays import IdleDelays
 from partitions.api.data.refused_batches import RefusedBatches
 from partitions.api.data.schema_checks import SchemaChecks
 from partitions.api.data.transactional_batches import WaitingBatches
@@ -33,4 +34,5 @@ class DataServices(BaseServices):
     fetch_sessions: FetchSessions
     schemas: SchemaChecks
     refused_batches: RefusedBatches = field(default_factory=RefusedBatches)
+    idle_delays: IdleDelays = field(default_factory=IdleDelays)
     waiting_batches: WaitingBatches = field(default_factory=WaitingBatches)

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
-from metadata.settings import ConfigSource
+from metadata.settings import TOPIC_CONFIGS, ConfigSource
 from metadata.settings.kinds import Copy, kind_of
 from partitions import wire
 from partitions.client import (
@@ -301,12 +301,19 @@ async def _topic_settings(client: Client, topics: Mapping[str, Listed]) -> dict[
 
 
 def values_of(entries: Entries, source: ConfigSource) -> dict[str, str]:
-    """The settings that come from this source."""
+    """The settings that come from this source. A topic's own include its read-only state."""
+    of_topic = source is ConfigSource.DYNAMIC_TOPIC
     return {
         key: entry.value
         for key, entry in entries.items()
-        if entry.config_source == source and entry.value is not None
+        if entry.value is not None
+        and (entry.config_source == source or (of_topic and _is_state(entry)))
     }
+
+
+def _is_state(entry: wire.describe_configs.DescribeConfigsResourceResult) -> bool:
+    """Other vendors mark ordinary defaults as read-only."""
+    return entry.read_only and entry.name in TOPIC_CONFIGS and TOPIC_CONFIGS[entry.name].read_only
 
 
 async def cluster_settings(client: Client) -> dict[str, str | None]:

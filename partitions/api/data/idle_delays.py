@@ -1,0 +1,67 @@
+"""Notices records with a delay in an ordinary topic that is named like a waiting room.
+
+That happens when a producer has created `delay.X` automatically. Such records never reach X.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from metadata.cluster.image import MetadataImage
+from metadata.settings.kinds import ORDINARY, kind_of
+from partitions.delays.times import DELIVER_AFTER, DELIVER_AT
+from partitions.errors import KafkaError
+from partitions.records import HEADER_BYTES, decompress, parse_header
+from partitions.replicas.interface import Replica
+from raftlog.logs import get_logger
+
+log = get_logger()
+
+ROOM_PREFIX: Final = "delay."
+TOPICS_MAX: Final = 100
+LOOKS_PER_SECOND: Final = 20
+LOOKED_BYTES: Final = 2 * 1024 * 1024
+WARNED_MS: Final = 86_400_000
+
+
+class IdleDelays:
+    """Looks at a few batches each second."""
+
+    def __init__(self) -> None:
+        self._seen_ms: dict[bytes, int] = {}
+        self._second = self._looks = 0
+
+    def look(self, replica: Replica, batch: memoryview, now_ms: int) -> None:
+        """Inspect a batch for a topic whose name begins with ROOM_PREFIX."""
+        if replica.config.kind is not ORDINARY:
+            return
+        if now_ms // 1000 != self._second:
+            self._second, self._looks = now_ms // 1000, 0
+        self._looks += 1
+        if self._looks > LOOKS_PER_SECOND or not _has_delay(batch):
+            return
+        if self._seen_ms.pop(replica.topic_id, None) is None:
+            log.warning(
+                "records have a delay, but their topic is no waiting room", topic=replica.topic
+            )
+        self._seen_ms[replica.topic_id] = now_ms
+        if len(self._seen_ms) > TOPICS_MAX:
+            del self._seen_ms[next(iter(self._seen_ms))]
+
+    def topics(self, image: MetadataImage, now_ms: int) -> list[str]:
+        """Return the topics that got such records in the last day, and still are no rooms."""
+        names = [
+            image.topics[topic_id].name
+            for topic_id, seen_ms in self._seen_ms.items()
+            if topic_id in image.topics and now_ms < seen_ms + WARNED_MS
+        ]
+        return sorted(name for name in names if kind_of(name, image.topic_config(name)) is ORDINARY)
+
+
+def _has_delay(batch: memoryview) -> bool:
+    """Search for the names as they are encoded, after their lengths. No record is decoded."""
+    try:
+        data = bytes(decompress(parse_header(batch).codec, batch[HEADER_BYTES:], LOOKED_BYTES))
+    except KafkaError:
+        return False
+    return any(bytes([2 * len(x)]) + x.encode() in data for x in (DELIVER_AT, DELIVER_AFTER))
