@@ -12,6 +12,7 @@ from typing import IO, TYPE_CHECKING, Any
 import click
 from click.shell_completion import CompletionItem
 
+from cli.commands.decoding import decode_option, decoding_if
 from cli.errors import Failed, Invalid, TimedOut
 from cli.input.completion import complete_groups, complete_topics
 from cli.input.names import name_argument
@@ -192,11 +193,7 @@ def _selection(given: dict[str, Any]) -> Selection:
 @click.option(
     "--value-encoding", type=click.Choice(ENCODINGS), default="text", help="How values are printed."
 )
-@click.option(
-    "--decode",
-    is_flag=True,
-    help="Print keys and values that name a schema of the registry as JSON; others as usual.",
-)
+@decode_option
 @click.option(
     "--contains",
     default="",
@@ -252,13 +249,8 @@ def consume(
     does.
     """
     encodings = (key_encoding, value_encoding)
-    headers, decoding = exact_headers(target), None
-    if decode:
-        from cli.records.decoding import Decoding
-
-        decoding = Decoding(target, headers)
-    elif is_given("schema_registry"):
-        raise Invalid("--schema-registry is only used with --decode")
+    headers = exact_headers(target)
+    decoding = decoding_if(decode, target, headers)
     wants: Wants | None = None
     if contains or fields:
         from cli.records.selecting import MessageFilter

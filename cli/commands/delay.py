@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import os
 from collections.abc import Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
+from cli.commands.decoding import decode_option, decoding_if
 from cli.errors import Failed, Invalid
 from cli.input.completion import complete_topics
 from cli.input.values import Duration
@@ -16,13 +18,23 @@ from cli.kafka.connecting import doing, run
 from cli.kafka.delays import LEADERS, ROOM_PREFIX, Room, Waiting
 from cli.kafka.topic_partitions import no_partition
 from cli.records.rendering import json_value
-from cli.shared_options import Target, dry_run_option, output_option, target_options
+from cli.shared_options import (
+    Target,
+    dry_run_option,
+    output_option,
+    registry_option,
+    target_options,
+)
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 from cli.words import counted, moment
 from metadata.input.text import printable
 from metadata.settings.delays import DELAY_DEFAULT, DELAY_MAX
 from partitions.client import Client
 from partitions.client.delays import cancel as cancel_offsets
+from partitions.records import Record
+
+if TYPE_CHECKING:
+    from cli.records.decoding import Decoding
 
 SHOWN_BYTES = 60
 """Of a key or a value in a table."""
@@ -140,13 +152,16 @@ def _with_times(rows: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
     show_default=True,
     help="The most records to list.",
 )
+@decode_option
 @output_option
+@registry_option
 @target_options
 def list_delays(
     name: str | None,
     partition: int | None,
     key: str | None,
     limit: int,
+    decode: bool,
     output: str,
     target: Target,
 ) -> None:
@@ -160,11 +175,14 @@ def list_delays(
         _list_rooms(output, target)
         return
     found = run(target, _next_due, name, partition, _bytes(key), limit + 1)
-    rows = [(_as_json if output == "json" else _as_text)(each) for each in found[:limit]]
+    decoding, plain = decoding_if(decode, target), _as_json if output == "json" else _as_text
+    rows = [plain(each) | _decoded(each, decoding, output) for each in found[:limit]]
     columns = {"offset": "OFFSET", "due": "DUE", "key": "KEY", "value": "VALUE"}
     emit_rows(output, rows, _PLACE | columns)
     if len(found) > limit:
         note(f"quorate: the list ends after {counted(limit, 'record')}; --max-messages lists more")
+    if decoding is not None:
+        decoding.finish()
 
 
 def _list_rooms(output: str, target: Target) -> None:
@@ -206,6 +224,21 @@ def _as_json(record: Waiting) -> dict[str, Any]:
 def _as_text(record: Waiting) -> dict[str, Any]:
     shown = {"due": moment(record.due_ms), "key": _cut(record.key), "value": _cut(record.value)}
     return record._asdict() | shown
+
+
+def _decoded(waiting: Waiting, decoding: Decoding | None, output: str) -> dict[str, Any]:
+    """Return the fields that have a schema, as `quorate consume --decode` shows them."""
+    headers = tuple((name.decode(errors="replace"), value) for name, value in waiting.headers)
+    record = Record(waiting.offset, key=waiting.key, value=waiting.value, headers=headers)
+    fields: dict[str, Any] = {}
+    for field in ("key", "value"):
+        if decoding and (
+            found := decoding.of_record(waiting.room, waiting.partition, record, field)
+        ):
+            value, fields[f"{field}_schema"] = found
+            text = json.dumps(value, ensure_ascii=False).encode(errors="backslashreplace")
+            fields[field] = value if output == "json" else _cut(text)
+    return fields
 
 
 def _cut(data: bytes | None) -> str | None:

@@ -333,11 +333,13 @@ def _can_be_idempotent(target: Target) -> bool:
 def _encoders(topic: str, chosen: dict[str, tuple[str, str | None]], target: Target) -> Schemas:
     if not chosen:
         return {}
+    from cli.kafka.connecting import run
+    from cli.kafka.subjects import final_topic
     from cli.schemas.client import RegistryClient
     from cli.schemas.connecting import registry_of
     from cli.schemas.serdes import encoder
 
-    client = RegistryClient(registry_of(target))
+    client, topic = RegistryClient(registry_of(target)), run(target, final_topic, topic)
     return {part: encoder(client, topic, part, *choice) for part, choice in chosen.items()}
 
 

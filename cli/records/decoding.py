@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from functools import cache, partial
 from typing import TYPE_CHECKING, Any, Final
 
 from cli.errors import Failed
+from cli.kafka.connecting import run
+from cli.kafka.queues.letters import topic_of
+from cli.kafka.subjects import final_topic
 from cli.records.rendering import HeaderReader
 from cli.schemas.client import RegistryClient
 from cli.schemas.connecting import registry_of
-from cli.schemas.serdes import HEADERS, Decoder, UnknownSchema, frame_of
+from cli.schemas.serdes import HEADERS, Decoder, Frame, UnknownSchema, frame_of
 from cli.target import Target
 from cli.terminal.output import note
 from partitions.records import Record
@@ -25,6 +29,7 @@ class Decoding:
 
     def __init__(self, target: Target, headers: HeaderReader) -> None:
         self._decoder = Decoder(RegistryClient(registry_of(target)))
+        self._final_topic = cache(partial(run, target, final_topic))
         self._headers = headers
         self._warned: set[tuple[str, str, object]] = set()
         self._failed = 0
@@ -34,12 +39,19 @@ class Decoding:
         data = message.key() if field == "key" else message.value()
         if not isinstance(data, bytes):
             return None
-        frame = frame_of(data, dict(self._headers(message)).get(HEADERS[field]))
-        if frame is None:
+        record = Record(
+            message.offset() or 0, key=data, value=data, headers=tuple(self._headers(message))
+        )
+        return self.of_record(message.topic() or "", message.partition() or 0, record, field)
+
+    def of_record(
+        self, topic: str, partition: int, record: Record, field: str
+    ) -> tuple[object, dict[str, Any]] | None:
+        """The same for a record that our own client has read."""
+        if (frame := _frame(record, field)) is None:
             return None
-        topic = message.topic() or ""
         try:
-            found = self._decoder.decode(topic, field, frame)
+            found = self._decoder.decode(self._owner(topic, record), field, frame)
         except InvalidData as error:
             is_number = field == "key" and isinstance(error, UnknownSchema)  # Those start with 0.
             self._failed += not is_number
@@ -47,23 +59,31 @@ class Decoding:
             if kind not in self._warned and len(self._warned) < WARNINGS_MAX:
                 self._warned.add(kind)
                 note(
-                    f"quorate: warning: the {field} at offset {message.offset()} of {topic} "
-                    f"partition {message.partition()} is printed as it is. {error}"
+                    f"quorate: warning: the {field} at offset {record.offset} of {topic} "
+                    f"partition {partition} is printed as it is. {error}"
                 )
             return None
         return found.value, found.description
 
     def for_filter(self, topic: str, record: Record, field: str) -> tuple[object] | None:
         """Implements `cli.records.filters.Decode`. Only what is printed gets a warning."""
-        data = record.key if field == "key" else record.value
-        frame = None if data is None else frame_of(data, dict(record.headers).get(HEADERS[field]))
+        if (frame := _frame(record, field)) is None:
+            return None
         try:
-            return None if frame is None else (self._decoder.decode(topic, field, frame).value,)
+            return (self._decoder.decode(self._owner(topic, record), field, frame).value,)
         except InvalidData:
             return None
+
+    def _owner(self, topic: str, record: Record) -> str:
+        return topic_of(record.headers) or self._final_topic(topic)
 
     def finish(self) -> None:
         """Fails if something could not be decoded."""
         if self._failed:
             what = "key or value" if self._failed == 1 else "keys or values"
             raise Failed(f"{self._failed} {what} could not be decoded")
+
+
+def _frame(record: Record, field: str) -> Frame | None:
+    data = record.key if field == "key" else record.value
+    return None if data is None else frame_of(data, dict(record.headers).get(HEADERS[field]))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
@@ -34,6 +35,12 @@ def origin(headers: Headers) -> Origin:
     reason = {REJECTED: b"rejected", EXHAUSTED: b"failed %s times" % deliveries}.get(reason, reason)
     fault = b" (%s)" % fault if fault else b""
     return Origin(offset, partition, reason + fault, NOT_COPIED not in why)
+
+
+def topic_of(headers: Headers) -> str:
+    """Return the topic that a dead letter names, or nothing for any other record."""
+    named = dict(headers).get(HEADERS + "topic") or b""
+    return named.decode() if re.fullmatch(rb"[a-zA-Z0-9._-]{1,249}", named) else ""
 
 
 def own_headers(headers: Headers) -> list[tuple[str, bytes | None]]:

@@ -12,6 +12,8 @@ from typing import Final, NamedTuple
 import trio
 
 from cli.errors import Failed, NotFound
+from cli.kafka import subjects
+from cli.kafka.queues.letters import topic_of
 from cli.records import readable
 from cli.schemas.client import RegistryClient
 from cli.schemas.connecting import Registry, registry_of
@@ -48,7 +50,7 @@ async def by_schema(
     if not data.is_whole:
         return BySchema(note="It is too large to be decoded in a list: open the record.")
     try:
-        decoder = await _decoder(visit)
+        decoder, topic = await _decoder(visit), await final_topic(visit, topic)
         return await trio.to_thread.run_sync(
             _decoded, decoder, topic, field, frame, abandon_on_cancel=True
         )
@@ -57,6 +59,13 @@ async def by_schema(
         return BySchema(note=None if is_number else str(error))
     except Failed as error:
         return BySchema(note=f"It may have schema {frame.schema}: {error.message.rstrip('.')}.")
+
+
+async def final_topic(visit: Visit, topic: str) -> str:
+    """Return the topic whose schemas apply, which for a waiting room is its target."""
+    return await visit.shared(
+        ("final topic", topic), partial(subjects.final_topic, visit.client, topic)
+    )
 
 
 async def client_of(visit: Visit) -> RegistryClient:
@@ -92,18 +101,21 @@ class TopicDecoder:
         """Nothing is sent to the registry before a record names a schema."""
         try:
             self._decoder = await _decoder(visit)
+            self._topic = await final_topic(visit, self._topic)
         except Failed as error:
             self._decoder = error
 
-    def decode(self, field: str, data: bytes, header: bytes | None) -> Decoded | None:
-        """None if it has no schema, does not fit it, or is too large."""
+    def decode(
+        self, field: str, data: bytes, header: bytes | None, origin: str = ""
+    ) -> Decoded | None:
+        """None if it has no schema, does not fit it, or is too large. A dead letter has an `origin`."""
         frame = frame_of(data, header) if len(data) <= DECODED_BYTES_MAX else None
         if frame is None:
             return None
         failure = self._decoder
         if isinstance(failure, Decoder):
             try:
-                return failure.decode(self._topic, field, frame)
+                return failure.decode(origin or self._topic, field, frame)
             except InvalidData:
                 return None
             except Failed as error:
@@ -116,8 +128,16 @@ class TopicDecoder:
         """Implements `cli.records.filters.Decode`."""
         data = record.key if field == "key" else record.value
         header = dict(record.headers).get(HEADERS[field]) if record.headers else None
-        found = None if data is None else self.decode(field, data, header)
+        found = None if data is None else self.decode(field, data, header, topic_of(record.headers))
         return None if found is None else (found.value,)
+
+
+def headers_of(found: Found) -> list[tuple[str, bytes | None]]:
+    """Return a record's headers, as far as they were read."""
+    return [
+        (name.data.decode(errors="surrogateescape"), None if value is None else value.data)
+        for name, value in found.headers
+    ]
 
 
 def header_of(found: Found, field: str) -> bytes | None:

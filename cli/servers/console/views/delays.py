@@ -6,6 +6,7 @@ from functools import partial
 from typing import Final
 
 from cli.kafka import delays
+from cli.schemas.serdes import HEADERS
 from cli.servers.console.records import decoding
 from cli.servers.console.records.chunks import Field
 from cli.servers.console.routes import Data, Done, Refused, Routes, url
@@ -65,15 +66,20 @@ async def _next(visit: Visit, rooms: list[delays.Room]) -> tuple[list[Data], boo
         return [], False
     return [
         {"room": x.room, "partition": x.partition, "offset": x.offset, "due_ms": x.due_ms}
-        | {"key": _shown(x.key), "value": _shown(x.value)}
+        | {"key": await _shown(visit, x, "key"), "value": await _shown(visit, x, "value")}
         for x in found
     ], True
 
 
-def _shown(data: bytes | None) -> Data | None:
+async def _shown(visit: Visit, record: delays.Waiting, field: str) -> Data | None:
+    data = record.key if field == "key" else record.value
     if data is None:
         return None
-    return decoding.plain(Field(data[:SHOWN_BYTES], len(data)))._asdict()
+    header = dict(record.headers).get(HEADERS[field].encode())
+    whole = Field(data, len(data))
+    shown = await decoding.decode(visit, record.room, field, whole, "auto", header)
+    integer = decoding.integer(whole) if shown.kind == "hex" else None
+    return shown.within(SHOWN_BYTES)._asdict() | {"integer": integer}
 
 
 @routes.action("/topics/{topic}/delayed/cancel", confirm="offset")

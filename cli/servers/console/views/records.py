@@ -15,6 +15,7 @@ from starlette.types import Send
 
 from cli.errors import Failed
 from cli.kafka.connecting import told
+from cli.kafka.queues.letters import topic_of
 from cli.records.filters import Filter, InvalidPattern
 from cli.records.rendering import json_value
 from cli.servers.console.records import cursors, decoding, schemas
@@ -268,6 +269,7 @@ def _problems(reasons: Mapping[int, str]) -> list[str]:
 
 async def shown(visit: Visit, topic: str, found: Found, view: str, characters: int) -> Data:
     """A record as pages show it."""
+    topic = topic_of(schemas.headers_of(found)) or topic
 
     async def decoded(name: str, field: Field | None) -> Data | None:
         if field is None:

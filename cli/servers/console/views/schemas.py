@@ -8,6 +8,7 @@ from functools import partial
 from http import HTTPStatus
 from typing import Final, TypeVar
 
+import msgspec
 import trio
 
 from cli.errors import Invalid, NotFound
@@ -101,8 +102,9 @@ def _laid_out(entry: Entry) -> decoding.Shown:
 
 def _editable(entry: Entry) -> str:
     """The text that a new version begins with. It is never cut."""
-    shown = _laid_out(entry)
-    return shown.text if shown.kind == "JSON" and shown.text.isascii() else entry.schema
+    if _laid_out(entry).kind != "JSON":
+        return entry.schema
+    return msgspec.json.format(entry.schema.encode(errors="backslashreplace"), indent=2).decode()
 
 
 def _differences(old: str, new: str) -> list[tuple[str, str]] | None:

@@ -11,6 +11,7 @@ from typing import Final
 import trio
 from starlette.datastructures import QueryParams
 
+from cli.kafka.subjects import final_topic
 from cli.records import readable
 from cli.records.filters import Filter
 from cli.servers.console.records import placing, schemas, sending
@@ -46,14 +47,15 @@ async def send(visit: Visit, topic: str) -> Done:
     count = len(await partitions_of(visit, topic))
     headers = tuple((name, text.encode()) for name, text in forms.pairs(visit, "headers"))
     partitioner = forms.choice(visit, "partitioner", (AUTO, *sending.PARTITIONERS))
-    search = await _look(visit, topic)
-    spans = {n: Span(search.firsts[n], end) for n, end in search.ends.items()}
+    model = await final_topic(visit.client, topic)  # A room's records must be like its target's.
+    search = await _look(visit, model if model in await visit.topics() else topic)
+    spans = {n: Span(search.firsts[n], end) for n, end in search.ends.items() if n < count}
     recent = await search.scan(spans, Wanted(Filter(), backward=True)).step(RECENT, RECENT_S, {})
     key, value, remarks = None, None, list[str]()
     if visit.text("key"):
-        key = await _encoded(visit, topic, "key", recent, remarks) or None
+        key = await _encoded(visit, model, "key", recent, remarks) or None
     if not visit.flag("tombstone"):
-        value = await _encoded(visit, topic, "value", recent, remarks)
+        value = await _encoded(visit, model, "value", recent, remarks)
     if given := visit.text("partition").strip():
         number = forms.whole(given, "The partition", 0, count - 1)
     elif key is None or count == 1:

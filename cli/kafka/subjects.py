@@ -1,0 +1,27 @@
+"""Whose schemas a record has: a waiting room uses its target's, a dead letter its origin's."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from metadata.settings.delays import DELAY_TARGET
+from partitions.client import Client, ClientError, configs, delays
+from partitions.client.client import ALL_ERRORS
+
+
+async def final_topic(client: Client, topic: str) -> str:
+    """Return the topic in which the records of this one arrive: itself, unless it is a room."""
+    passed = {topic}
+    while (target := await _target_of(client, topic)) and target not in passed:
+        passed.add(topic := target)
+    return topic
+
+
+async def _target_of(client: Client, topic: str) -> str:
+    kind = configs.ResourceType.TOPIC
+    found = await configs.describe(client, kind, [topic], [DELAY_TARGET], accept=ALL_ERRORS)
+    if entry := found.get(topic, {}).get(DELAY_TARGET):
+        return entry.value or ""
+    with suppress(ClientError):  # A room's leader also tells those who may not read its settings.
+        return (await delays.describe(client, topic, 0)).target
+    return ""
