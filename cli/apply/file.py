@@ -15,7 +15,7 @@ from typing import Any, Final, TypeVar
 from cli.apply.declarations import Declarations, DeclaredSchema, DeclaredSettings, DeclaredTopic
 from cli.errors import SettingsRefused
 from cli.kafka.queues import settings as queues
-from cli.kafka.queues.stats import PREFIX
+from cli.kafka.queues.lookup import PREFIX
 from cli.schemas.files import read_schema
 from cli.schemas.serdes import subject_and_version
 from metadata.cluster.decisions.delays import check_room

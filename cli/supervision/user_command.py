@@ -15,6 +15,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
+from itertools import count
 from math import inf
 from typing import Any, Final
 
@@ -38,15 +39,45 @@ def _new_mark() -> int:
     return (1 << 61) + secrets.randbits(60)
 
 
+class Marks:
+    """Marks commands, so that one reaper finds them if this process is killed. Threads share it."""
+
+    def __init__(self) -> None:
+        self._base = _new_mark()
+        self._reaper = Reaper(self._base)
+        self._numbers = count()
+        self._running: set[int] = set()
+        self._lock = threading.Lock()
+
+    @contextmanager
+    def reaped(self) -> Iterator[int]:
+        """Give the mark for a command that is killed if the block fails, or if this process is
+        killed in it."""
+        number = _NO_PROCESS - next(self._numbers) % 2**30  # No group has it: only the mark counts.
+        self._tell(self._running.add, number)
+        try:
+            yield self._base + number
+        except BaseException:
+            ProcessTree(number, self._base + number).kill()
+            self._tell(self._running.remove, number)
+            raise
+        self._tell(self._running.remove, number)
+
+    def _tell(self, change: Callable[[int], None], number: int) -> None:
+        with self._lock, suppress(BrokenPipeError):  # A service manager signals the reaper too.
+            change(number)
+            self._reaper.keep(self._running)
+
+    def close(self) -> None:
+        """End the reaper, and the commands that still run."""
+        self._reaper.close()
+
+
 @contextmanager
 def reaped_mark() -> Iterator[int]:
-    """The mark for a command that is killed if the block fails, or this process is killed in it."""
-    mark = _new_mark()
-    with closing(Reaper(mark - _NO_PROCESS)) as reaper:
-        reaper.keep([_NO_PROCESS])  # The command has no group, so only the mark finds it.
+    """Give the mark for a single command, as `Marks.reaped` does."""
+    with closing(Marks()) as marks, marks.reaped() as mark:
         yield mark
-        with suppress(BrokenPipeError):  # A service manager signals the reaper too.
-            reaper.keep([])
 
 
 @contextmanager

@@ -78,6 +78,12 @@ ACTIVITIES: Final = {
     "recovery": 1,
 }
 """Both tables have the feature level that each needs."""
+LETTER_TOPICS: Final[Mapping[str, dict[str, str]]] = {
+    "plain": {},
+    "compacted": {"cleanup.policy": "compact", "segment.bytes": "2000"},
+    "small": {"max.message.bytes": "800"},
+}
+"""The settings that the dead-letter topic of a queue can have."""
 LONE_FAULTS: Final = (
     *("kill", "power", "pause", "cut", "deaf", "unheard"),
     *("disk-hang", "disk-small", "disks-small", "flood", "drill"),
@@ -120,6 +126,8 @@ class Draw(NamedTuple):
     wal_part_bytes: int = 64 * KIB
     has_little_memory: bool = False
     """Producers wait for the disk after UNSYNCED_BYTES."""
+    letter_topic: str = ""
+    """With one of LETTER_TOPICS, a queue with a backoff and dead letters runs."""
 
 
 def draw(seed: int) -> Draw:
@@ -158,6 +166,9 @@ def draw(seed: int) -> Draw:
         tiny_share=random.choice((0, 0.2, 0.4, 0.8)),
         wal_part_bytes=random.choice((64, 64, 256, 1024)) * KIB,
         has_little_memory=random.choice((False, False, True)),
+        letter_topic=random.choice(list(LETTER_TOPICS))
+        if some({"queue": levels.SHARE_BACKOFF}, 0.4)
+        else "",
     )
 
 

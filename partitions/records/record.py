@@ -64,7 +64,7 @@ def encode_record(out: bytearray, record: Record, offset_delta: int, timestamp_d
     write_bytes(body, record.value)
     write_varint(body, len(record.headers))
     for key, value in record.headers:
-        write_bytes(body, key.encode())
+        write_bytes(body, key.encode("utf-8", "surrogateescape"))
         write_bytes(body, value)
     write_varint(out, len(body))
     out += body

@@ -226,3 +226,16 @@ def test_other_signals_end_the_command_with_its_children(
             running.send_signal(getattr(signal, name))
         _, said = running.communicate(timeout=PATIENCE_S)  # The children have these pipes too.
     assert running.returncode > 128, said
+
+
+def test_a_killed_worker_takes_its_commands_with_it(
+    shared_cluster: Cluster, shared_quorate: Command, tmp_path: Path
+) -> None:
+    shared_quorate.succeeds("queue", "create", "orphans")
+    shared_quorate.succeeds("queue", "send", "orphans", "1", "2")
+    log = tmp_path / "log"
+    doomed = worker(shared_cluster, "orphans", f"sleep 100 & {NOTE} wait", log, "--parallel", "2")
+    wait_for(lambda: len(lines(log)) == 2, PATIENCE_S, "two commands")
+    doomed.kill()
+    doomed.communicate(timeout=PATIENCE_S)  # The pipes stay open while any of them runs.
+    assert doomed.returncode == -signal.SIGKILL

@@ -3,32 +3,46 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable, Iterator
+import time
 from functools import partial
-from itertools import chain
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import click
 
-from cli.commands.consume import consume_partitions, places_of, read_ranges
-from cli.commands.produce import Tally, send_all
-from cli.commands.queue.queues import SENT_S, sender
+from cli.commands.consume import consume_partitions
+from cli.commands.decoding import decode_option, decoding_if
 from cli.errors import Failed
 from cli.input.completion import complete_topics
-from cli.kafka import clients
-from cli.kafka.connecting import doing, run
-from cli.kafka.queues.letters import Origin, origin, own_headers
-from cli.kafka.queues.stats import PREFIX, require_queue
-from cli.records.parsing import Outgoing
-from cli.records.ranges import Selection, ranges_of
-from cli.records.rendering import HeaderReader, exact_headers, headers_of, json_lines
-from cli.shared_options import Target, dry_run_option, output_option, target_options
-from cli.terminal.output import for_terminal, note
-from metadata.input.text import printable
-from partitions.client import Client, TopicPartition, results, topics
+from cli.kafka.connecting import complete, connected, run
+from cli.kafka.queues.journal import unsent_letters
+from cli.kafka.queues.letters import origin, topic_of
+from cli.kafka.queues.lookup import Queue, find_queue
+from cli.kafka.queues.replay import Outcome, Replay, require_letters
+from cli.records.ranges import Selection
+from cli.records.rendering import (
+    HeaderReader,
+    Printer,
+    exact_headers,
+    formatter,
+    headers_of,
+    json_lines,
+)
+from cli.shared_options import (
+    Target,
+    dry_run_option,
+    output_option,
+    registry_option,
+    target_options,
+)
+from cli.terminal.output import emit_json, for_terminal, note
+from cli.terminal.progress import Progress
+from cli.words import counted
+from metadata.input.text import hint, printable
 
 if TYPE_CHECKING:
     from confluent_kafka import Message
+
+_VALUE = formatter("%s")
 
 
 @click.command(
@@ -37,83 +51,106 @@ if TYPE_CHECKING:
     "quorate queue dead-letters thumbnails --replay",
 )
 @click.argument("name", shell_complete=complete_topics)
-@click.option("--replay", is_flag=True, help="Send them to the queue again, and delete them here.")
+@click.option("--replay", is_flag=True, help="Send each back to the partition that it came from.")
 @dry_run_option("With --replay: only print what would be sent again.")
+@decode_option
 @output_option
+@registry_option
 @target_options
-def dead_letters(name: str, replay: bool, dry_run: bool, output: str, target: Target) -> None:
+def dead_letters(
+    name: str, replay: bool, dry_run: bool, decode: bool, output: str, target: Target
+) -> None:
     """Print the messages that are not delivered again, and whether they were rejected.
 
     Offset and partition are those in the worker's log, which has the exit code. Control characters
     are escaped; --output json has the exact messages.
+
+    A replay can be interrupted and repeated, and sends no letter twice. If letters have to stay, it
+    says why, and exits with 1.
     """
-    run(target, require_queue, name)
-    letters = PREFIX + name
-    if replay and not dry_run:
-        send_again(name, letters, output, target)
-        return
-    headers = exact_headers(target)
-    as_json = json_lines(terminal=sys.stdout.isatty(), headers=headers)
-    printer = as_json if output == "json" else partial(line, read_headers=headers)
-    shown = consume_partitions(Selection((letters,), until_end=True), None, printer, target)
-    note(f"{shown} dead letters")
+    queue = run(target, find_queue, name)
+    if dry_run or not replay:
+        _print(queue, decode, output, target)
+    if replay:
+        _replay(queue, dry_run, output, target)
 
 
-def line(message: Message, read_headers: HeaderReader = headers_of) -> bytes:
+def _print(queue: Queue, decode: bool, output: str, target: Target) -> None:
+    topic, headers = require_letters(queue), exact_headers(target)
+    decoding = decoding_if(decode, target, headers)
+    unsent = {place.partition: x for place, x in run(target, unsent_letters, topic).items()}
+
+    def is_unsent(letter: Message) -> bool:
+        known = unsent.get(letter.partition() or 0)
+        return known is None or (letter.offset() or 0) in known
+
+    if output == "json":
+        printer = json_lines(terminal=sys.stdout.isatty(), headers=headers, decode=decoding)
+    else:
+        printer = partial(
+            line, read_headers=headers, value=formatter("%s", decode=decoding), usual=queue.topic
+        )
+    wanted = Selection((topic,), until_end=True)
+    note(f"{consume_partitions(wanted, None, printer, target, wants=is_unsent)} dead letters")
+    if decoding is not None:
+        decoding.finish()
+
+
+def line(
+    message: Message,
+    read_headers: HeaderReader = headers_of,
+    value: Printer = _VALUE,
+    usual: str = "",
+) -> bytes:
     """A dead letter as text: which message it was, as in the worker's log, why it is here, and its
-    value."""
-    value: Any = message.value() or b""
-    offset, partition, reason, _ = origin(read_headers(message))
-    text = b"message %s of partition %s, %s: %s" % (offset, partition, reason, value)
+    value. Its topic is named unless it is the `usual` one."""
+    headers = read_headers(message)
+    offset, partition, reason, _ = origin(headers)
+    if (topic := topic_of(headers)) not in ("", usual):
+        partition += b" of " + topic.encode()
+    text = b"message %s of partition %s, %s: %s" % (offset, partition, reason, value(message))
     return for_terminal(printable(text) + "\n")
 
 
-def send_again(queue: str, letters: str, output: str, target: Target) -> None:
-    """Copy first, then delete: if this fails in between, messages are delivered twice, not lost."""
-    settings = {"enable.partition.eof": True, "auto.offset.reset": "error"}
-    source = clients.consumer(target, **settings)
-    try:
-        wanted = Selection((letters,), until_end=True)
-        places = places_of(clients.metadata(source, target), wanted, target)
-        ranges = ranges_of(source, places, wanted, target)
-        copied = {TopicPartition(*place): each.stop for place, each in ranges.items() if each}
-        reviver = Reviver(queue, exact_headers(target))
-        found = reviver.messages(chain.from_iterable(read_ranges(source, ranges, target)))
-        send_all(sender(queue, target), queue, -1, [], found, Tally(), SENT_S, output)
-    finally:
-        clients.close(source)
-    if copied:
-        run(target, _delete_copied, letters, copied)
-    if reviver.missing:
-        raise Failed(f"{reviver.missing} dead letters had no copy of their message")
+def _replay(queue: Queue, dry_run: bool, output: str, target: Target) -> None:
+    progress, began = Progress("dead letters"), time.monotonic()
 
+    def goes_on(outcome: Outcome) -> bool:
+        progress.look(outcome.destinations.total() + outcome.stayed)
+        return True
 
-async def _delete_copied(client: Client, letters: str, ends: dict[TopicPartition, int]) -> None:
-    with doing(f"deleting what was copied from {letters}"):
-        results(await topics.trim(client, ends))
-
-
-class Reviver:
-    """Makes messages of dead letters, and counts those that have no copy of theirs."""
-
-    def __init__(self, queue: str, read_headers: HeaderReader) -> None:
-        self._queue = queue
-        self._read_headers = read_headers
-        self.missing = 0
-
-    def messages(self, letters: Iterable[Message]) -> Iterator[Outgoing]:
-        """The messages as they were sent first."""
-        for letter in letters:
-            headers = self._read_headers(letter)
-            if (about := origin(headers)).has_copy:
-                yield Outgoing(letter.key(), letter.value(), own_headers(headers))
-            else:
-                self._tell_missing(about)
-
-    def _tell_missing(self, about: Origin) -> None:
-        self.missing += 1
-        offset, partition = printable(about.offset), printable(about.partition)
-        note(
-            f"quorate: message {offset} of partition {partition} is not sent again: its dead "
-            f"letter has no copy. It stays in the topic {self._queue} until its retention ends"
+    with connected(target) as client:
+        replay = Replay(client, queue, dry_run=dry_run, goes_on=goes_on)
+        try:
+            outcome = complete(replay.run())
+        finally:
+            for sentence in replay.outcome.sentences(dry_run=dry_run):
+                note(f"quorate: {sentence}")
+    if dry_run:
+        return
+    sent = outcome.destinations.total()
+    if output == "json":
+        emit_json(
+            {
+                "sent": sent + outcome.stayed,
+                "acknowledged": sent,
+                "failed": outcome.stayed,
+                "bytes": outcome.bytes,
+                "seconds": round(time.monotonic() - began, 6),
+                "destinations": dict(outcome.destinations),
+                "stayed": [each._asdict() for each in outcome.reasons],
+            }
         )
+    else:
+        note(
+            f"{counted(sent, 'record')} acknowledged, {outcome.stayed} failed, "
+            f"{counted(outcome.bytes, 'byte')}"
+        )
+    if outcome.stayed:
+        raise Failed(
+            f"{counted(outcome.stayed, 'dead letter')} could not be sent back",
+            "remove the reasons and replay again, or give letters up with "
+            + hint("quorate topic trim", require_letters(queue), options="--before OFFSET"),
+        )
+    if not outcome.is_complete:
+        raise Failed("further dead letters are behind an open transaction", "replay again later")

@@ -15,7 +15,7 @@ from cli.commands.queue.dead_letters import dead_letters
 from cli.commands.queue.queues import SENT_S, sender
 from cli.commands.queue.settings import settings_options
 from cli.commands.queue.work import require_settings, work
-from cli.errors import AlreadyExists, Invalid
+from cli.errors import AlreadyExists, Failed, Invalid
 from cli.input.completion import complete_topics
 from cli.input.former_spellings import former_name
 from cli.input.paths import InputFile
@@ -23,12 +23,13 @@ from cli.input.values import Separator
 from cli.kafka import configs, delays
 from cli.kafka.connecting import doing, run
 from cli.kafka.groups import COORDINATOR
-from cli.kafka.queues.settings import OF_DEAD_LETTERS, of_workers
-from cli.kafka.queues.stats import PREFIX, among, require_queue
+from cli.kafka.queues.lookup import PREFIX, all_queues, find_queue, require_queue
+from cli.kafka.queues.settings import OF_DEAD_LETTERS, OPTIONS, all_pauses_ms, of_workers
 from cli.kafka.queues.stats import stats as stats_of
 from cli.records.parsing import Headers, Outgoing, Text
 from cli.shared_options import Header, Target, output_option, target_options
-from cli.terminal.output import emit_record, emit_rows
+from cli.terminal.output import emit_record, emit_rows, note
+from cli.words import duration
 from partitions.client import Client, topics
 from partitions.errors import ErrorCode
 
@@ -74,6 +75,8 @@ def create(
     letters = PREFIX + name
     settings = of_workers(name) | settings
     created = run(target, _create, name, partitions, settings, if_not_exists)
+    if OPTIONS["backoff"] in settings:
+        run(target, _warn_of_retention, name, name)
     about = {"queue": name, "outcome": "created" if created else "settings changed"}
     emit_record(output, about | {"dead_letters": letters})
 
@@ -111,9 +114,26 @@ def alter(name: str, settings: dict[str, str], output: str, target: Target) -> N
     """
     if not settings:
         raise Invalid("there is nothing to change: give an option such as --backoff")
-    run(target, require_settings, name)
-    run(target, _set, configs.Owner(configs.GROUP, name), settings)
+    found = run(target, require_settings, name)
+    run(target, _set, configs.Owner(configs.GROUP, found.group), settings)
+    run(target, _warn_of_retention, found.topic, found.group)
     emit_record(output, {"queue": name, "outcome": "settings changed"})
+
+
+async def _warn_of_retention(client: Client, topic: str, group: str) -> None:
+    """Retention also deletes the messages that pause."""
+    try:
+        rows = await configs.describe(client, configs.Owner(configs.TOPIC, topic))
+        rows += await configs.describe(client, configs.Owner(configs.GROUP, group))
+    except Failed:
+        return  # The settings are changed already, and the user may lack the right to read them.
+    values = {row["name"]: row["value"] for row in rows}
+    kept_ms, paused_ms = int(values["retention.ms"]), all_pauses_ms(values)
+    if "delete" in values["cleanup.policy"] and 0 <= kept_ms < paused_ms:
+        note(
+            f"quorate: warning: a message can pause for {duration(paused_ms)} in all, but {topic} "
+            f"deletes it after {duration(kept_ms)}, without a dead letter: raise its retention.ms"
+        )
 
 
 async def _set(client: Client, owner: configs.Owner, values: dict[str, str]) -> None:
@@ -176,6 +196,7 @@ def send(
     Exits with 0 only if all of them are on the disks of a majority. `quorate produce` has more
     options, and works as well. --delay and --at create the queue's waiting room if it has none.
     """
+    name = name.partition(":")[0]
     run(target, require_queue, name)
     how = Text(key_separator or None)
     given = [Outgoing(None, os.fsencode(each)) for each in messages]
@@ -217,13 +238,12 @@ def list_queues(names: tuple[str, ...], output: str, target: Target) -> None:
 
 
 async def _rows(client: Client, names: tuple[str, ...]) -> list[dict[str, Any]]:
-    there, rows = await require_queue(client, *names), []
-    chosen = names or among(there)
-    rooms = await delays.all_rooms(client, chosen)
-    for name in chosen:
-        with doing(f"asking for the progress of group {name!r}", COORDINATOR):
-            has_letters = PREFIX + name in there
-            rows.append(await stats_of(client, name, has_letters=has_letters, rooms=rooms))
+    queues, rows = [await find_queue(client, name) for name in names], []
+    queues = queues or await all_queues(client, await require_queue(client))
+    rooms = await delays.all_rooms(client, [each.topic for each in queues])
+    for each in queues:
+        with doing(f"asking for the progress of group {each.group!r}", COORDINATOR):
+            rows.append(await stats_of(client, each, rooms=rooms))
     return rows
 
 

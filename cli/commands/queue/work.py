@@ -6,6 +6,7 @@ import signal
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from uuid import uuid4
 
 import click
@@ -17,10 +18,11 @@ from cli.commands.queue.worker import QUIET_S, Worker
 from cli.errors import Failed, Invalid, Terminated
 from cli.input.completion import complete_topics
 from cli.kafka.connecting import complete, connected, failure, run, told
+from cli.kafka.queues.lookup import Queue, find_queue
 from cli.kafka.queues.progress import offsets
-from cli.kafka.queues.stats import require_queue, settings_of
+from cli.kafka.queues.stats import settings_of
 from cli.shared_options import Target, target_options
-from cli.supervision.user_command import on_ending_signals
+from cli.supervision.user_command import Marks, on_ending_signals
 from cli.terminal.output import note
 from metadata.input.text import hint
 from partitions.client import Client, ClientError
@@ -84,17 +86,22 @@ def work(
     """
     if reason := obstacle(command[0]):
         raise Invalid(reason)
-    run(target, require_settings, name)
+    queue = run(target, require_settings, name)
     locks, interrupts = MessageLocks(), Signals()
-    runner = CommandRunner(command, DeliveriesMax(name, target).ask, locks.left)
-    with on_ending_signals(interrupts.receive), connected(target) as client:
-        member = ShareConsumer(client, name, str(uuid4()), name, Failures().tell)
+    deliveries_max = DeliveriesMax(queue.group, target).ask
+    with (
+        closing(Marks()) as marks,
+        on_ending_signals(interrupts.receive),
+        connected(target) as client,
+    ):
+        runner = CommandRunner(command, deliveries_max, locks.left, marks.reaped)
+        member = ShareConsumer(client, queue.group, str(uuid4()), queue.topic, Failures().tell)
         try:
             counts = run_worker(
-                name, member, runner, locks, parallel, until_end, interrupts, target
+                queue, member, runner, locks, parallel, until_end, interrupts, target
             )
         except ClientError as error:
-            raise failure(error, f"group {name!r}") from error
+            raise failure(error, f"group {queue.group!r}") from error
         finally:
             complete(member.close())
     note(f"{counts[ACCEPT]} accepted, {counts[REJECT]} rejected, {counts[RELEASE]} failed")
@@ -102,19 +109,20 @@ def work(
         interrupts.check()  # without it, a signal is the usual end
 
 
-async def require_settings(client: Client, name: str) -> None:
+async def require_settings(client: Client, name: str) -> Queue:
     """Fails if the workers' group has no settings of its own: a new one would begin at the
     topic's end, and have no dead letters."""
-    await require_queue(client, name)
-    if all(row["source"] != "group" for row in (await settings_of(client, name)).values()):
+    queue = await find_queue(client, name)
+    if all(row["source"] != "group" for row in (await settings_of(client, queue.group)).values()):
         raise Failed(
             f"{name} is a topic, but not a queue; "
             f"{hint('quorate queue create', name, options='--if-not-exists')} makes it one"
         )
+    return queue
 
 
 def run_worker(
-    name: str,
+    queue: Queue,
     member: ShareConsumer,
     runner: CommandRunner,
     locks: MessageLocks,
@@ -126,7 +134,7 @@ def run_worker(
     """Until a signal or the end; returns the number of messages by type of acknowledgement."""
     with ThreadPoolExecutor(parallel) as pool:
         worker = Worker(member, runner.run, pool, parallel, locks)
-        is_over = AllDone(name, worker, target).look if until_end else lambda: False
+        is_over = AllDone(queue, worker, target).look if until_end else lambda: False
         try:
             worker.work(lambda: not interrupts.seen and not is_over())
         except BaseException:
@@ -192,7 +200,7 @@ class DeliveriesMax:
 class AllDone:
     """Asks the brokers, at most once a second, when the worker has nothing to do."""
 
-    def __init__(self, queue: str, worker: Worker, target: Target) -> None:
+    def __init__(self, queue: Queue, worker: Worker, target: Target) -> None:
         self._queue = queue
         self._worker = worker
         self._target = target

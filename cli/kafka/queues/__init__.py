@@ -1,6 +1,7 @@
 """Queues, as the commands and the console see them.
 
-A queue is a topic, a share group of the same name, and a topic for its dead letters. `stats` finds
-queues and sums up their state. `progress` counts the messages between two offsets, and `letters`
-reads what brokers write into a dead letter.
+A queue is a topic, a share group that reads it, and that group's topic for dead letters. `lookup`
+finds queues, and `stats` sums up their state. `progress` counts the messages between two offsets.
+`letters` reads what brokers write into a dead letter, `replay` sends letters back, and `journal`
+remembers which ones it has sent.
 """

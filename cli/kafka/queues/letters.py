@@ -6,6 +6,9 @@ import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from partitions.records import Record
+from partitions.records.dead_letters import ADDED_KEY, RENAMED
+
 Headers = Iterable[tuple[str, bytes | None]]
 
 HEADERS = "__dlq.errors."
@@ -43,11 +46,14 @@ def topic_of(headers: Headers) -> str:
     return named.decode() if re.fullmatch(rb"[a-zA-Z0-9._-]{1,249}", named) else ""
 
 
-def own_headers(headers: Headers) -> list[tuple[str, bytes | None]]:
-    """Those that the message was sent with. In their names, bytes that are not UTF-8 are replaced,
-    as Java's clients do: they cannot be sent."""
-    return [
-        (name.encode(errors="surrogateescape").decode(errors="replace"), value)
-        for name, value in headers
-        if not name.startswith(HEADERS)
-    ]
+def message_in(letter: Record) -> Record | None:
+    """Return the message as it was sent, or None if the letter has no copy of it."""
+    headers = tuple(
+        (name.removeprefix(RENAMED), value)
+        for name, value in letter.headers
+        if name.startswith(RENAMED) or not name.startswith(HEADERS)
+    )
+    key = None if ADDED_KEY in dict(letter.headers) else letter.key
+    if key is None and letter.value is None and not headers:
+        return None
+    return Record(key=key, value=letter.value, headers=headers)

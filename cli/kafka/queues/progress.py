@@ -6,6 +6,7 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import NamedTuple
 
+from cli.kafka.queues.lookup import Queue
 from cli.kafka.topic_partitions import PartitionSelection, existing, positions
 from partitions.client import Client, ClientError, TopicPartition
 from partitions.client.groups import progress
@@ -31,11 +32,11 @@ class Offsets(NamedTuple):
     """Those that are not done, as in Kafka."""
 
 
-async def offsets(client: Client, name: str) -> dict[TopicPartition, Offsets]:
+async def offsets(client: Client, queue: Queue) -> dict[TopicPartition, Offsets]:
     """A group that has read nothing begins with the first offset."""
-    partitions = await existing(client, [PartitionSelection(name, ())])
+    partitions = await existing(client, [PartitionSelection(queue.topic, ())])
     firsts = (await positions(client, dict.fromkeys(partitions, EARLIEST))).required()
-    known = await progress.positions(client, name, Kind.SHARE)
+    known = await progress.positions(client, queue.group, Kind.SHARE)
     # Asked for last: what is sent meanwhile is open.
     ends = (await positions(client, dict.fromkeys(partitions, LATEST))).required()
     found = {}

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Final
 
-from cli.kafka.queues.stats import PREFIX
+from cli.kafka.queues.lookup import LETTERS, PREFIX
 
 OPTIONS: Final = {
     "deliveries": "share.delivery.count.limit",
@@ -26,8 +27,20 @@ def of_workers(queue: str) -> dict[str, str]:
     """The settings of a new queue's group, whatever the brokers' defaults are."""
     return {
         "errors.deadletterqueue.copy.record.enable": "true",
-        "errors.deadletterqueue.topic.name": PREFIX + queue,
+        LETTERS: PREFIX + queue,
         "share.auto.offset.reset": "earliest",
         OPTIONS["deliveries"]: "5",
         OPTIONS["lock"]: "30000",
     }
+
+
+def all_pauses_ms(settings: Mapping[str, str]) -> int:
+    """Return the longest time for which a group's backoff can pause one message in all."""
+    from partitions.coordinators.groups.share.backoff import Backoff
+
+    first, most, factor, deliveries = (
+        float(settings.get(OPTIONS[name], 0))
+        for name in ("backoff", "backoff_max", "backoff_factor", "deliveries")
+    )
+    backoff = Backoff(int(first) * 1000, int(most) * 1000, factor)
+    return sum(backoff.pause_us(count, 1.0) for count in range(1, int(deliveries))) // 1000

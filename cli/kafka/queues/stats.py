@@ -1,40 +1,17 @@
-"""Finds queues, and sums up their state."""
+"""Sums up the state of a queue."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from typing import Any
 
-from cli.errors import NotFound
 from cli.kafka import configs, delays
 from cli.kafka.groups import BACKOFF, LOCKED, record_counts
+from cli.kafka.queues.journal import unsent_letters
+from cli.kafka.queues.lookup import Queue
 from cli.kafka.queues.progress import RecordCounter, offsets
-from cli.kafka.topic_partitions import positions, why_unlisted
-from metadata.input.text import hint
-from partitions.client import Client, TopicPartition
+from partitions.client import Client
 from partitions.client.groups.descriptions import Kind, describe
-from partitions.client.offsets import EARLIEST, LATEST
-
-PREFIX = "dlq."
-"""Of the topic for a queue's dead letters."""
-
-
-def among(topics: Collection[str]) -> list[str]:
-    """The topics that are queues, in order."""
-    return [name for name in sorted(topics) if PREFIX + name in topics]
-
-
-async def require_queue(client: Client, *names: str) -> set[str]:
-    """The names of all topics. Fails if one of `names` is not among them."""
-    topics = {topic.name for topic in (await client.metadata()).topics if topic.name}
-    for name in names:
-        if name not in topics:
-            why = await why_unlisted(client, name)
-            if not isinstance(why, NotFound):
-                raise why
-            advice = f"create it with {hint('quorate queue create', name)}"
-            raise NotFound(f"no such queue: {name}", advice)
-    return topics
 
 
 async def settings_of(client: Client, name: str) -> dict[str, dict[str, Any]]:
@@ -45,9 +22,8 @@ async def settings_of(client: Client, name: str) -> dict[str, dict[str, Any]]:
 
 async def stats(
     client: Client,
-    name: str,
+    queue: Queue,
     *,
-    has_letters: bool,
     rooms: Sequence[delays.Room] = (),
     with_locks: bool = True,
     counted_bytes: int | None = None,
@@ -56,10 +32,10 @@ async def stats(
     of the cluster. `with_locks`: ask the admin ports for the messages that are locked or in
     backoff, which blocks. `counted_bytes`: how much is read to count messages, in place of the
     usual."""
-    partitions = await offsets(client, name)
-    group = await describe(client, name, [Kind.SHARE])
+    partitions = await offsets(client, queue)
+    group = await describe(client, queue.group, [Kind.SHARE])
     workers = 0 if group is None else len(group.members)
-    settings = await settings_of(client, name)
+    settings = await settings_of(client, queue.group)
     isolation = settings.get("share.isolation.level", {}).get("value")
     counter = RecordCounter(
         client, committed=isolation == "read_committed", bytes_max=counted_bytes
@@ -70,28 +46,30 @@ async def stats(
     may_pause = left and settings.get("share.redelivery.backoff.ms", {}).get("value", "0") != "0"
     counts = {}
     if with_locks and (workers or may_pause):
-        counts = await record_counts(client, name, partitions, (LOCKED, BACKOFF))
+        counts = await record_counts(client, queue.group, partitions, (LOCKED, BACKOFF))
     locked = [each[LOCKED] for each in counts.values() if LOCKED in each]
     pausing = [each[BACKOFF] for each in counts.values() if BACKOFF in each]
-    own = [room for room in rooms if room.target == name and not room.is_orphan]
+    own = [room for room in rooms if room.target == queue.topic and not room.is_orphan]
     delayed = delays.totals([row for room in own for row in await delays.states(client, room)])
     return {
-        "queue": name,
+        "queue": queue.name,
         "open": left,
         "locked": sum(locked) if locked or not workers else None,
         "done": sum(before) + sum(ahead.values()) - left,
-        "dead": await _size(client, TopicPartition(PREFIX + name, 0), counted_bytes)
-        if has_letters
-        else None,
+        "dead": await _dead(client, queue.letters, counted_bytes) if queue.letters else None,
         "workers": workers,
         "backoff": min(left, sum(pausing)) if pausing or not may_pause else None,
         "delayed": delayed["waiting"],
         "overdue": delayed["overdue"],
+        "topic": queue.topic,
+        "group": queue.group,
     }
 
 
-async def _size(client: Client, partition: TopicPartition, counted_bytes: int | None) -> int:
-    """The number of its records."""
-    first = (await positions(client, {partition: EARLIEST})).required()[partition]
-    end = (await positions(client, {partition: LATEST})).required()[partition]
-    return await RecordCounter(client, bytes_max=counted_bytes).count(partition, first, end)
+async def _dead(client: Client, topic: str, counted_bytes: int | None) -> int:
+    """Count the letters that no replay has sent."""
+    counter, total = RecordCounter(client, bytes_max=counted_bytes), 0
+    for place, unsent in (await unsent_letters(client, topic)).items():
+        *stayed, newest = unsent.spans()
+        total += sum(map(len, stayed)) + await counter.count(place, newest.start, newest.stop)
+    return total

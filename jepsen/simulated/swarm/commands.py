@@ -11,6 +11,8 @@ from typing import Final, TypeVar
 
 from cli import errors
 from cli.kafka import health, survey
+from cli.kafka.queues.lookup import Queue
+from cli.kafka.queues.replay import Replay
 from cli.kafka.reassignments import moving, wishes
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.mistakes import until
@@ -52,6 +54,18 @@ async def complaints(cluster: SimCluster) -> list[str]:
     summary = health.summarize(found)
     verdict = health.verdict(summary)
     return [] if verdict == health.OK else [verdict, *summary["reasons"]]
+
+
+async def replay(
+    cluster: SimCluster, topic: str, group: str, letters: str, killed_at: int | None
+) -> int | None:
+    """Send dead letters back. Returns how many stay, or None if the command does not end."""
+
+    async def work(command: SimCommand) -> int:
+        queue = Queue(topic, topic, group, letters)
+        return (await Replay(command.client(cluster), queue).run()).stayed
+
+    return await attempt(SimCommand(cluster), work, killed_at)
 
 
 def newest_image(cluster: SimCluster) -> MetadataImage:

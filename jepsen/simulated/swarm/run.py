@@ -20,6 +20,7 @@ from jepsen.simulated.swarm.copying import Backups, Copying, Mirroring
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.healing import Healing
 from jepsen.simulated.swarm.ledgers import Ledger
+from jepsen.simulated.swarm.queues import DrawnQueue
 from jepsen.simulated.swarm.watches import RedundancyWatch, check_rest
 from jepsen.workloads import WORKLOADS, judging
 from metadata.cluster.feature_levels import LEVEL_FEATURE, LEVEL_MAX, TIERED_STORAGE
@@ -62,6 +63,11 @@ class SwarmRun(Run):
         for name, kind in ("backup", Backups), ("mirror", Mirroring):
             if name in draw.activities:
                 self._copying = kind(context, plan.random(name), self._findings)
+        self._queue: DrawnQueue | None = None
+        if draw.letter_topic:
+            self._queue = DrawnQueue(
+                context, draw.letter_topic, plan.random("queue"), self._findings
+            )
         RedundancyWatch(self.cluster)
 
     def _settings(self) -> dict[str, str]:
@@ -98,6 +104,8 @@ class SwarmRun(Run):
             await operator.prepare(self.context)
         for ledger in self._ledgers:
             await ledger.create(client)
+        if self._queue is not None:
+            await self._queue.create()
         if "delay" in (*draw.sides, self._plan.workload):
             await delays.prepare(self.context)
         if "share" in self._sides:
@@ -113,6 +121,8 @@ class SwarmRun(Run):
         context, random, drawn = self.context, self._plan.random, self._draw.activities
         yield from (ledger.write() for ledger in self._ledgers)
         yield from (ledger.keeper.work() for ledger in self._ledgers if ledger.keeper)
+        if self._queue is not None:
+            yield from (self._queue.work(), self._queue.replay())
         if "operators" in drawn:
             yield operator.administer(context, random("operators"), count=2)
         if "moves" in drawn:
@@ -145,6 +155,8 @@ class SwarmRun(Run):
     async def _after_reads(self) -> None:
         cluster, draw, findings = self.cluster, self._draw, self._findings
         self.context.check_processes()
+        if self._queue is not None:
+            await self._queue.check()
         if draw.lone_faults or "refill" in draw.activities:
             await cluster.client().create_topic(lone_faults.TOPIC, lone_faults.PARTITIONS, REPLICAS)
         for topic in commands.newest_image(cluster).topics.values():

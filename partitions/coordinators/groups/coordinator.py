@@ -36,6 +36,7 @@ from partitions.coordinators.runtime.coordinator import PartitionCoordinator, St
 from partitions.coordinators.runtime.open_changes import NO_PRODUCER, Producer
 from partitions.coordinators.runtime.state import Change, Done
 from partitions.errors import ErrorCode, KafkaError
+from partitions.records.dead_letters import REPLAY_GROUP
 from partitions.replicas.interface import Replica
 from raftlog.deadlines import Deadlines
 from raftlog.only_reads import only_reads
@@ -392,6 +393,8 @@ class Coordinator(PartitionCoordinator):
             left_ms = decode_group(committed.members).since_ms
         # The members of a mirrored group are in another cluster.
         in_use |= {*filter(self._is_being_filled, {topic for topic, _ in committed.offsets})}
+        if group_id.startswith(REPLAY_GROUP):  # Without these offsets, letters would be sent twice.
+            in_use |= {group_id.removeprefix(REPLAY_GROUP)}
         places = expired(committed, in_use, left_ms, now_ms, retention_ms)
         if places:
             # refused deletions are repeated at the next check

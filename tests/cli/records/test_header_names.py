@@ -5,18 +5,14 @@ from __future__ import annotations
 import json
 from unittest.mock import AsyncMock
 
-from cli.commands.queue.dead_letters import Reviver
 from cli.exits import ExitCode
 from cli.input.addresses import parse_addresses
 from cli.kafka import fetching
 from cli.kafka.connecting import run
-from cli.records.parsing import Outgoing
-from cli.records.rendering import headers_of
 from cli.shared_options import Target
 from partitions.client import TopicPartition
 from partitions.client.records import produce
 from partitions.records import Record, build_batch
-from tests.cli.records.test_parsing import Shown
 
 
 def store(mock, topic, names=("caf?", "plain", "caf?")):
@@ -51,14 +47,3 @@ def test_a_record_that_is_gone_is_named(quorate, mock, monkeypatch):
     monkeypatch.setattr(fetching, "_headers_from", AsyncMock(return_value={}))
     result = quorate("consume", "gone", "-p", "0", "-e", "-o", "json", "-b", mock.bootstrap)
     assert result.code == ExitCode.FAILED and "offset 0 of gone partition 0" in result.err
-
-
-def test_a_replay_replaces_them_and_sends_no_empty_messages(capfd):
-    why, offset = "__dlq.errors.message", ("__dlq.errors.offset", b"7")
-    letters = [
-        Shown(None, None, [offset, (why, b"Rejected. The record is not copied: it is too large.")]),
-        Shown(b"k", b"v", [("caf\udce9", b"1"), offset, (why, b"Rejected.")]),
-    ]
-    reviver = Reviver("jobs", headers_of)
-    assert list(reviver.messages(letters)) == [Outgoing(b"k", b"v", [("caf\ufffd", b"1")])]
-    assert reviver.missing == 1 and "message 7 " in capfd.readouterr().err

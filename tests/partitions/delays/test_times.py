@@ -142,3 +142,16 @@ def test_records_of_all_lengths_are_delivered_as_they_were_written():
     )
     assert delivered == [Record(at, NOON, *each[2:]) for at, each in enumerate(records)]
     assert record_of(5, 6, entries[50][2][ORIGIN_BYTES:]) == Record(5, 6, *records[50][2:])
+
+
+def test_iso_durations_have_weeks_and_fractions_but_no_months() -> None:
+    texts = (b"P1W", b"PT1.5H", b"PT0,5S", b"P0Y0M1DT0H")
+    assert [after_ms(text) for text in texts] == [604_800_000, 5_400_000, 500, 86_400_000]
+    with pytest.raises(ValueError, match="differ in length"):
+        after_ms(b"P1M")
+
+
+def test_a_date_of_digits_is_refused_unless_it_is_stored() -> None:
+    with pytest.raises(ValueError, match="looks like a date"):
+        at_ms(b"202612281247")
+    assert at_ms(b"202612281247", is_stored=True) == 202612281247

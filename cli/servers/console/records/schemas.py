@@ -108,7 +108,8 @@ class TopicDecoder:
     def decode(
         self, field: str, data: bytes, header: bytes | None, origin: str = ""
     ) -> Decoded | None:
-        """None if it has no schema, does not fit it, or is too large. A dead letter has an `origin`."""
+        """None if it has no schema, does not fit it, or is too large.
+        `origin` is the topic that a dead letter names."""
         frame = frame_of(data, header) if len(data) <= DECODED_BYTES_MAX else None
         if frame is None:
             return None

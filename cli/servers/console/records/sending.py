@@ -33,9 +33,7 @@ PARTITIONERS: Final[Mapping[str, Callable[[bytes], int]]] = {
 """The defaults of Java's clients, and of librdkafka."""
 
 
-async def send(
-    client: Client, partition: TopicPartition, some: Iterable[Record], *, twice_ok: bool = False
-) -> int:
+async def send(client: Client, partition: TopicPartition, some: Iterable[Record]) -> int:
     """Write one batch, and return its first offset once a majority has it."""
     batch = bytes(build_batch(some, base_timestamp=client.network.wall_ms()))
-    return await records.produce(client, partition, batch, idempotent=twice_ok)
+    return await records.produce(client, partition, batch)

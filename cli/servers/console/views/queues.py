@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
 from functools import partial
-from itertools import count
 from typing import Final
 
 import trio
@@ -13,21 +11,21 @@ from cli.errors import Failed
 from cli.kafka.connecting import told
 from cli.kafka.groups import LOCKED
 from cli.kafka.queues import letters
-from cli.kafka.queues.stats import PREFIX, among, stats
-from cli.records.filters import Filter
+from cli.kafka.queues.journal import unsent_letters
+from cli.kafka.queues.lookup import Queue, all_queues
+from cli.kafka.queues.replay import Outcome, Replay
+from cli.kafka.queues.stats import stats
 from cli.servers.console.paging import ordered
-from cli.servers.console.records import sending
-from cli.servers.console.records.chunks import Field, Found, Wanted
+from cli.servers.console.records.chunks import Found
 from cli.servers.console.records.scan import Span
+from cli.servers.console.records.schemas import headers_of
 from cli.servers.console.routes import Data, Done, Refused, Routes, url
 from cli.servers.console.views import forms, records
 from cli.servers.console.views.delays import all_rooms
 from cli.servers.console.views.groups import share_counts
-from cli.servers.console.views.topics import partitions_of
 from cli.servers.console.visit import Visit
 from metadata.input.text import printable
-from partitions.client import ClientError, TopicPartition, results, topics
-from partitions.records import Record
+from partitions.client import ClientError, results
 
 PER_PAGE: Final = 20
 """Each queue takes a dozen requests."""
@@ -39,35 +37,41 @@ NUMBERS: Final = ("waiting", "locked", "backoff", "delayed", "overdue", "done", 
 COUNTED_BYTES: Final = 4 * 1024 * 1024
 """What the page of a queue reads to count messages. The list counts offsets."""
 REPLAY_S: Final = 20.0
-BATCH_RECORDS: Final = 50
-"""Workers read a whole batch to get one message of it."""
-BATCH_BYTES: Final = 64 * 1024
+STEPS_MAX: Final = 20
+"""The reads with which a page looks for letters among those that were sent back."""
 
 routes = Routes()
 
 
-async def _names(visit: Visit) -> list[str]:
-    return among({each.name or "" for each in (await visit.metadata()).topics})
+async def _queues(visit: Visit) -> dict[str, Queue]:
+    topics = {each.name or "" for each in (await visit.metadata()).topics}
+    found = await visit.shared("all queues", partial(all_queues, visit.client, topics))
+    return {each.name: each for each in found}
 
 
-async def _stats(visit: Visit, name: str, counted_bytes: int) -> Data:
+async def _queue(visit: Visit, name: str) -> Queue:
+    if (queue := (await _queues(visit)).get(name)) is None:
+        raise Refused(f"There is no queue {name}.", 404)
+    return queue
+
+
+async def _stats(visit: Visit, queue: Queue, counted_bytes: int) -> Data:
     """`waiting` are the open messages that no worker has, and that are not in backoff."""
     row = await visit.shared(
-        ("queue", name, counted_bytes),
+        ("queue", queue, counted_bytes),
         partial(
             stats,
-            *(visit.client, name),
-            has_letters=True,
+            *(visit.client, queue),
             rooms=await all_rooms(visit),
             with_locks=False,
             counted_bytes=counted_bytes,
         ),
     )
     locked = row["locked"]
-    if locked is None and (counts := await share_counts(visit, name)):
+    if locked is None and (counts := await share_counts(visit, queue.group)):
         locked = min(row["open"], sum(each.get(LOCKED, 0) for each in counts.values()))
     backoff, free = row["backoff"], row["open"] - (locked or 0)
-    if backoff is None and (pausing := await _in_backoff(visit, name)):
+    if backoff is None and (pausing := await _in_backoff(visit, queue.group)):
         backoff = min(free, sum(pausing))
     counted = {"locked": locked, "backoff": backoff, "waiting": free - (backoff or 0)}
     return {**row} | counted | {"problem": None}
@@ -85,11 +89,12 @@ async def _in_backoff(visit: Visit, name: str) -> list[int]:
 
 @routes.page("/queues", "queues.html")
 async def listing(visit: Visit) -> Data:
-    """The topics that have a topic for dead letters."""
+    """The topics that a share group with dead letters works on."""
+    queues = await _queues(visit)
 
     async def row(name: str) -> Data:
         try:
-            return await _stats(visit, name, 0)
+            return await _stats(visit, queues[name], 0)
         except (ClientError, Failed) as error:
             reason = told(error) if isinstance(error, ClientError) else error.reason
             return {"queue": name, "problem": reason}
@@ -101,7 +106,7 @@ async def listing(visit: Visit) -> Data:
             found += results(await visit.client.gather(asked)).values()
         return found
 
-    names = forms.searched(visit, await _names(visit), str)
+    names = forms.searched(visit, list(queues), str)
     if visit.sorts_by(*NUMBERS):
         if len(names) > SORTED_MAX:
             raise Refused(f"More than {SORTED_MAX} queues cannot be sorted by this.", 400)
@@ -111,89 +116,69 @@ async def listing(visit: Visit) -> Data:
     return {"queues": forms.with_rows(page, await rows([each["queue"] for each in page.rows]))}
 
 
-async def _letters(visit: Visit, queue: str) -> tuple[records.Search, dict[int, Span]]:
-    if queue not in await _names(visit):
-        raise Refused(f"There is no queue {queue}.", 404)
-    search = records.Search(visit, PREFIX + queue)
+async def _letters(visit: Visit, topic: str) -> tuple[list[Data], list[str]]:
+    """Return the newest letters that were not sent back, and why others cannot be read."""
+    search = records.Search(visit, topic)
     await search.look("")
     for error in search.failures.values():
         raise error
-    return search, {n: Span(search.firsts[n], search.stable[n]) for n in search.ends}
+    known = await visit.shared(("unsent", topic), partial(unsent_letters, visit.client, topic))
+    left = {at.partition: [x for x in each.spans() if x] for at, each in known.items()}
+    rows: list[Data] = []
+    for _ in range(STEPS_MAX):
+        newest = {n: spans.pop() for n, spans in left.items() if spans and n in search.ends}
+        if not newest or len(rows) >= PER_PAGE:
+            break
+        found, scan, _ = await search.step({n: Span(x.start, x.stop) for n, x in newest.items()})
+        rows += [await _shown(visit, topic, each) for each in found]
+        for error in scan.failures.values():
+            return rows, [told(error)]
+    return rows, []
+
+
+async def _shown(visit: Visit, topic: str, letter: Found) -> Data:
+    headers = headers_of(letter)
+    origin = letters.origin(headers)
+    return {
+        **await records.shown(visit, topic, letter, "auto", 200),
+        "reason": printable(origin.reason),
+        "topic": letters.topic_of(headers),
+        "message": f"{printable(origin.partition)}:{printable(origin.offset)}",
+        "has_copy": origin.has_copy,
+    }
 
 
 @routes.page("/queues/{queue}", "queue.html")
 async def one(visit: Visit, queue: str) -> Data:
     """A queue with its newest dead letters."""
-    search, spans = await _letters(visit, queue)
-    found, scan, _ = await search.step(spans)
-    rows = []
-    for each in found:
-        origin = letters.origin(_headers(each))
-        rows.append(
-            {
-                **await records.shown(visit, PREFIX + queue, each, "auto", 200),
-                "reason": printable(origin.reason),
-                "message": f"{printable(origin.partition)}:{printable(origin.offset)}",
-                "has_copy": origin.has_copy,
-            }
-        )
+    found = await _queue(visit, queue)
+    rows, problems = await _letters(visit, found.letters) if found.letters else ([], [])
+    others = (await _queues(visit)).values()
     return {
-        "queue": await _stats(visit, queue, COUNTED_BYTES),
-        "dead_letter_topic": PREFIX + queue,
+        "queue": await _stats(visit, found, COUNTED_BYTES),
+        "dead_letter_topic": found.letters,
+        "destinations": sorted({each.topic for each in others if each.letters == found.letters}),
         "dead_letters": ordered(rows, visit.text("sort")),
-        "problems": [told(error) for error in scan.failures.values()][:1],
-        "lag": await visit.lag_plot(queue),
+        "problems": problems if found.letters else ["their topic is missing, or hidden from you"],
+        "lag": await visit.lag_plot(found.group),
     }
 
 
 @routes.action("/queues/{queue}/replay", confirm="queue")
 async def replay(visit: Visit, queue: str) -> Done:
-    """Copy first, then delete: if this fails in between, messages are delivered twice, not lost."""
-    search, spans = await _letters(visit, queue)
-    size, turns = len(await partitions_of(visit, queue)), count()
-    scan = search.scan(spans, Wanted(Filter(), whole=True))
-    sent, missing, deadline = 0, 0, trio.current_time() + REPLAY_S
-    while (found := await scan.next_records()) is not None:
-        copies = [each for each in found if letters.origin(_headers(each)).has_copy]
-        for number, batch in _batches(copies, size, next(turns)):
-            await sending.send(visit.client, TopicPartition(queue, number), batch, twice_ok=True)
-        if found:
-            copied = TopicPartition(PREFIX + queue, found[-1].partition)
-            results(await topics.trim(visit.client, {copied: found[-1].offset + 1}))
-        sent, missing = sent + len(copies), missing + len(found) - len(copies)
-        if trio.current_time() > deadline:
-            break
-    text = f"{sent:,} dead letter{' is' if sent == 1 else 's are'} in the queue again."
-    if missing:
-        text += f" {missing:,} had no copy of their message, which stays in the topic {queue}."
-    if any(span.size for span in scan.spans.values()):
-        text += " More are left: replay again."
-    return Done(text, url("/queues/{}", queue))
+    """Send dead letters back for a limited time."""
+    deadline = trio.current_time() + REPLAY_S
 
+    def has_time(outcome: Outcome) -> bool:
+        return trio.current_time() < deadline
 
-def _data(field: Field | None) -> bytes | None:
-    return None if field is None else field.data
-
-
-def _headers(found: Found) -> list[tuple[str, bytes | None]]:
-    return [(name.data.decode(errors="surrogateescape"), _data(v)) for name, v in found.headers]
-
-
-def _batches(some: Iterable[Found], size: int, turn: int) -> Iterator[tuple[int, list[Record]]]:
-    """Batches with their partitions, of which there are `size`. Keys go where `quorate queue send`
-    puts them."""
-    waiting: dict[int, list[Record]] = {}
-    sizes: dict[int, int] = {}
-    for index, each in enumerate(some):
-        key, value = _data(each.key), _data(each.value)
-        headers = tuple(letters.own_headers(_headers(each)))
-        spread = sending.PARTITIONERS["crc32"](key) if key else turn + index // BATCH_RECORDS
-        number = spread % size
-        own = len(key or b"") + len(value or b"") + sum(len(n) + len(v or b"") for n, v in headers)
-        batch = waiting.get(number, [])
-        if batch and (len(batch) == BATCH_RECORDS or sizes[number] + own > BATCH_BYTES):
-            yield number, waiting.pop(number)
-            del sizes[number]
-        waiting.setdefault(number, []).append(Record(key=key, value=value, headers=headers))
-        sizes[number] = sizes.get(number, 0) + own
-    yield from waiting.items()
+    outcome = await Replay(visit.client, await _queue(visit, queue), goes_on=has_time).run()
+    sentences = list(outcome.sentences(named=3))
+    if not outcome.is_complete:
+        sentences.append(
+            "more are left: replay again, or use `quorate queue dead-letters --replay`"
+        )
+    text = " ".join(f"{each[0].upper()}{each[1:]}." for each in sentences)
+    if outcome.stayed and not outcome.destinations:
+        raise Refused(f"Nothing was sent. {text}", 409)
+    return Done(text or "There are no dead letters.", url("/queues/{}", queue))

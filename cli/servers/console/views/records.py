@@ -447,7 +447,8 @@ def _lines(topic: str, some: Iterable[Found], decoder: schemas.TopicDecoder | No
     def decoded(found: Found, name: str, field: Field | None) -> Data:
         if decoder is None or field is None:
             return {}
-        own = decoder.decode(name, field.data, schemas.header_of(found, name))
+        origin = topic_of(schemas.headers_of(found))
+        own = decoder.decode(name, field.data, schemas.header_of(found, name), origin)
         if decoder.failure is not None:
             raise decoder.failure
         return {} if own is None else {name: own.value, f"{name}_schema": own.description}

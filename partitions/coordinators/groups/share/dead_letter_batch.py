@@ -24,6 +24,7 @@ from partitions.records import (
     encode_batch,
     split_batches,
 )
+from partitions.records.dead_letters import ADDED_KEY, RENAMED
 from partitions.records.header import MAGIC
 from partitions.records.record import decode_record, read_varint, write_bytes, write_varint
 from partitions.replicas.interface import Replica
@@ -46,10 +47,6 @@ _EXHAUSTED = "Offset delivery count exceeded the threshold."
 _TOO_LARGE = " The record is not copied: it is too large for this topic."
 _TOO_MANY_HEADERS = " The record is not copied: it has too many headers."
 _UNREADABLE = " The record is not copied: it cannot be decoded."
-ADDED_KEY = "__dlq.errors.key.added"
-"""A letter has this header if its key is not the record's."""
-RENAMED = "__dlq.errors.header."
-"""This is put before the name of a header that the topic would refuse."""
 
 
 class Demands(NamedTuple):

@@ -6,14 +6,17 @@ import gc
 import json
 from base64 import b64encode
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
 from cli.client_settings.registries import RegistrySettings
+from cli.servers.console.views.schemas import _editable
 from partitions.client import topics
 from partitions.records import Record
 from tests.cli.schemas.kit import PLACE, TEA, prepared
 from tests.cli.servers.console.subjects import MARKUP, write
+from tests.cli.servers.console.test_pages import done
 from tests.cli.servers.web.kit import PASSWORDS
 
 
@@ -118,3 +121,20 @@ async def test_subjects_their_differences_and_changes(console, registry):
     assert done["location"] == "/schemas/t-value?version=2"
     references = [{"name": "Place", "subject": "place", "version": 1}]
     assert registry.requests[-1][2] == {"schema": "{\n}", "references": references}
+
+
+async def test_a_room_has_the_schema_of_its_target(console, registry):
+    await shown(console, registry, TEA)
+    await topics.create(console.client, "later", 1, 1, {"delay.target.topic": "t"})
+    order = {"item": "tea", "to": {"zip": 5}}
+    await done(
+        console, "/topics/later/records", value=json.dumps(order), headers="deliver-after=1h"
+    )
+    [waiting] = (await console.data("/topics/t/delayed"))["records"]["rows"]
+    assert (waiting["value"]["kind"], json.loads(waiting["value"]["text"])) == ("Avro 7", order)
+
+
+def test_the_editor_lays_out_a_schema_and_keeps_its_characters():
+    schema = {"type": "string", "doc": "in €\u200b"}
+    text = _editable(SimpleNamespace(type="AVRO", schema=json.dumps(schema, ensure_ascii=False)))
+    assert text.count("\n") == 3 and json.loads(text) == schema

@@ -101,3 +101,14 @@ def test_the_brokers_default_does_not_compact_a_room() -> None:
     assert not topic_config(with_room().topic_config("r"), layers).compacts
     with pytest.raises(MetadataError, match="cannot be compacted"):
         altered(created(cluster(), "x"), "x", {DELAY_TARGET: "t"}, broker=layers)
+
+
+@pytest.mark.parametrize("name", ["_schemas", "__transaction_state"])
+def test_a_topic_of_state_is_no_target_and_keeps_its_compaction(name) -> None:
+    image = created(with_room(), name, {"cleanup.policy": "compact"})
+    with pytest.raises(MetadataError, match="cannot be a target"):
+        altered(image, "r", {DELAY_TARGET: name})
+    with pytest.raises(MetadataError, match=r"cleanup\.policy"):
+        altered(image, name, {"segment.ms": "100000"}, replace=True)
+    declared = {"segment.ms": "100000", "cleanup.policy": "compact"}
+    assert altered(image, name, declared, replace=True).topic_config(name) == declared

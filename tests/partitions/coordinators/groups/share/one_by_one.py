@@ -70,6 +70,7 @@ class History:
         self.limits = LIMITS._replace(dead_letters=seed % 2 == 1)
         self.partition = SharePartition(DurableState(0), self.limits)
         self._start = 0
+        self.stored = DurableState(0)
 
     def play(self, steps: int) -> None:
         """Any step may come at any time."""
@@ -180,7 +181,8 @@ class History:
 
     def lose_leader(self) -> None:
         """The next leader continues with the durable state."""
-        self.partition = SharePartition(self.partition.durable(), self.limits)
+        self.stored = self.partition.durable()
+        self.partition = SharePartition(self.stored, self.limits)
         self.partition.trim(self.log_start)
         for offset, record in self._acquired():
             self.records[offset] = record.undone()
@@ -245,6 +247,9 @@ class History:
         deadlines = [each.until_us for _, each in self._acquired() if each.member]
         assert partition.deadline == min(deadlines, default=None)
         assert all(isinstance(each, StateBatch) for each in partition.durable().batches)
+        if len(partition) % 3:  # Otherwise the changes of several steps add up.
+            self.stored = self.stored.updated(partition.take_changes())
+            assert self.stored == partition.durable()
 
 
 def partition_is_empty(partition: SharePartition) -> bool:

@@ -59,7 +59,7 @@ def test_kafka_s_bytes() -> None:
     )
 
 
-def test_updates_are_not_read() -> None:
+def test_kafka_s_updates_are_not_read() -> None:
     """They cannot be in a compacted log."""
     assert records.decode(b"\0\1" + records.encode_key(KEY)[2:], b"") is None
     with pytest.raises(BadRecord):
@@ -90,9 +90,9 @@ class Broker:
         go_on(self.services)
         return found[0]
 
-    def write(self, value: ShareSnapshot) -> ErrorCode:
+    def write(self, value: ShareSnapshot, **how) -> ErrorCode:
         found: list[ErrorCode] = []
-        self.coordinator.write(KEY, value, found.append)
+        self.coordinator.write(KEY, value, found.append, **how)
         go_on(self.services)
         return found[0]
 
@@ -186,3 +186,22 @@ def test_a_state_that_is_too_large(broker: Broker) -> None:
     assert value is not None
     replica.max_message_bytes = 50
     assert broker.write(value._replace(snapshot_epoch=9)) is ErrorCode.MESSAGE_TOO_LARGE
+
+
+def test_updates_survive_the_coordinator_but_not_their_state(broker: Broker) -> None:
+    _, value = broker.read(4)
+    broker.write(value._replace(state=STATE, snapshot_epoch=1))
+    failed = [StateBatch(10, 10, RecordState.AVAILABLE, count) for count in (1, 2)]
+    for epoch, batch in enumerate(failed, 2):
+        update = value._replace(state=DurableState(6, (batch,)), snapshot_epoch=epoch)
+        assert broker.write(update, is_update=True) is ErrorCode.NONE
+    assert (
+        broker.write(update._replace(snapshot_epoch=5), is_update=True) is ErrorCode.INVALID_REQUEST
+    )
+    broker.load()
+    assert broker.coordinator.get(KEY).state == DurableState(6, (*STATE.batches, failed[1]))
+    broker.coordinator.delete(KEY, lambda error: None)
+    broker.read(4)
+    broker.write(value._replace(state=STATE, snapshot_epoch=1))
+    broker.load()
+    assert broker.coordinator.get(KEY).state == STATE

@@ -1,0 +1,257 @@
+"""Sends dead letters back, each once, also if the replay is killed and repeated.
+
+The journal gets a batch's producer id and sequence before the batch is sent. The next replay sends
+that batch again, and the broker drops it if it has it. A transaction would not do: share groups get
+aborted records too, unless they are set up otherwise.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
+
+from cli.errors import Failed, NotFound
+from cli.kafka.connecting import told
+from cli.kafka.queues.journal import Intent, Journal, Unsent, unsent_letters
+from cli.kafka.queues.lookup import Queue
+from cli.kafka.queues.origins import Origins, Return, Stays, read_page
+from cli.kafka.subjects import final_topic
+from cli.words import counted
+from partitions import wire
+from partitions.client import Client, ClientError, TopicPartition, records, topics
+from partitions.client.routing import ANY
+from partitions.errors import ErrorCode
+from partitions.records import Codec, Record, build_batch
+
+BATCH_RECORDS: Final = 50
+"""Workers read a whole batch to get one message of it."""
+BATCH_BYTES: Final = 64 * 1024
+NAMED_MAX: Final = 100
+_ABOUT_RECORDS: Final = (
+    ErrorCode.INVALID_RECORD,
+    ErrorCode.MESSAGE_TOO_LARGE,
+    ErrorCode.RECORD_LIST_TOO_LARGE,
+)
+
+
+class Stayed(NamedTuple):
+    """A letter that was not sent, with its place in the dead-letter topic."""
+
+    partition: int
+    offset: int
+    reason: str
+
+
+@dataclass
+class Outcome:
+    """What a replay has done so far."""
+
+    destinations: Counter[str] = field(default_factory=Counter)
+    bytes: int = 0
+    stayed: int = 0
+    reasons: list[Stayed] = field(default_factory=list)
+    """These are the first NAMED_MAX letters that stay."""
+    not_deleted: str = ""
+    """Why letters that were sent are still stored. They are not sent again."""
+    is_complete: bool = True
+
+    def sentences(self, named: int = NAMED_MAX, *, dry_run: bool = False) -> Iterator[str]:
+        """Tell where letters went, and why others stay."""
+        for topic, count in sorted(self.destinations.items()):
+            verb = "would be" if dry_run else "is" if count == 1 else "are"
+            yield f"{counted(count, 'dead letter')} {verb} in {topic} again"
+        for partition, offset, reason in self.reasons[:named]:
+            yield f"the letter at offset {offset} of partition {partition} stays: {reason}"
+        if self.stayed > named:
+            yield f"{self.stayed:,} letters stay in all"
+        if self.not_deleted:
+            yield f"letters that were sent are marked so, but not deleted: {self.not_deleted}"
+
+
+def require_letters(queue: Queue) -> str:
+    """Return the queue's topic of dead letters, or fail."""
+    if queue.letters is None:
+        raise NotFound(f"{queue.name} has no topic for dead letters, or it is hidden from you")
+    return queue.letters
+
+
+class Replay:
+    """One replay of all letters in a queue's dead-letter topic."""
+
+    def __init__(
+        self,
+        client: Client,
+        queue: Queue,
+        *,
+        dry_run: bool = False,
+        goes_on: Callable[[Outcome], bool] = lambda outcome: True,
+    ) -> None:
+        """`goes_on` is asked after each fetch of letters."""
+        self._client = client
+        self._group, self._topic = queue.group, require_letters(queue)
+        self._dry_run = dry_run
+        self._goes_on = goes_on
+        self._journal = Journal(client, self._topic)
+        self._origins = Origins(client, self._topic)
+        self._producer_id: int | None = None
+        self._sequences = Counter[TopicPartition]()
+        self._closed: dict[TopicPartition, ClientError] = {}
+        """These destinations have refused a batch whatever its records were."""
+        self.outcome = Outcome()
+
+    async def run(self) -> Outcome:
+        """Letters that arrive meanwhile are left for the next replay."""
+        if (target := await final_topic(self._client, self._topic)) != self._topic:
+            raise Failed(
+                f"{self._topic} is a waiting room: its letters go to {target} by themselves"
+            )
+        await self._origins.look_up(self._group)
+        if not self._dry_run:
+            await self._journal.open()
+        for source, unsent in (await unsent_letters(self._client, self._topic)).items():
+            if self._dry_run:
+                await self._go_through(source, unsent)
+            elif unsent.end:
+                await self._resume(source, unsent)
+                await self._go_through(source, unsent)
+                await self._trim(source, unsent)
+        if not self._dry_run:
+            await self._journal.close()
+        return self.outcome
+
+    async def _resume(self, source: TopicPartition, unsent: Unsent) -> None:
+        """Repeat the batch at which the last replay has ended. If that has become impossible, its
+        letters count as not sent."""
+        intent, unsent.intent = unsent.intent, None
+        if intent is None or not all(offset in unsent for offset in intent.letters):
+            return
+        found: dict[int, Record | None] = {}
+        try:
+            for offset in intent.letters:
+                if offset not in found:
+                    found |= (await read_page(self._client, source, offset, committed=True)).records
+            batch = [await self._origins.of(found.get(offset)) for offset in intent.letters]
+        except Stays:
+            return
+        if batch and await self._client.topic_id(batch[0].place.topic) == intent.topic_id:
+            refusal = await self._produce(batch, intent)
+            if refusal is None:
+                self._sent(batch, unsent)
+            elif refusal.retriable or refusal.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+                raise refusal
+
+    async def _go_through(self, source: TopicPartition, unsent: Unsent) -> None:
+        at = 0
+        while (at := unsent.first_from(at)) < unsent.end:
+            page = await read_page(self._client, source, at, committed=True)
+            if not page.offsets or not self._goes_on(self.outcome):
+                self.outcome.is_complete = False
+                return
+            returns, end = [], min(page.offsets.stop, unsent.end)
+            for offset, letter in page.records.items():
+                if offset < end and offset in unsent:
+                    unsent.remove(at, offset)
+                    at = offset + 1
+                    try:
+                        returns.append(await self._origins.of(letter))
+                    except Stays as reason:
+                        self._stay(source, offset, str(reason))
+            unsent.remove(at, end)
+            at = end
+            for batch in _batches(returns):
+                await self._send(source, unsent, batch)
+
+    async def _send(self, source: TopicPartition, unsent: Unsent, batch: list[Return]) -> None:
+        place = batch[0].place
+        refusal = self._closed.get(place)
+        if refusal is None and not self._dry_run:
+            unsent.intent = await self._intent(batch)
+            await self._journal.write(source, unsent)
+            refusal = await self._produce(batch, unsent.intent)
+            unsent.intent = None
+        if refusal is None:
+            self._sequences[place] += len(batch)
+            self._sent(batch, unsent)
+        elif refusal.code in _ABOUT_RECORDS and len(batch) > 1:
+            await self._send(source, unsent, batch[: len(batch) // 2])
+            await self._send(source, unsent, batch[len(batch) // 2 :])
+        else:
+            if refusal.code not in _ABOUT_RECORDS:
+                self._closed[place] = refusal
+            for each in batch:
+                self._stay(source, each.letter, f"{place.topic} refuses it: {told(refusal)}")
+
+    async def _intent(self, batch: list[Return]) -> Intent:
+        if self._producer_id is None:
+            request = wire.init_producer_id.InitProducerIdRequest(
+                transactional_id=None, transaction_timeout=60_000
+            )
+            made = await self._client.request(ANY, request, version=range(5), idempotent=True)
+            self._producer_id = made.producer_id
+        place, offsets = batch[0].place, [each.letter for each in batch]
+        topic_id = await self._client.topic_id(place.topic)
+        return Intent(offsets, topic_id, self._producer_id, self._sequences[place])
+
+    async def _produce(
+        self, batch: list[Return], intent: Intent, codec: Codec = Codec.NONE
+    ) -> ClientError | None:
+        """Return any refusal. An unknown outcome is raised: the next replay settles it."""
+        data = build_batch(
+            [each.message for each in batch],
+            base_timestamp=self._client.network.wall_ms(),
+            codec=codec,
+            producer_id=intent.producer_id,
+            producer_epoch=0,
+            base_sequence=intent.sequence,
+        )
+        try:
+            await records.produce(self._client, batch[0].place, bytes(data), idempotent=True)
+        except ClientError as error:
+            if error.unknown:
+                raise
+            if error.code is ErrorCode.MESSAGE_TOO_LARGE and len(batch) == 1 and not codec:
+                return await self._produce(
+                    batch, intent, Codec.ZSTD
+                )  # It may have come compressed.
+            return error
+        return None
+
+    def _sent(self, batch: list[Return], unsent: Unsent) -> None:
+        for offset, place, message in batch:
+            unsent.remove(offset, offset + 1)
+            self.outcome.destinations[place.topic] += 1
+            self.outcome.bytes += _size(message)
+
+    def _stay(self, source: TopicPartition, offset: int, reason: str) -> None:
+        self.outcome.stayed += 1
+        if len(self.outcome.reasons) < NAMED_MAX:
+            self.outcome.reasons.append(Stayed(source.partition, offset, reason))
+
+    async def _trim(self, source: TopicPartition, unsent: Unsent) -> None:
+        """Delete the letters before the first one that stays."""
+        await self._journal.write(source, unsent)
+        result = (await topics.trim(self._client, {source: unsent.bounds[0]}))[source]
+        if isinstance(result, ClientError):
+            self.outcome.not_deleted = told(result)
+        elif len(unsent.bounds) == 1:
+            await self._journal.write(source, None)
+
+
+def _size(message: Record) -> int:
+    return len(message.key or b"") + len(message.value or b"")
+
+
+def _batches(returns: list[Return]) -> Iterator[list[Return]]:
+    """Group by destination, and keep the order within each."""
+    waiting: dict[TopicPartition, list[Return]] = {}
+    sizes = Counter[TopicPartition]()
+    for each in returns:
+        batch, size = waiting.get(each.place), _size(each.message)
+        if batch and (len(batch) == BATCH_RECORDS or sizes[each.place] + size > BATCH_BYTES):
+            yield waiting.pop(each.place)
+            del sizes[each.place]
+        waiting.setdefault(each.place, []).append(each)
+        sizes[each.place] += size
+    yield from waiting.values()

@@ -1,0 +1,163 @@
+"""A queue with a backoff and dead letters, which killed commands send back during the storm.
+
+A job's first record succeeds, fails once, fails always or is rejected. Replayed records succeed.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from contextlib import suppress
+from random import Random
+from typing import Final
+
+from jepsen.simulated.context import SimulatedContext
+from jepsen.simulated.draw import LETTER_TOPICS
+from jepsen.simulated.swarm import commands
+from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.swarm.ledgers import read_whole
+from partitions.client import ClientError, configs
+from partitions.client.groups import progress
+from partitions.client.groups.descriptions import Kind
+from partitions.client.groups.share_consumer import ACCEPT, REJECT, RELEASE, Message, ShareConsumer
+from partitions.records import Record, build_batch
+from partitions.testing.command import SimCommand
+from partitions.testing.copies import SETTLE_US, Violation
+from partitions.testing.reading import bounds
+
+TOPIC, GROUP, LETTERS = "tasks", "task-workers", "dlq.failed-tasks"
+JOBS: Final = 40
+BACKOFF_MS: Final = 500
+_FINE, _FLAKY, _HOPELESS, _REJECTED = range(4)
+
+
+class DrawnQueue:
+    """One partition, one worker, and an operator who replays."""
+
+    def __init__(
+        self, context: SimulatedContext, letter_topic: str, random: Random, findings: Findings
+    ) -> None:
+        self._context, self._cluster = context, context.cluster
+        self._letter_topic, self._random, self._findings = letter_topic, random, findings
+        self._fates = random.choices(range(4), (4, 2, 1, 2), k=JOBS)
+        self._jobs = [
+            Record(
+                key=random.choice((None, b"%d" % number)),
+                value=random.randbytes(random.choice((10, 10, 900))),
+                headers=(("job", b"%d" % number),),
+            )
+            for number in range(JOBS)
+        ]
+        self._strays = [Record(key=b"stray")] * random.randrange(2)
+        self._accepted: set[int] = set()
+        """The jobs that the worker has done, whether or not it could say so."""
+        self._ended: set[int] = set()
+        self._released_us: dict[int, int] = {}
+        """Both are by offset, and only have acknowledgements that have succeeded."""
+
+    async def create(self) -> None:
+        """Create the queue with its jobs, and perhaps a letter that has to stay."""
+        client = self._cluster.client()
+        own = {"errors.deadletterqueue.group.enable": "true", "retention.ms": "-1"}
+        await client.create_topic(LETTERS, 1, 3, own | LETTER_TOPICS[self._letter_topic])
+        await client.create_topic(TOPIC, 1, 3, {"retention.ms": "-1"})
+        settings = {
+            "errors.deadletterqueue.topic.name": LETTERS,
+            "errors.deadletterqueue.copy.record.enable": "true",
+            "share.auto.offset.reset": "earliest",
+            "share.delivery.count.limit": "3",
+            "share.record.lock.duration.ms": "2000",
+            "share.redelivery.backoff.ms": str(BACKOFF_MS),
+        }
+        await configs.alter(
+            SimCommand(self._cluster).client(self._cluster),
+            configs.ResourceType.GROUP,
+            {GROUP: settings},
+        )
+        for topic, records in (TOPIC, self._jobs), (LETTERS, self._strays):
+            if records:
+                producer = (await client.init_producer_id()).producer_id
+                # The time is before that of any letter, however wrong a broker's clock is.
+                batch = build_batch(
+                    records,
+                    base_timestamp=1,
+                    producer_id=producer,
+                    producer_epoch=0,
+                    base_sequence=0,
+                )
+                await client.produce(topic, 0, bytes(batch))
+
+    async def work(self) -> None:
+        """Work until the heal, and until nothing is open."""
+        context, client = self._context, SimCommand(self._cluster).client(self._cluster)
+        member = f"worker-{self._random.getrandbits(32)}"
+        worker, due_us = ShareConsumer(client, GROUP, member, TOPIC, lambda error: None), 0
+        while True:
+            messages = await worker.fetch(3, 0.2)
+            received_us = context.now_us()
+            for message in messages:
+                await self._handle(worker, message, received_us)
+            await context.pause(self._random.uniform(0, 0.2))
+            if context.healed and not messages:
+                due_us = due_us or context.now_us() + 2 * SETTLE_US
+                with suppress(ClientError):
+                    places = await progress.positions(client, GROUP, Kind.SHARE)
+                    if [each.lag for each in places.values()] == [0]:
+                        break
+                if context.now_us() > due_us:
+                    raise Violation("stuck", f"{GROUP} does not get done with {TOPIC}")
+        await worker.close()
+        client.close()
+
+    async def _handle(self, worker: ShareConsumer, message: Message, received_us: int) -> None:
+        offset, job = message.record.offset, _job(message.record)
+        fate = self._fates[job] if offset < JOBS else _FINE
+        fails = fate == _HOPELESS or (fate == _FLAKY and message.deliveries == 1)
+        kind = RELEASE if fails else REJECT if fate == _REJECTED else ACCEPT
+        if kind == ACCEPT:
+            self._accepted.add(job)
+        sent_us = self._context.now_us()
+        if await worker.acknowledge(message, kind) is not None:
+            return  # A leader that was replaced may deliver anything, but stores nothing.
+        if offset in self._ended:
+            self._findings.add("duplicate", f"{TOPIC} has ended offset {offset} twice")
+        if offset in self._released_us and not self._context.has_planned("clock"):
+            self._findings.checked["pauses"] += 1
+            if received_us < self._released_us[offset] + 900 * BACKOFF_MS:  # Clocks drift.
+                self._findings.add("skipped-backoff", f"{TOPIC} at offset {offset}")
+        if kind == RELEASE:
+            self._released_us[offset] = sent_us
+        else:
+            self._ended.add(offset)
+
+    async def replay(self) -> None:
+        """Start replays until the heal, and kill most of them."""
+        while not self._context.healed:
+            await self._context.pause(self._random.uniform(0.2, 1.5))
+            await self._replay(killed_at=self._random.randrange(25, 50))
+
+    async def _replay(self, killed_at: int | None = None) -> int | None:
+        return await commands.replay(self._cluster, TOPIC, GROUP, LETTERS, killed_at)
+
+    async def check(self) -> None:
+        """After a last replay, every job is done, and each letter has come back once."""
+        findings, client = self._findings, self._cluster.client()
+        await self.work()
+        if (stayed := await self._replay()) != len(self._strays):
+            findings.add("refused-command", f"{stayed} letters stay in {LETTERS}")
+        await self.work()
+        returned = (await read_whole(client, TOPIC))[JOBS:]
+        for record in returned:
+            if record._replace(offset=-1, timestamp=-1) != self._jobs[_job(record)]:
+                findings.add("changed-record", f"{TOPIC} at offset {record.offset}")
+        first, end = (await bounds(client, LETTERS))[:2]
+        if len(returned) > end - len(self._strays):
+            findings.add("duplicate", f"{end} letters came back as {Counter(map(_job, returned))}")
+        if self._strays and first:
+            findings.add("lost-write", f"a trim of {LETTERS} has passed a letter that stays")
+        if lost := sorted(set(range(JOBS)) - self._accepted):
+            findings.add("lost-write", f"the jobs {lost} of {TOPIC} were never done")
+        findings.checked["replayed letters"] += len(returned)
+
+
+def _job(record: Record) -> int:
+    return int(dict(record.headers)["job"] or b"")

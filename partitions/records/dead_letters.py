@@ -1,0 +1,12 @@
+"""Names on which the writer of dead letters and their replay agree, besides Kafka's."""
+
+from __future__ import annotations
+
+from typing import Final
+
+ADDED_KEY: Final = "__dlq.errors.key.added"
+"""A letter has this header if its key is not the record's."""
+RENAMED: Final = "__dlq.errors.header."
+"""This is put before the name of a header that the letter's topic would refuse."""
+REPLAY_GROUP: Final = "quorate-replay."
+"""With a topic's name, this is the group whose offsets say which of its letters were sent back."""

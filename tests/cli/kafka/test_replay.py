@@ -1,0 +1,251 @@
+"""Queues are looked up, and their dead letters sent back, in a simulated cluster."""
+
+from __future__ import annotations
+
+import json
+from itertools import count
+from random import Random
+
+import pytest
+
+from cli.errors import Failed
+from cli.kafka.queues.journal import Journal, Unsent
+from cli.kafka.queues.lookup import LETTERS, Queue
+from cli.kafka.queues.replay import Replay
+from partitions.client import TopicPartition, configs, records, topics
+from partitions.client.groups.share_consumer import REJECT, ShareConsumer
+from partitions.records import Codec, Record, build_batch
+from partitions.testing import SimCluster
+from partitions.testing.command import Killed, SimCommand
+from partitions.testing.reading import visible
+from tests.cli.conftest import send_commands_to
+
+DEAD = "dlq.orders"
+QUEUE = Queue("orders", "orders", "workers", DEAD)
+SETTINGS = {
+    "offsets.topic.num.partitions": "1",
+    "share.coordinator.state.topic.num.partitions": "1",
+    "offsets.retention.minutes": "1",
+    "offsets.retention.check.interval.ms": "10000",
+}
+
+
+class Shop:
+    """The group `workers` has its dead letters in `dlq.orders`."""
+
+    def __init__(self, quorate, monkeypatch):
+        self.cluster = SimCluster(seed=1, settings=SETTINGS)
+        self.cluster.start()
+        self.run, self.quorate = self.cluster.run, quorate
+        self.run(self.cluster.all_alive())
+        send_commands_to(self.cluster, monkeypatch)
+        self.client = SimCommand(self.cluster).client(self.cluster)
+        for name in ("orders", "refunds", "payroll", DEAD):
+            self.run(topics.create(self.client, name, 1, 1))
+        self.set(DEAD, {"errors.deadletterqueue.group.enable": "true"})
+        self.add_group("workers")
+
+    def add_group(self, name):
+        own = {
+            LETTERS: DEAD,
+            "share.auto.offset.reset": "earliest",
+            "errors.deadletterqueue.copy.record.enable": "true",
+        }
+        self.set(name, own, configs.ResourceType.GROUP)
+
+    def set(self, name, values, kind=configs.ResourceType.TOPIC):
+        self.run(configs.alter(self.client, kind, {name: values}))
+        self.run(self.cluster.sleep(200_000))
+
+    def write(self, topic, *some):
+        batch = build_batch(
+            some, base_timestamp=self.client.network.wall_ms() - 60_000, codec=Codec.ZSTD
+        )
+        self.run(records.produce(self.client, TopicPartition(topic, 0), bytes(batch)))
+
+    def read(self, topic):
+        found = self.run(visible(self.cluster.client(), topic, 0))
+        return [each._replace(offset=-1, timestamp=-1) for each in found]
+
+    def reject(self, topic, *some, group="workers"):
+        async def work(left):
+            worker = ShareConsumer(self.client, group, "worker", topic, lambda error: None)
+            while left:
+                for message in await worker.fetch(left, 0.2):
+                    assert await worker.acknowledge(message, REJECT) is None
+                    left -= 1
+            await worker.close()
+            await self.cluster.sleep(500_000)
+
+        self.write(topic, *some)
+        self.run(work(len(some)))
+
+    def replay(self):
+        result = self.quorate("queue", "dead-letters", "orders", "--replay", "-o", "json")
+        assert result.out, result
+        said = json.loads(result.out)
+        assert result.code == bool(said["stayed"])
+        return said["destinations"], [each["reason"] for each in said["stayed"]]
+
+    def listed(self, *fields):
+        rows = json.loads(self.quorate("queue", "list", "-o", "json").out)
+        return [tuple(row[name] for name in fields) for row in rows]
+
+
+@pytest.fixture
+def shop(quorate, quiet, monkeypatch):
+    return Shop(quorate, monkeypatch)
+
+
+def letter(topic, value, partition=b"0"):
+    return Record(
+        value=value, headers=(("__dlq.errors.topic", topic), ("__dlq.errors.partition", partition))
+    )
+
+
+def test_letters_go_back_to_their_own_topics_or_stay(shop):
+    order, refund = Record(key=b"k", value=b"order", headers=(("own", None),)), Record(value=b"r")
+    shop.reject("orders", order)
+    strays = [letter(b"payroll", b"x"), letter(b"gone", b"x"), letter(b"orders", b"x", b"7")]
+    shop.write(DEAD, *strays, Record(value=b"x"))
+    shop.reject("refunds", refund)
+    assert shop.run(Replay(shop.client, QUEUE, dry_run=True).run()).stayed == 4
+    sent, reasons = shop.replay()
+    assert sent == {"orders": 1, "refunds": 1}
+    for reason, words in zip(
+        reasons, ("reads payroll", "deleted", "no partition 7", "no topic"), strict=True
+    ):
+        assert words in reason
+    assert shop.listed("queue", "group", "open", "dead") == [
+        ("orders", "workers", 1, 4),
+        ("refunds", "workers", 1, 4),
+    ]
+    for _ in range(9):  # Other offsets would expire meanwhile.
+        shop.run(shop.cluster.sleep(10_000_000))
+    assert shop.replay() == ({}, reasons)
+    assert [shop.read(x) for x in ("orders", "refunds", "payroll")] == [
+        [order] * 2,
+        [refund] * 2,
+        [],
+    ]
+    assert shop.read(DEAD)[:3] == strays
+
+
+def test_a_refused_letter_holds_up_no_other_and_goes_later(shop):
+    jobs = [Record(key=None if n == 18 else b"%d" % n, value=b"job") for n in range(30)]
+    shop.reject("orders", *jobs)
+    shop.set("orders", {"cleanup.policy": "compact"})
+    sent, [reason] = shop.replay()
+    assert sent == {"orders": 29} and "has no key" in reason
+    shop.set("orders", {"cleanup.policy": "delete"})
+    assert shop.replay() == ({"orders": 1}, [])
+    assert shop.read("orders")[30:] == [*jobs[:18], *jobs[19:], jobs[18]]
+    assert shop.read(DEAD) == []
+
+
+@pytest.mark.parametrize("own", [{"cleanup.policy": "compact"}, {"max.message.bytes": "500"}])
+def test_a_message_returns_as_it_was_whatever_its_letter_had_to_be(shop, own):
+    shop.set(DEAD, own)
+    shop.set("orders", {"max.message.bytes": "500"})
+    shop.reject("orders", job := Record(value=bytes(2000)))
+    assert [shop.replay(), shop.replay()] == [({"orders": 1}, []), ({}, [])]
+    assert shop.read("orders") == [job, job]
+
+
+def test_a_letter_without_a_copy_stays_if_its_message_is_gone(shop):
+    shop.set(DEAD, {"max.message.bytes": "500"})
+    shop.reject("orders", Record(value=bytes(2000)))
+    shop.run(topics.trim(shop.client, {TopicPartition("orders", 0): 1}))
+    sent, [reason] = shop.replay()
+    assert not sent and "has no copy" in reason and len(shop.read(DEAD)) == 1
+
+
+def test_the_name_of_a_header_keeps_its_bytes(shop):
+    shop.reject("orders", Record(headers=(("caf\udce9", b"1"),)))
+    shop.replay()
+    assert b"caf\xe9" in bytes(
+        shop.run(records.fetch(shop.client, TopicPartition("orders", 0), 1)).records
+    )
+
+
+def test_a_new_topic_of_letters_inherits_no_marks(shop):
+    shop.write(DEAD, Record(value=b"stays"))
+    shop.reject("orders", Record(value=b"first"))
+    shop.replay()
+    shop.run(topics.delete(shop.client, DEAD))
+    shop.run(topics.create(shop.client, DEAD, 1, 1))
+    shop.write(DEAD, *[letter(b"orders", b"new")] * 3)
+    assert shop.replay() == ({"orders": 3}, [])
+
+
+def test_a_bad_delay_does_not_stall_letters_that_go_to_a_room(shop):
+    shop.set("payroll", {"cleanup.policy": "compact"})
+    shop.set(DEAD, {"delay.target.topic": "payroll"})
+    shop.reject("orders", *[Record(headers=(("deliver-after", x),)) for x in (b"soon", b"9y")])
+    shop.run(shop.cluster.sleep(8_000_000))
+    name = "__dlq.errors.header.deliver-after"
+    assert [dict(each.headers)[name] for each in shop.read("payroll")] == [b"soon", b"9y"]
+    assert "waiting room" in shop.quorate("queue", "dead-letters", "orders", "--replay").err
+
+
+@pytest.mark.parametrize("forgets_intent", [False, True])
+def test_a_replay_that_is_killed_at_any_call_sends_each_letter_once(
+    shop, monkeypatch, forgets_intent
+):
+    async def nothing(*arguments):
+        pass
+
+    async def ends(killed_at):
+        command = SimCommand(shop.cluster)
+        command.killed_at_call = killed_at
+        try:
+            return await Replay(command.client(shop.cluster), QUEUE).run()
+        except Killed:
+            return None
+
+    if forgets_intent:
+        monkeypatch.setattr(Replay, "_resume", nothing)
+    monkeypatch.setattr("cli.kafka.queues.replay.BATCH_RECORDS", 2)
+    shop.write(DEAD, Record(value=b"stays"))
+    shop.reject("orders", Record(value=b"first"))
+    wanted = [b"first"] * 2
+    for call in count(1):
+        wanted += [b"%d-%d" % (call, n) for n in range(3)]
+        shop.write(DEAD, *[letter(b"orders", value) for value in wanted[-3:]])
+        if shop.run(ends(call)):
+            break
+        shop.run(ends(None))
+    assert ([each.value for each in shop.read("orders")] == wanted) != forgets_intent
+
+
+def test_a_later_replay_excludes_an_earlier_one(shop):
+    earlier, later = Journal(shop.client, DEAD), Journal(shop.client, DEAD)
+    shop.run(earlier.open())
+    shop.run(later.open())
+    with pytest.raises(Failed, match="taken over"):
+        shop.run(earlier.write(TopicPartition(DEAD, 0), Unsent([0], 0)))
+
+
+def test_names_alone_make_no_queue_and_two_groups_make_two(shop):
+    assert shop.listed("queue") == []
+    shop.add_group("audit")
+    shop.reject("orders", Record(value=b"1"))
+    shop.reject("orders", Record(value=b"2"), group="audit")
+    assert shop.listed("queue") == [("orders:audit",), ("orders:workers",)]
+    assert "name one of" in shop.quorate("queue", "list", "orders").err
+    shop.set("orders", {"retention.ms": "60000"})
+    result = shop.quorate("queue", "alter", "orders:audit", "--backoff", "30s")
+    assert result.code == 0 and "raise its retention.ms" in result.err
+
+
+def test_unsent_offsets_are_a_set():
+    random = Random(1)
+    for _ in range(100):
+        unsent, model = Unsent([0], 40), set(range(40))
+        for first in random.choices(range(36), k=15):
+            end = first + random.randrange(4)
+            unsent.remove(first, end)
+            model -= set(range(first, end))
+            assert [n for span in unsent.spans() for n in span] == sorted(model)
+            assert unsent.bounds == sorted(set(unsent.bounds))
+            assert unsent.first_from(first) == min(n for n in model if n >= first)

@@ -1,0 +1,41 @@
+"""The page of a queue in a real browser, against real brokers."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+
+import pytest
+
+from partitions.client.sockets import run
+from partitions.records import Record
+from tests.browser import ENTER
+from tests.cli.kafka.test_replay import letter
+from tests.cli.servers.console.subjects import busy_queue, write
+from tests.cli.servers.console.test_pages_in_browser import OPEN, client  # noqa: F401
+
+pytestmark = [pytest.mark.guard, pytest.mark.live]
+
+
+def test_letters_are_replayed_and_one_stays_with_its_reason(dev, browser, client):  # noqa: F811
+    def replay():
+        browser.click("#list .risky")
+        browser.wait_for("where it came from: mails", OPEN)
+        browser.press(*"mails", ENTER)
+
+    run(run(busy_queue(client, "mails", Record(value=b"bounced"))).close())
+    run(write(client, "dlq.mails", letter(b"nowhere", b"stray"), letter(b"mails", b"late")))
+    browser.open(f"{dev.url}/queues")
+    browser.wait_for("mails", "#list")
+    browser.click("tr[data-key=mails] a")
+    browser.wait_for("bounced", "#list")
+    replay()
+    browser.wait_for("2 dead letters are in mails again. The letter at offset 1")
+    values = "return [...document.querySelectorAll('#list .record-value')].map((x) => x.innerText)"
+    assert browser.script(values) == ["stray"]
+    replay()
+    browser.wait_for("its topic nowhere is deleted", f"{OPEN} .refusal")
+    words = ["queue", "dead-letters", "mails", "-o", "json", "-b", dev.ready["bootstrap"]]
+    listed = subprocess.check_output([sys.executable, "-m", "cli.main", *words])
+    assert json.loads(listed)["value"] == "stray"
