@@ -47,6 +47,7 @@ async def stats(
     counts = {}
     if with_locks and (workers or may_pause):
         counts = await record_counts(client, queue.group, partitions, (LOCKED, BACKOFF))
+    counts = {place: each for place, each in counts.items() if place in partitions}
     locked = [each[LOCKED] for each in counts.values() if LOCKED in each]
     pausing = [each[BACKOFF] for each in counts.values() if BACKOFF in each]
     own = [room for room in rooms if room.target == queue.topic and not room.is_orphan]

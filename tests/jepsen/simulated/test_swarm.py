@@ -150,6 +150,24 @@ def test_rooms_are_cancelled_in_retried_and_recovered():
     pytest.fail(f"only this was reached: {checked}")
 
 
+@pytest.mark.sim
+@pytest.mark.guard
+@pytest.mark.parametrize(
+    ("place", "mistake", "anomaly"),
+    [
+        ("", None, None),
+        ("backoff.Backoff.pause_us", lambda *given: 1, "skipped-backoff"),
+        ("dead_letter_batch._sources", lambda *given: (), "lost-write"),
+        ("dead_letter_batch.ADDED_KEY", "other", "changed-record"),
+    ],
+)
+def test_a_queue_is_checked(monkeypatch, place, mistake, anomaly):
+    if place:
+        monkeypatch.setattr(f"partitions.coordinators.groups.share.{place}", mistake)
+    verdict = simulate(plan_of(1, Draw(letter_topic="compacted"))).verdict
+    assert list(verdict.anomalies) == ([anomaly] if anomaly else [])
+
+
 SHOWN_BY = {
     "full-disks-are-healthy": Draw(lone_faults=("disks-small",)),
     "killed-refill-drops-replica": Draw(activities=("refill",)),

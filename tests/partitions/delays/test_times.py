@@ -14,7 +14,7 @@ from partitions.delays.batches import (
     record_of,
     stamp_times,
 )
-from partitions.delays.times import due_ms
+from partitions.delays.times import after_ms, at_ms, due_ms
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import (
     HEADER_BYTES,

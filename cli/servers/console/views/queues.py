@@ -69,21 +69,23 @@ async def _stats(visit: Visit, queue: Queue, counted_bytes: int) -> Data:
     )
     locked = row["locked"]
     if locked is None and (counts := await share_counts(visit, queue.group)):
-        locked = min(row["open"], sum(each.get(LOCKED, 0) for each in counts.values()))
+        own = [each for place, each in counts.items() if place.topic == queue.topic]
+        locked = min(row["open"], sum(each.get(LOCKED, 0) for each in own))
     backoff, free = row["backoff"], row["open"] - (locked or 0)
-    if backoff is None and (pausing := await _in_backoff(visit, queue.group)):
+    if backoff is None and (pausing := await _in_backoff(visit, queue)):
         backoff = min(free, sum(pausing))
     counted = {"locked": locked, "backoff": backoff, "waiting": free - (backoff or 0)}
     return {**row} | counted | {"problem": None}
 
 
-async def _in_backoff(visit: Visit, name: str) -> list[int]:
+async def _in_backoff(visit: Visit, queue: Queue) -> list[int]:
     """For each partition whose leader tells it."""
     return [
         int(value)
         for samples in (await visit.metrics()).values()
         for metric, labels, value in samples
-        if metric == "quorate_share_group_backoff_records" and labels["group"] == name
+        if metric == "quorate_share_group_backoff_records"
+        and (labels["group"], labels["topic"]) == (queue.group, queue.topic)
     ]
 
 

@@ -318,7 +318,7 @@ def setting_row(row: Mapping[str, Any]) -> Data:
     unit = unit_of(row["name"])
     return {
         **{key: row[key] for key in ("name", "value", "source", "read_only", "documentation")},
-        "default": others[0] if others else None,
+        "default": others[-1] if others else None,
         "unit": None if unit is None else unit.name,
     }
 
