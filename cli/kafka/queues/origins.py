@@ -21,6 +21,10 @@ class Stays(Exception):
     """The text says why a letter is not sent back."""
 
 
+class Unreadable(Stays):
+    """The message of a letter without a copy cannot be read now."""
+
+
 class Return(NamedTuple):
     """A message on its way back."""
 
@@ -101,7 +105,7 @@ class Origins:
 
     async def _original(self, place: TopicPartition, offset: int) -> Record | None:
         if place in self._unreadable:
-            raise Stays(self._unreadable[place])
+            raise Unreadable(self._unreadable[place])
         if self._page is None or self._page[0] != place or offset not in self._page[1].offsets:
             try:
                 self._page = place, await read_page(self._client, place, offset, committed=False)
@@ -110,7 +114,7 @@ class Origins:
                     return None
                 reason = f"it has no copy, and {place.topic} cannot be read: {told(error)}"
                 self._unreadable[place] = reason
-                raise Stays(reason) from None
+                raise Unreadable(reason) from None
         return self._page[1].records.get(offset)
 
 

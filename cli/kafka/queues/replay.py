@@ -16,7 +16,7 @@ from cli.errors import Failed, NotFound
 from cli.kafka.connecting import told
 from cli.kafka.queues.journal import Intent, Journal, Unsent, unsent_letters
 from cli.kafka.queues.lookup import Queue
-from cli.kafka.queues.origins import Origins, Return, Stays, read_page
+from cli.kafka.queues.origins import Origins, Return, Stays, Unreadable, read_page
 from cli.kafka.subjects import final_topic
 from cli.words import counted
 from partitions import wire
@@ -133,6 +133,8 @@ class Replay:
                 if offset not in found:
                     found |= (await read_page(self._client, source, offset, committed=True)).records
             batch = [await self._origins.of(found.get(offset)) for offset in intent.letters]
+        except Unreadable as reason:
+            raise Failed(f"an interrupted replay may have sent a letter, but {reason}") from None
         except Stays:
             return
         if batch and await self._client.topic_id(batch[0].place.topic) == intent.topic_id:
