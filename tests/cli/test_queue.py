@@ -228,7 +228,9 @@ def test_a_queue_is_created_and_counted(
     assert "settings changed" in quorate("queue", "create", "t", "--if-not-exists").out
     broker.write(TopicPartition("dlq.t", 0), [1, 1])
     none = {"backoff": 0, "delayed": 0, "overdue": 0}
-    assert json.loads(quorate("queue", "stats", "-o", "json").out) == [
+    rows = json.loads(quorate("queue", "stats", "-o", "json").out)
+    assert [(row.pop("topic"), row.pop("group")) for row in rows] == [("jobs", "jobs"), ("t", "t")]
+    assert rows == [
         {"queue": "jobs", "open": 0, "locked": 0, "done": 0, "dead": 0, "workers": 0} | none,
         {"queue": "t", "open": 140, "locked": 0, "done": 10, "dead": 2, "workers": 0} | none,
     ]

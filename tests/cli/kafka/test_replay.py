@@ -55,7 +55,7 @@ class Shop:
 
     def set(self, name, values, kind=configs.ResourceType.TOPIC):
         self.run(configs.alter(self.client, kind, {name: values}))
-        self.run(self.cluster.sleep(200_000))
+        self.run(self.client.network.sleep(0.2))
 
     def write(self, topic, *some):
         batch = build_batch(
@@ -121,7 +121,7 @@ def test_letters_go_back_to_their_own_topics_or_stay(shop):
         ("refunds", "workers", 1, 4),
     ]
     for _ in range(9):  # Other offsets would expire meanwhile.
-        shop.run(shop.cluster.sleep(10_000_000))
+        shop.run(shop.client.network.sleep(10))
     assert shop.replay() == ({}, reasons)
     assert [shop.read(x) for x in ("orders", "refunds", "payroll")] == [
         [order] * 2,
@@ -182,7 +182,7 @@ def test_a_bad_delay_does_not_stall_letters_that_go_to_a_room(shop):
     shop.set("payroll", {"cleanup.policy": "compact"})
     shop.set(DEAD, {"delay.target.topic": "payroll"})
     shop.reject("orders", *[Record(headers=(("deliver-after", x),)) for x in (b"soon", b"9y")])
-    shop.run(shop.cluster.sleep(8_000_000))
+    shop.run(shop.client.network.sleep(8))
     name = "__dlq.errors.header.deliver-after"
     assert [dict(each.headers)[name] for each in shop.read("payroll")] == [b"soon", b"9y"]
     assert "waiting room" in shop.quorate("queue", "dead-letters", "orders", "--replay").err

@@ -262,7 +262,8 @@ class LedSharePartition:
         if partition is not None:
             state = partition.take_changes()
             self._updated_ranges += len(state.batches)
-            if self._updates_left and len(partition) > max(WHOLE_RANGES_MAX, self._updated_ranges):
+            cheap_ranges = max(WHOLE_RANGES_MAX, self._updated_ranges, 2 * len(state.batches))
+            if self._updates_left and len(partition) > cheap_ranges:
                 self._updates_left -= 1
                 write = self._leader.states.update
             else:

@@ -37,7 +37,7 @@ def test_calls_and_bytes_beside_paused_records(monkeypatch, takes_updates):
     member = Member(services, "a", 1)
     usual = cost(0)
     kinds = (AcknowledgeType.RELEASE, AcknowledgeType.ACCEPT)
-    [(first, last)] = member.fetch(records=2 * PAUSED)
+    (first, _), *_, (_, last) = member.fetch(records=2 * PAUSED)
     member.fetch(*[(n, n, kinds[n % 2]) for n in range(first, last + 1)], records=0, wait=0)
     beside = cost(last + 1)
     assert [now <= 2 * before for now, before in zip(beside, usual, strict=True)] == [
