@@ -71,10 +71,14 @@ async def begin_transaction(client: Client, name: str, topic: str, value: bytes 
     await records.produce(client, place, bytes(batch), transactional_id=name, idempotent=True)
 
 
-async def busy_queue(client: Client, name: str, first: Record) -> ShareConsumer:
-    """Of four messages, `first` is a dead letter, and the worker has locked the next."""
+async def empty_queue(client: Client, name: str) -> None:
     settings = QUEUE | {"errors.deadletterqueue.topic.name": f"dlq.{name}"}
     await create_queue(client, name, 1, settings, False)
+
+
+async def busy_queue(client: Client, name: str, first: Record) -> ShareConsumer:
+    """Of four messages, `first` is a dead letter, and the worker has locked the next."""
+    await empty_queue(client, name)
     for message in (first, b"1", b"2", b"3"):
         await write(client, name, message)
     worker = ShareConsumer(client, name, "worker", name, lambda error: None)

@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 from cli.kafka import delays
-from partitions.client import TopicPartition, records, topics
+from partitions.client import TopicPartition, records
 from partitions.records import Record, build_batch
 from tests.cli.servers.console.kit import opened
-from tests.cli.servers.console.subjects import MARKUP
+from tests.cli.servers.console.subjects import MARKUP, empty_queue
 from tests.cli.servers.console.test_pages import SMALL, done, refused
 from tests.cli.servers.web.kit import started
 
 
 async def test_waiting_records_are_counted_listed_and_cancelled(quiet):
     async with opened(started(SMALL, nodes=1)) as tab:
-        for name in ("a", "dlq.a", "b", "dlq.b"):
-            await topics.create(tab.client, name, 1, 1)
+        for name in ("a", "b"):
+            await empty_queue(tab.client, name)
         await delays.create(tab.client, "b", "later", {}, False)
         text = MARKUP.encode()
         for after in (b"2h", b"1h"):

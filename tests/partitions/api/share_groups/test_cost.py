@@ -33,11 +33,13 @@ def test_calls_and_bytes_beside_paused_records(monkeypatch, takes_updates):
     sizes, encode = [], state_records.encode_value
     monkeypatch.setattr(state_records, "encode_value", counting)
     monkeypatch.setattr(ShareStateCoordinators, "takes_updates", takes_updates)
-    services, _ = sharing(2 * (PAUSED + JOBS), limits=Limits(backoff=Backoff(10**10)))
+    services, replica = sharing(JOBS, limits=Limits(backoff=Backoff(10**10)))
+    for count in (2 * PAUSED, *[1] * JOBS):  # Each read of the fake passes all earlier batches.
+        replica.store(count)
     member = Member(services, "a", 1)
     usual = cost(0)
     kinds = (AcknowledgeType.RELEASE, AcknowledgeType.ACCEPT)
-    (first, _), *_, (_, last) = member.fetch(records=2 * PAUSED)
+    [(first, last)] = member.fetch(records=2 * PAUSED)
     member.fetch(*[(n, n, kinds[n % 2]) for n in range(first, last + 1)], records=0, wait=0)
     beside = cost(last + 1)
     assert [now <= 2 * before for now, before in zip(beside, usual, strict=True)] == [
