@@ -25,6 +25,7 @@ import trustme
 
 BUCKET, ACCESS_KEY, SECRET_KEY = "tiered", "AKIDOFTHETESTS", "secret/of+the/tests"
 PART_BYTES_MIN = 5 * 1024 * 1024
+PIECE_BYTES = 64 * 1024
 DROP = (0, "")
 """As a fault: the connection is closed without a response."""
 _MODIFIED = "2026-01-02T03:04:05.000Z"
@@ -64,6 +65,10 @@ class S3Server(ThreadingHTTPServer):
         """Of the bodies that came with their SHA-256."""
         self.flips_bits = False
         """In the bodies of uploads, on their way. Only then is their SHA-256 checked."""
+        self.is_locked = False
+        """As with Object Lock, an upload needs a checksum in a header."""
+        self.on_piece: Callable[[], object] | None = None
+        """It is called before each piece of a body is read or sent, and may block."""
         self.last_headers: Any = {}
         self.page_keys: Callable[[], int] = lambda: 1000
         self.delay_s = 0.0
@@ -124,7 +129,7 @@ class _Handler(BaseHTTPRequestHandler):
         bucket, _, self.key = unquote(url.path)[1:].partition("/")
         self.query = dict(parse_qsl(url.query, keep_blank_values=True))
         length = int(self.headers.get("Content-Length", 0))
-        self.body = self.rfile.read(length)
+        self.body = b"".join([self.rfile.read(end - at) for at, end in self._pieces(length)])
         if len(self.body) < length:
             raise ConnectionResetError
         self.server.last_headers = self.headers
@@ -141,6 +146,7 @@ class _Handler(BaseHTTPRequestHandler):
         self.server.operations.append(operation)
         time.sleep(self.server.delay_s)  # the distance to a real store
         signed = re.search(r"Credential=([^/]*)", self.headers.get("Authorization", ""))
+        has_checksum = any(name.startswith("x-amz-checksum-") for name in self.headers)
         if (fault := self.server.fault(operation)) == DROP:
             self.close_connection = True
         elif fault is not None:
@@ -149,10 +155,20 @@ class _Handler(BaseHTTPRequestHandler):
             self._error(403, "InvalidAccessKeyId")
         elif bucket != BUCKET:
             self._error(404, "NoSuchBucket")
+        elif self.server.is_locked and operation in ("put", "part") and not has_checksum:
+            self._error(400, "MissingContentMD5")
         else:
             getattr(self, f"_{operation}")()
 
     do_GET = do_PUT = do_POST = do_DELETE = serve  # noqa: N815
+
+    def _pieces(self, length: int) -> Iterator[tuple[int, int]]:
+        pause = self.server.on_piece
+        step = PIECE_BYTES if pause else length or 1
+        for at in range(0, length, step):
+            if pause:
+                pause()
+            yield at, min(length, at + step)
 
     def _operation(self) -> str:
         if "uploadId" in self.query:
@@ -173,7 +189,8 @@ class _Handler(BaseHTTPRequestHandler):
             self.send_header("Content-Range", f"bytes {span}")
         self.end_headers()
         self.server.sent_bytes += len(data)
-        self.wfile.write(data)
+        for at, end in self._pieces(len(data)):
+            self.wfile.write(data[at:end])
 
     def _error(self, status: int, code: str) -> None:
         """Amazon's errors repeat the key and the signature."""

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Sequence
+import time
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple, TypeVar
 
@@ -25,8 +25,27 @@ from partitions.object_stores.seam import (
 T = TypeVar("T")
 
 REQUEST_MS: Final = 30_000
-LIMIT_S: Final = 300.0
-"""An operation fails after this time, also if it is a folder that hangs and not a request."""
+SILENCE_S: Final = 300.0
+"""An operation fails after this time without progress, also if it is a folder that hangs."""
+_OWN_WORDS: Final = {
+    "remote.log.storage.access.key and remote.log.storage.secret.key, or ": "",
+    "remote.log.storage.secret.key or in ": "",
+    "remote.log.storage.access.key or ": "",
+    "remote.log.storage.endpoint": "--endpoint",
+    "remote.log.storage.region": "--region or AWS_REGION",
+    "remote.log.storage.truststore.location": "SSL_CERT_FILE, or for S3 AWS_CA_BUNDLE",
+    "the broker's settings and environment have no key": "AWS_ACCESS_KEY_ID, "
+    "GOOGLE_APPLICATION_CREDENTIALS or AZURE_STORAGE_ACCOUNT_KEY is not set (profiles are not read)",
+    "this broker's": "this machine's",
+}
+"""The backends name what a broker reads. This is what the commands read in its place."""
+
+
+def in_own_words(text: str) -> str:
+    """Return a backend's sentence with the options and variables of `quorate backup`."""
+    for of_brokers, own in _OWN_WORDS.items():
+        text = text.replace(of_brokers, own)
+    return text
 
 
 class Location(NamedTuple):
@@ -45,8 +64,7 @@ class Location(NamedTuple):
         try:
             return parse_url(self.url)
         except ValueError as error:
-            reason = str(error).replace("remote.log.storage.endpoint", "--endpoint")
-            reason = reason.partition("; credentials belong")[0]
+            reason = in_own_words(str(error)).partition("; credentials belong")[0]
             raise Invalid(f"the backup's URL is wrong: {reason}") from None
 
 
@@ -65,7 +83,7 @@ def open_objects(location: Location, *, creates: bool = False) -> ThreadedObject
                 Path(url.path).mkdir(mode=0o700)
         return ThreadedObjects(Folder(url.path))
     except ObjectStoreError as error:
-        raise PreconditionFailed(str(error)) from error
+        raise PreconditionFailed(in_own_words(str(error))) from error
 
 
 def _cloud(url: ObjectStoreUrl, location: Location) -> Backend:
@@ -90,23 +108,47 @@ class ThreadedObjects:
 
     async def put(self, key: str, data: bytes) -> None:
         """Write an object, and return when it is durable."""
-        parts = (data[at : at + PART_BYTES] for at in range(0, len(data) or 1, PART_BYTES))
-        await _in_thread(partial(self._backend.put, key, len(data), parts))
+
+        def parts(goes_on: Callable[[], None]) -> Iterator[bytes]:
+            for at in range(0, len(data) or 1, PART_BYTES):
+                goes_on()
+                yield data[at : at + PART_BYTES]
+
+        await _in_thread(lambda goes_on: self._backend.put(key, len(data), parts(goes_on), goes_on))
 
     async def get(self, key: str, length: int) -> bytes:
         """Read at most `length` bytes from the beginning of an object."""
-        return await _in_thread(partial(self._backend.get, key, 0, length))
+        return await _in_thread(lambda goes_on: self._backend.get(key, 0, length, goes_on))
 
     async def list(self, folder: str, after: str) -> Listing:
         """List one page of the objects below a folder whose keys are greater than `after`."""
-        return await _in_thread(partial(self._backend.list, folder, after))
+        return await _in_thread(lambda _: self._backend.list(folder, after))
+
+    async def folders(self, folder: str) -> tuple[str, ...]:
+        """List the names of the folders directly in a folder, in order."""
+        return await _in_thread(lambda _: self._backend.folders(folder))
 
     async def delete(self, keys: Sequence[str]) -> None:
         """Remove objects. It is no error if some are missing."""
-        await _in_thread(partial(self._backend.delete, keys))
+        await _in_thread(lambda _: self._backend.delete(keys))
 
 
-async def _in_thread(call: Callable[[], T]) -> T:
-    with trio.move_on_after(LIMIT_S):
-        return await trio.to_thread.run_sync(call, abandon_on_cancel=True)
-    raise ObjectStoreUnavailable(f"the object store did not respond within {LIMIT_S:g} s")
+async def _in_thread(call: Callable[[Callable[[], None]], T]) -> T:
+    """`call` gets a function with which it reports progress."""
+    token, renewed_s = trio.lowlevel.current_trio_token(), time.monotonic()
+
+    def renew() -> None:
+        scope.deadline = trio.current_time() + SILENCE_S
+
+    def goes_on() -> None:
+        nonlocal renewed_s
+        if time.monotonic() > renewed_s + SILENCE_S / 100:
+            renewed_s = time.monotonic()
+            token.run_sync_soon(renew)
+
+    try:
+        with trio.move_on_after(SILENCE_S) as scope:
+            return await trio.to_thread.run_sync(call, goes_on, abandon_on_cancel=True)
+    except ObjectStoreError as error:
+        raise type(error)(in_own_words(str(error))) from error
+    raise ObjectStoreUnavailable(f"the object store did not respond within {SILENCE_S:g} s")

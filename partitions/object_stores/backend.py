@@ -16,10 +16,12 @@ class Backend(Protocol):
         self, key: str, size: int, parts: Iterator[bytes], goes_on: Callable[[], None] = ...
     ) -> None:
         """If `parts` raises an exception, nothing stays in the store. `goes_on` renews the time
-        limit, for work after the last part."""
+        limit, and is called while the upload makes progress."""
 
-    def get(self, key: str, position: int, length: int) -> bytes:
-        """A range."""
+    def get(
+        self, key: str, position: int, length: int, goes_on: Callable[[], None] | None = None
+    ) -> bytes:
+        """Read a range. With `goes_on`, it has no time limit, and calls that as bytes arrive."""
 
     def copy(self, source: str, key: str) -> None:
         """A second object."""

@@ -3,21 +3,24 @@
 The library reads the clouds' usual variables, signs requests, and follows the pages of listings. It
 repeats a request after 408, 429 and 5xx, after an error inside a response of 200, and after a
 broken connection, with growing pauses. It aborts an upload in parts that fails. Parts that a killed
-broker leaves are only removed by the bucket's own rule.
+process or a stalled upload leaves are only removed by the bucket's own rule.
 
 S3 verifies each upload against its SHA-256 or another checksum. The library sends none to GCS and
-Azure, so there an upload is read back.
+Azure, so there an upload is read back. A bucket with Object Lock also wants the checksum in a header
+that not all stores know, so that is sent once the bucket has asked for it.
 """
 
 from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
+from urllib.parse import urlsplit
 
 from crc32c import crc32c
 from obstore.exceptions import BaseError
@@ -25,7 +28,7 @@ from obstore.store import AzureStore, GCSStore, S3Store
 
 from metadata.input import files
 from metadata.settings.tiering.url import ObjectStoreUrl, plain_endpoint
-from partitions.object_stores.cloud_errors import explained, is_past_the_end
+from partitions.object_stores.cloud_errors import ChecksumWanted, explained, is_past_the_end
 from partitions.object_stores.seam import (
     PAGE_OBJECTS_MAX,
     PART_BYTES,
@@ -33,9 +36,11 @@ from partitions.object_stores.seam import (
     ObjectInfo,
     ObjectMissing,
     ObjectStoreDenied,
+    ObjectStoreStalled,
     ObjectStoreUnavailable,
     is_key,
 )
+from partitions.object_stores.uploads import send_watched
 from raftlog.backoff import Backoff
 
 if TYPE_CHECKING:
@@ -51,6 +56,11 @@ if TYPE_CHECKING:
 PARTS_AT_ONCE = 2
 RETRIES = 4
 """With the pauses below they take up to 3 s, so that a proof can name the cause."""
+SMALL_BYTES = 16 * 1024
+"""An upload of up to this size is sent at once on any link, so it needs no watch."""
+PROGRESS_BYTES = 256 * 1024
+"""A download reports its progress in steps of this size."""
+_NEVER = timedelta(days=365)
 COPY_TIMEOUT = timedelta(minutes=10)
 COPY_PAUSES_S = 0.1, 5.0
 """The first and the longest one, between two looks at a pending copy."""
@@ -73,9 +83,18 @@ class Cloud:
         self._start = f"{url.path}/" if url.path else ""
         timeout = timedelta(milliseconds=timeout_ms)
         self._scheme = url.scheme
-        self._store = _connect(url, given, endpoint, timeout, timeout / 3)
-        self._writer = _connect(url, given, endpoint, 2 * timeout, timeout / 2)
-        self._copier = _connect(url, given, endpoint, *[max(timeout, COPY_TIMEOUT)] * 2)
+        self._timeout = timeout
+        self._ports = _ports_of(endpoint)
+        self._connect = partial(_connect, url, given, endpoint)
+        self._store = self._connect(timeout, timeout / 3)
+        self._downloader = self._connect(_NEVER, timeout / 3)
+        self._copier = self._connect(*[max(timeout, COPY_TIMEOUT)] * 2)
+        self._connect_writers("")
+
+    def _connect_writers(self, checksum: str) -> None:
+        self._writer = self._connect(2 * self._timeout, self._timeout / 2, checksum)
+        self._uploader = self._connect(_NEVER, _NEVER, checksum)
+        self._checksum = checksum
 
     def put(
         self,
@@ -91,18 +110,25 @@ class Cloud:
             sent.append((len(part), crc32c(part)))
             return part
 
-        with self._errors():
-            self._writer.put(
-                self._start + key,
-                parts if self._scheme == "s3" else (noted(part) for part in parts),
-                use_multipart=size > PART_BYTES,
-                chunk_size=PART_BYTES,
-                max_concurrency=PARTS_AT_ONCE,
-            )
+        content: Iterable[bytes] = parts if self._scheme == "s3" else map(noted, parts)
+        if size <= PART_BYTES:
+            content = [*content]  # It may have to be sent again.
+        may_add_checksum = self._scheme == "s3" and not self._checksum
+        try:
+            self._upload(key, size, content, goes_on)
+        except ChecksumWanted as error:
+            if not may_add_checksum:
+                raise
+            self._connect_writers("sha256")
+            if size > PART_BYTES:
+                text = f"{self._server} wants a checksum of uploads, which the next attempt has"
+                raise ObjectStoreUnavailable(text) from error
+            self._upload(key, size, content, goes_on)
         for number, (length, checksum) in enumerate(sent):
             goes_on()
             try:
-                data = self.get(key, number * PART_BYTES, length + (number == len(sent) - 1))
+                is_last = number == len(sent) - 1
+                data = self.get(key, number * PART_BYTES, length + is_last, goes_on)
             except ObjectMissing:
                 raise ObjectStoreUnavailable(
                     f"{self._server} does not have {key} after its upload"
@@ -112,16 +138,55 @@ class Cloud:
                     f"{self._server} has other bytes of {key} than were sent"
                 )
 
-    def get(self, key: str, position: int, length: int) -> bytes:
+    def _upload(
+        self, key: str, size: int, parts: Iterable[bytes], goes_on: Callable[[], None]
+    ) -> None:
+        """The last attempt waits longer: a proxy may have taken the bytes, and pass them on."""
+        path, is_multipart = self._start + key, size > PART_BYTES
+        with self._errors():
+            if size <= SMALL_BYTES:
+                self._writer.put(path, b"".join(parts), use_multipart=False)
+                return
+            send = partial(
+                self._uploader.put_async,
+                path,
+                use_multipart=is_multipart,
+                chunk_size=PART_BYTES,
+                max_concurrency=PARTS_AT_ONCE,
+            )
+            for timeouts in (2.0,) if is_multipart else (0.5, 1.5):
+                silence_s = timeouts * self._timeout.total_seconds()
+                if send_watched(
+                    send, parts, ports=self._ports, silence_s=silence_s, goes_on=goes_on
+                ):
+                    return
+        raise ObjectStoreStalled(
+            f"an upload to {self._server} made no progress for {silence_s:g} s"
+        )
+
+    def get(
+        self, key: str, position: int, length: int, goes_on: Callable[[], None] | None = None
+    ) -> bytes:
         """A range. Stores refuse one that begins at the end, and so any of an empty object."""
         with self._errors(key):
             try:
+                if goes_on is not None and length > SMALL_BYTES:
+                    return self._download(key, position, length, goes_on)
                 data = self._store.get_range(self._start + key, start=position, length=length or 1)
             except BaseError as error:
                 if not is_past_the_end(error):
                     raise
                 return b""
         return data.to_bytes()[:length]
+
+    def _download(self, key: str, position: int, length: int, goes_on: Callable[[], None]) -> bytes:
+        wanted = position, position + length
+        parts = []
+        response = self._downloader.get(self._start + key, options={"range": wanted})
+        for part in response.stream(min_chunk_size=PROGRESS_BYTES):
+            parts.append(part)
+            goes_on()
+        return b"".join(parts)
 
     def copy(self, source: str, key: str) -> None:
         """The store copies. S3 does so up to 5 GB, which is more than a segment."""
@@ -167,10 +232,13 @@ class Cloud:
         return Listing(tuple(found[:PAGE_OBJECTS_MAX]), len(found) > PAGE_OBJECTS_MAX)
 
     def folders(self, folder: str) -> tuple[str, ...]:
-        """The common prefixes."""
+        """Return the common prefixes. A server that ignores the delimiter sends all objects."""
+        path = (self._start + folder).rstrip("/")
         with self._errors():
-            found = self._store.list_with_delimiter((self._start + folder).rstrip("/") or None)
-        names = [prefix.rpartition("/")[2] for prefix in found["common_prefixes"]]
+            found = self._store.list_with_delimiter(path or None)
+        names = {prefix.rpartition("/")[2] for prefix in found["common_prefixes"]}
+        below = [each["path"][len(path) :].lstrip("/") for each in found["objects"]]
+        names |= {rest.partition("/")[0] for rest in below if "/" in rest}
         return tuple(sorted(filter(is_key, names)))
 
     def delete(self, keys: Sequence[str]) -> None:
@@ -216,12 +284,23 @@ def _endpoint_of_environment(scheme: str) -> str:
     return ""
 
 
+def _ports_of(endpoint: str) -> set[int]:
+    """Return the ports to which the library may connect: those of the store and of proxies."""
+    proxies = [v for k, v in os.environ.items() if k.lower().endswith(("_proxy", "_proxy_url"))]
+    ports = {80, 443}
+    for address in (endpoint, *proxies):
+        with suppress(ValueError):
+            ports.add(urlsplit(address if "//" in address else f"//{address}").port or 443)
+    return ports
+
+
 def _connect(
     url: ObjectStoreUrl,
     given: Mapping[str, str],
     endpoint: str,
     timeout: timedelta,
     silence: timedelta,
+    checksum: str = "",
 ) -> Store:
     """The library's client. This sends nothing. An attempt without a response for the time
     `silence` is repeated."""
@@ -243,6 +322,8 @@ def _connect(
     try:
         if url.scheme == "s3":
             s3, own = _s3(given, endpoint), _s3_credentials(given)
+            if checksum:
+                s3["checksum_algorithm"] = checksum
             return S3Store(
                 url.bucket,
                 config=s3,

@@ -14,6 +14,7 @@ from partitions.object_stores.seam import (
     ObjectMissing,
     ObjectStoreDenied,
     ObjectStoreError,
+    ObjectStoreStalled,
     ObjectStoreUnavailable,
 )
 
@@ -23,6 +24,7 @@ _OF_CREDENTIALS = re.compile(
     r"token request|/latest/api/token|/latest/meta-data|/metadata/identity|/computeMetadata/"
 )
 _EMPTY_RANGE = re.compile(r'StartTooLarge|"bytes 0--1/0"')
+_OF_CHECKSUMS = re.compile(r"content-?md5|x-amz-checksum|object lock", re.IGNORECASE)
 _NO_BUCKET = ("NoSuchBucket", "ContainerNotFound")
 _REGION = "the bucket is in another region: set remote.log.storage.region"
 _MEANINGS = {
@@ -35,17 +37,22 @@ _MEANINGS = {
     "PermanentRedirect": _REGION,
     **dict.fromkeys(_NO_BUCKET, "the bucket does not exist"),
 }
+_SILENT = "it does not respond in time"
 _CAUSES = (
     ("certificate", "its certificate is not trusted: see remote.log.storage.truststore.location"),
     ("invalidcontenttype", "it does not speak TLS: does the endpoint begin with http://?"),
     ("dns error", "its name is unknown"),
     ("connection refused", "it refuses connections"),
     ("connectionrefused", "it refuses connections"),
-    ("timedout", "it does not respond in time"),
-    ("timed out", "it does not respond in time"),
+    ("timedout", _SILENT),
+    ("timed out", _SILENT),
     ("invalid list response", "its response is not a listing: is the endpoint right?"),
 )
 _PASSING = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)
+
+
+class ChecksumWanted(ObjectStoreDenied):
+    """The bucket takes no upload without a checksum in a header, as with Object Lock."""
 
 
 def _status_of(error: Exception) -> int:
@@ -78,6 +85,15 @@ def explained(error: Exception, server: str, key: str = "") -> ObjectStoreError:
         return ObjectStoreDenied(_REGION)
     if status == HTTPStatus.NOT_FOUND and key:
         return ObjectMissing(f"the object {key} does not exist")
+    if status == HTTPStatus.BAD_REQUEST and code != "BadDigest" and _OF_CHECKSUMS.search(text):
+        advice = "set AWS_CHECKSUM_ALGORITHM to one that it knows"
+        return ChecksumWanted(f"{server} wants another checksum of uploads {said}: {advice}")
+    if status or code:
+        return _of_response(status, code, server, said)
+    return _without_response(text.lower(), server)
+
+
+def _of_response(status: int, code: str, server: str, said: str) -> ObjectStoreError:
     if status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN) or code == "AccessDenied":
         advice = "check the credentials, their rights, and the bucket's name"
         return ObjectStoreDenied(f"{server} denies access {said}: {advice}")
@@ -90,8 +106,10 @@ def explained(error: Exception, server: str, key: str = "") -> ObjectStoreError:
         return ObjectStoreDenied(
             f"{server} refuses the request {said}: are bucket and endpoint right?"
         )
-    if status or code:
-        return ObjectStoreUnavailable(f"{server} has failed {said}")
-    lowered = text.lower()
-    cause = next((says for word, says in _CAUSES if word in lowered), "the connection has failed")
-    return ObjectStoreUnavailable(f"{server} cannot be used: {cause}")
+    return ObjectStoreUnavailable(f"{server} has failed {said}")
+
+
+def _without_response(text: str, server: str) -> ObjectStoreError:
+    cause = next((says for word, says in _CAUSES if word in text), "the connection has failed")
+    kind = ObjectStoreStalled if cause == _SILENT else ObjectStoreUnavailable
+    return kind(f"{server} cannot be used: {cause}")

@@ -10,11 +10,13 @@ import errno
 import os
 import secrets
 import time
+from bisect import bisect_left
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from functools import partial
 from itertools import islice
 from pathlib import Path
+from typing import NamedTuple
 
 from partitions.object_stores.seam import (
     PAGE_OBJECTS_MAX,
@@ -34,6 +36,20 @@ ABANDONED_S = 3600
 """A listing removes such a file when nothing was written to it for this time."""
 _DENIED = (errno.EACCES, errno.EPERM, errno.EROFS, errno.ENOTDIR)
 _ATTEMPTS = 5
+TICK_S, COARSE_TICK_S = 0.02, 2.0
+"""Changes within this time may leave a directory's times as they are. The second value is for file
+systems that store whole seconds."""
+_SCANS_MAX = 16
+
+
+class _Scan(NamedTuple):
+    """The names in a large directory, which the next page uses if nothing has changed."""
+
+    version: tuple[int, int, int]
+    since_s: float
+    """This is when the version was first seen."""
+    names: Sequence[str] | None
+    """It is None if a further change could still have got the same version."""
 
 
 class Folder:
@@ -41,6 +57,7 @@ class Folder:
 
     def __init__(self, root: str, *, sync: bool = True) -> None:
         self._root = Path(root)
+        self._scans: dict[str, _Scan] = {}
         with self._errors():
             self._check_root()
             self._fs = OsFileSystem(self._root, sync=sync)
@@ -88,11 +105,20 @@ class Folder:
             else:
                 return
 
-    def get(self, key: str, position: int, length: int) -> bytes:
+    def get(
+        self, key: str, position: int, length: int, goes_on: Callable[[], None] | None = None
+    ) -> bytes:
         """A range of a file."""
-        with self._errors(key), (self._root / key).open("rb") as file:
+        parts = []
+        with self._errors(key), open(f"{self._root}/{key}", "rb", buffering=0) as file:
             file.seek(position)
-            return file.read(max(0, min(length, os.fstat(file.fileno()).st_size - position)))
+            left = min(length, os.fstat(file.fileno()).st_size - position)
+            while left > 0 and (part := file.read(min(left, PART_BYTES))):
+                parts.append(part)
+                left -= len(part)
+                if goes_on is not None:
+                    goes_on()
+        return b"".join(parts)
 
     def copy(self, source: str, key: str) -> None:
         """A copy of the bytes: a link would change the source's inode."""
@@ -108,36 +134,71 @@ class Folder:
 
     def _walk(self, folder: str, after: str) -> Iterator[ObjectInfo]:
         """In the order of keys, in which `a.b` is before `a/b`."""
-        entries = {e.name + "/" * e.is_dir(follow_symlinks=False): e for e in self._entries(folder)}
-        for name, entry in sorted(entries.items()):
-            key = f"{folder}/{name}"
-            with suppress(FileNotFoundError):
-                if name.startswith(UNFINISHED):
-                    if entry.stat().st_mtime < time.time() - ABANDONED_S:
-                        with suppress(OSError):
-                            os.unlink(entry.path)
-                elif not is_key(entry.name):
+        start = f"{folder}/"
+        names = self._names(folder)
+        at = bisect_left(names, after[len(start) :].partition("/")[0] * after.startswith(start))
+        while at < len(names):
+            name, at = names[at], at + 1
+            key = start + name
+            if name.endswith("/"):
+                if key > after or after.startswith(key):
+                    yield from self._walk(key[:-1], after)
+            elif key > after:
+                try:
+                    status = os.stat(f"{self._root}/{key}")
+                except FileNotFoundError:
+                    # Whoever has removed it may have written its successor since the scan.
+                    if len(names) <= PAGE_OBJECTS_MAX:
+                        names, at = [each for each in self._names(folder) if each > name], 0
                     continue
-                elif name.endswith("/"):
-                    if key > after or after.startswith(key):
-                        yield from self._walk(key[:-1], after)
-                elif key > after:
-                    status = entry.stat()
-                    yield ObjectInfo(key, status.st_size, status.st_mtime_ns // 1_000_000)
+                yield ObjectInfo(key, status.st_size, status.st_mtime_ns // 1_000_000)
+        self._scans.pop(folder, None)
 
     def folders(self, folder: str) -> tuple[str, ...]:
         """The directories."""
         with self._errors():
-            names = [e.name for e in self._entries(folder) if e.is_dir(follow_symlinks=False)]
-        return tuple(sorted(filter(is_key, names)))
+            return tuple(sorted([name[:-1] for name in self._scan(folder) if name.endswith("/")]))
 
-    def _entries(self, folder: str) -> Sequence[os.DirEntry[str]]:
+    def _names(self, folder: str) -> Sequence[str]:
+        """Scan a directory, unless it is as it was for the page before."""
+        try:
+            descriptor = os.open(self._root / folder, os.O_RDONLY)  # NFS then asks its server.
+        except FileNotFoundError:
+            return self._scan(folder)
+        try:
+            status, now_s = os.fstat(descriptor), time.monotonic()
+        finally:
+            os.close(descriptor)
+        version = status.st_ino, status.st_mtime_ns, status.st_ctime_ns
+        last = self._scans.get(folder)
+        if last is None or last.version != version:
+            last = _Scan(version, now_s, None)
+        if last.names is not None:
+            return last.names
+        names = self._scan(folder)
+        if len(names) > PAGE_OBJECTS_MAX:
+            if len(self._scans) > _SCANS_MAX:
+                self._scans.clear()
+            tick_s = TICK_S if status.st_ctime_ns % 10**9 else COARSE_TICK_S
+            is_settled = now_s >= last.since_s + tick_s
+            self._scans[folder] = last._replace(names=names if is_settled else None)
+        return names
+
+    def _scan(self, folder: str) -> Sequence[str]:
+        """Return the names in order, those of directories with `/`. Abandoned files are removed."""
+        names = []
         try:
             with os.scandir(self._root / folder) as entries:
-                return tuple(entries)
+                for entry in entries:
+                    if entry.name.startswith(UNFINISHED):
+                        with suppress(OSError):
+                            if entry.stat().st_mtime < time.time() - ABANDONED_S:
+                                os.unlink(entry.path)
+                    elif is_key(entry.name):
+                        names.append(entry.name + "/" * entry.is_dir(follow_symlinks=False))
         except FileNotFoundError:
             self._check_root()
-            return ()
+        return sorted(names)
 
     def delete(self, keys: Sequence[str]) -> None:
         """Remove files, durably, and then the directories that are empty."""

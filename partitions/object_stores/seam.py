@@ -52,6 +52,10 @@ class ObjectStoreUnavailable(ObjectStoreError):
     """The store is slow, throttles, fails or cannot be reached. Try again after a pause."""
 
 
+class ObjectStoreStalled(ObjectStoreUnavailable):
+    """The request has made no progress, although it was given time and was repeated."""
+
+
 class ContentFailed(ObjectStoreError):
     """What was to be uploaded could not be read. `__cause__` says why."""
 

@@ -132,7 +132,7 @@ class _Request(Generic[Result]):
             yield read_part(content, position, min(PART_BYTES, content.size - position))
 
     def renew(self) -> None:
-        """On the thread: the upload makes progress."""
+        """On the thread: the transfer makes progress."""
         if self._is_cancelled:
             raise ObjectStoreUnavailable("the upload was cancelled")
         self._due_us = self._reactor.now_us() + self._limit_us
@@ -254,7 +254,8 @@ class ThreadedObjectStore:
         self._threads.readers.threads_max = min(self._readers(), READS_MAX)
         lane = self._threads.others if background else self._threads.readers
         request = _Request[bytes](self._reactor, lane, self._limit_us, done)
-        request.start(lambda: self._for(key).get(key, position, length))
+        goes_on = request.renew if background else None
+        request.start(lambda: self._for(key).get(key, position, length, goes_on))
 
     def copy(self, source: str, key: str, done: Done) -> None:
         """See `ObjectStore`."""

@@ -31,12 +31,17 @@ class SimCommand(SimNetwork):
         self.calls = 0
         """Its requests to brokers and to the object store."""
         self.killed_at_call: int | None = None
+        self.clock_error_ms = 0
+        """The wall clock of its machine is this far ahead."""
         self._object_store = MemoryObjectStore(self.process, bucket or MemoryBucket())
         self._connections: list[SimConnection] = []
 
     def client(self, cluster: SimCluster) -> Client:
         """A client with about the patience of the commands."""
         return Client(self, cluster.bootstrap, timeout_s=3, retry=Retry(6, wait_for_cluster=True))
+
+    def wall_ms(self) -> int:
+        return super().wall_ms() + self.clock_error_ms
 
     async def kill(self) -> None:
         """End the process. Requests that are on their way may still arrive."""
@@ -96,6 +101,10 @@ class SimCommand(SimNetwork):
 
     async def delete(self, keys: Sequence[str]) -> None:
         await self._ask("delete", keys)
+
+    async def folders(self, folder: str) -> tuple[str, ...]:
+        names: tuple[str, ...] = await self._ask("folders", folder)
+        return names
 
     async def list(self, folder: str, after: str) -> Listing:
         listing: Listing = await self._ask("list", folder, after)
