@@ -22,6 +22,7 @@ from shutil import disk_usage, rmtree
 
 import click
 
+from bench.backup_history import bench_history
 from bench.cluster import led_topic_on, running
 from bench.table import say
 from cli.input.values import Amount
@@ -45,7 +46,13 @@ _Command = Callable[[str, str, Path], list[str]]
 """Returns a mirror's command line for a source, a target and a folder for its settings."""
 
 
-def bench_copy(
+def bench_copy() -> None:
+    """Measure the cost of a long history, and then the rates."""
+    bench_history()
+    bench_rates()
+
+
+def bench_rates(
     sizes: tuple[int, ...] = SIZES, *, mirrors: bool = True, mirror_maker: bool = True
 ) -> None:
     """Each size is written to a new cluster, and copied from there."""
@@ -207,7 +214,7 @@ def _say(name: str, megabytes: float, yardstick: float, seconds: float, peak_mib
 @click.option("--no-mirror-maker", is_flag=True, help="All but MirrorMaker 2.")
 def main(sizes: tuple[int, ...], no_mirrors: bool, no_mirror_maker: bool) -> None:
     """Measure at the given sizes."""
-    bench_copy(sizes or SIZES, mirrors=not no_mirrors, mirror_maker=not no_mirror_maker)
+    bench_rates(sizes or SIZES, mirrors=not no_mirrors, mirror_maker=not no_mirror_maker)
 
 
 if __name__ == "__main__":

@@ -45,10 +45,7 @@ CAUSES = {
     "*, room with records for the next hour": "retention stops at a record that waits",
 }
 """Growth that is as it should be, by patterns of names."""
-EXPECTED_FAILURES = {
-    "heap*: backup": "`backup create --follow` costs more with each recovery point",
-    "processor*: backup": "`backup create --follow` costs more with each recovery point",
-}
+EXPECTED_FAILURES: dict[str, str] = {}
 """Known faults, which are reported and do not fail a run. Remove a row with its fault."""
 
 

@@ -172,7 +172,7 @@ class _Run:
                 self._others[BACKUP] = process.pid
                 while (left_s := plan.seconds - self._now_s()) > 0:
                     await trio.sleep(min(plan.cycle_s / 2, left_s))
-                    if any(target.glob("points/*.gz")):
+                    if any(target.glob("points/v2/**/*.gz")):
                         await check("prune", f"--older-than={round(plan.cycle_s)}s")
                         self._result.duties["prunes"] += 1
                 if process.returncode is not None:

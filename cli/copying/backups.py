@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
-from contextlib import suppress
-from dataclasses import dataclass
-from typing import Any, Final
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from cli.copying import running
 from cli.copying.objects import Location, open_objects
@@ -17,21 +18,23 @@ from cli.target import Target
 from metadata.input.dates import iso
 from partitions.client import Address, Client, ClientError
 from partitions.client.trio_sockets import TrioSockets
-from partitions.copy.backup import layout, upkeep
+from partitions.copy.backup import history, layout, pruning, verification
+from partitions.copy.backup.accidents import offsets_of, some_of
+from partitions.copy.backup.decisions import DecisionLog
 from partitions.copy.backup.encryption import Passphrase
+from partitions.copy.backup.files import STORE, USERS
 from partitions.copy.backup.layout import Point
 from partitions.copy.backup.plan import Choice
 from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.restore import Options, Restore
-from partitions.copy.backup.target import STORE, USERS, BackupTarget, OtherWriter
+from partitions.copy.backup.target import BackupTarget
+from partitions.copy.backup.writer import BackupWriter, cluster_id_of
 from partitions.copy.cluster.source import ClusterSource
-from partitions.copy.copier import Copier, Round
-from partitions.copy.model import CopyError, Damaged, Fault, Topic
+from partitions.copy.comparison import Comparison
+from partitions.copy.copier import Round
+from partitions.copy.model import CopyError, Damaged, Fault, Selection, Span, Topic
 
 Document = dict[str, Any]
-
-ATTEMPTS: Final = 3
-"""Of a backup that another writer gets ahead of."""
 
 
 def passphrase_of(text: str | None) -> Passphrase | None:
@@ -47,10 +50,6 @@ def _faults(faults: list[Fault]) -> list[Document]:
     return [msgspec.to_builtins(each) | {"message": str(each)} for each in faults]
 
 
-def _offsets(topic: Topic) -> int:
-    return sum([span.end - span.start for span in topic.partitions if span])
-
-
 # --- create
 
 
@@ -62,12 +61,14 @@ class Backup:
     cluster: Target
     store: StoreAccess
     passphrase: str | None = None
+    selection: Selection = field(default_factory=Selection)
     is_full: bool = False
     bytes_per_second: int | None = None
 
 
 class _Writer:
     def __init__(self, backup: Backup, client: Client) -> None:
+        self._selection = backup.selection
         has_secret = backup.passphrase is not None
         store = BrokersStore(client, backup.store, with_users=has_secret)
         self.target = BackupTarget(
@@ -76,22 +77,29 @@ class _Writer:
             store=store.snapshot,
             is_full=backup.is_full,
         )
-        self.copier = Copier(
-            ClusterSource(client, users=has_secret),
+        self.copier = BackupWriter(
+            ClusterSource(client, wanted=backup.selection, users=has_secret),
             self.target,
+            cluster_id=partial(cluster_id_of, client),
             network=client.network,
             bytes_per_second=backup.bytes_per_second,
         )
 
-    async def once(self) -> Round:
-        for _ in range(ATTEMPTS - 1):
-            with suppress(OtherWriter):
-                return await self.copier.round()
-        return await self.copier.round()
-
     def document(self, done: Round, size: int) -> Document:
-        point = self.target.point if done.is_finished else None
-        damage, self.target.damage = self.target.damage, []
+        rounds, survey = self.target.rounds, done.survey
+        point = rounds.point if done.is_finished else None
+        damage, rounds.damage = rounds.damage, []
+        comparison = self.copier.compare(done) if point else Comparison([])
+        names = [*[topic.name for topic in survey.topics], *survey.left_out, *survey.unreadable]
+        unmatched = [
+            f"--topic {pattern} matches no topic"
+            for pattern in self._selection.topics
+            if not any(map(Selection([pattern]), names))
+        ]
+        held_back = [f"{t.name}-{number}" for t in survey.topics for number in t.watermarks]
+        notices = [f"an open transaction holds back the end of {some_of(held_back)}"] * bool(
+            held_back
+        )
         return {
             "time": None if point is None else iso(point.survey.taken_ms),
             "cluster_id": done.survey.cluster_id,
@@ -100,6 +108,10 @@ class _Writer:
             "bytes": size,
             "faults": _faults(done.faults),
             "damage": damage,
+            "differences": [*comparison.differences, *unmatched],
+            "notices": [*done.notices, *notices],
+            "left_out": survey.left_out,
+            "compared": comparison.counts(),
         }
 
 
@@ -108,7 +120,7 @@ def _contents(point: Point | None) -> Document:
     return {
         "topics": len(topics),
         "partitions": sum([len(topic.partitions) for topic in topics]),
-        "offsets": sum(map(_offsets, topics)),
+        "offsets": sum(map(offsets_of, topics)),
         "groups": 0 if point is None else len(point.survey.groups),
         "users": point is not None and USERS in point.files,
         "store": point is not None and STORE in point.files,
@@ -121,7 +133,7 @@ async def create(backup: Backup) -> Document:
     with running.client_of(backup.cluster) as client:
         writer = _Writer(backup, client)
         progress = running.tell_progress(lambda: running.progress_of(writer.copier))
-        done = await running.beside(writer.once(), progress)
+        done = await running.beside(writer.copier.round(), progress)
         return writer.document(done, writer.copier.progress.bytes)
 
 
@@ -169,10 +181,14 @@ async def points(location: Location, limit: int) -> list[Document]:
 
     def visit(key: str, point: Point | Damaged) -> None:
         is_read = isinstance(point, Point)
-        problems = [*map(str, point.faults)] if isinstance(point, Point) else [str(point)]
+        problems = (
+            [*map(str, point.faults), *point.survey.denied]
+            if isinstance(point, Point)
+            else [str(point)]
+        )
         rows.append(
             {
-                "time": iso(layout.time_of(key) or 0),
+                "time": iso(layout.time_of(key)),
                 "cluster_id": point.survey.cluster_id if isinstance(point, Point) else None,
                 **_contents(point if isinstance(point, Point) else None),
                 "state": "damaged" if not is_read else "faults" if problems else "ok",
@@ -180,25 +196,32 @@ async def points(location: Location, limit: int) -> list[Document]:
             }
         )
 
-    await upkeep.each_point(repository, (await repository.required_points())[-limit:], visit)
+    await history.each_point(repository, await history.point_keys(repository, limit), visit)
     return rows
 
 
-async def topics(location: Location) -> list[Document]:
+async def topics(location: Location, on_damage: Callable[[str], None]) -> list[Document]:
     """The topics of the newest recovery point, and the deleted ones that can be restored."""
     repository = _repository(location)
-    keys = await repository.required_points()
-    newest = await repository.point(keys[-1])
+    newest: Point | Damaged | None
+    newest = await history.point_or_damage(repository, (await history.point_keys(repository, 1))[0])
+    if isinstance(newest, Damaged):
+        keys = await history.point_keys(repository)
+        _, newest = await history.last_intact(repository, keys, len(keys) - 1, on_damage)
+    if newest is None:
+        raise Damaged("no recovery point can be read")
+    oldest = (await DecisionLog(repository).read()).oldest_point
     rows = [_topic(topic, newest, is_deleted=False) for topic in newest.survey.topics]
-    deleted = {each.id: each.last_point for each in newest.deleted if each.last_point in keys}
+    deleted = {each.id: each.last_point for each in newest.deleted if each.last_point >= oldest}
 
     def visit(key: str, point: Point | Damaged) -> None:
         if isinstance(point, Damaged):
-            raise point
+            on_damage(str(point))
+            return
         own = [topic for topic in point.survey.topics if deleted.get(topic.id) == key]
         rows.extend([_topic(topic, point, is_deleted=True) for topic in own])
 
-    await upkeep.each_point(repository, sorted({*deleted.values()}), visit)
+    await history.each_point(repository, sorted({*deleted.values()}), visit)
     return sorted(rows, key=lambda row: (row["topic"], row["time"]))
 
 
@@ -208,7 +231,7 @@ def _topic(topic: Topic, point: Point, *, is_deleted: bool) -> Document:
         "id": topic.id,
         "partitions": len(topic.partitions),
         "replication_factor": topic.replication_factor,
-        "offsets": _offsets(topic),
+        "offsets": offsets_of(topic),
         "time": iso(point.survey.taken_ms),
         "deleted": is_deleted,
     }
@@ -217,7 +240,7 @@ def _topic(topic: Topic, point: Point, *, is_deleted: bool) -> Document:
 async def verify(location: Location, passphrase: str | None, rate: int | None) -> Document:
     """Read everything."""
     sizes = [0]
-    work = upkeep.verify(
+    work = verification.verify(
         _repository(location),
         passphrase=passphrase_of(passphrase),
         bytes_per_second=rate,
@@ -234,7 +257,7 @@ async def prune(
     """Remove old recovery points, and what only they need."""
     repository = _repository(location)
     before_ms = None if older_than_ms is None else repository.network.wall_ms() - older_than_ms
-    work = upkeep.prune(repository, before_ms=before_ms, keep=keep, dry_run=dry_run)
+    work = pruning.prune(repository, before_ms=before_ms, keep=keep, dry_run=dry_run)
     found = await running.beside(work, running.tell_progress(lambda: "pruning"))
     return found._asdict() | {"dry_run": dry_run}
 
@@ -258,7 +281,8 @@ async def restore(
         brokers_store, faults = BrokersStore(client, store), list[Fault]()
         snapshot = None if store.is_left_out else work.store
         if snapshot is not None:
-            await brokers_store.check()
+            if not work.is_opening:
+                await brokers_store.check()
             work.plan.notices.append(
                 "the key-value store has its own revisions: lock tokens are lower than before"
             )
@@ -266,25 +290,43 @@ async def restore(
             progress = running.tell_progress(lambda: running.progress_of(work.copier))
             faults = await running.beside(work.copy(), progress)
         if not dry_run and not faults:
-            if snapshot is not None:
-                await brokers_store.load(snapshot, work.target.differs)
-            await work.open()
+            differs = work.target.differs
+            if snapshot is not None and not work.is_opening:
+                await brokers_store.load(snapshot, differs)
+            await work.open(
+                partial(brokers_store.enable_auth, snapshot, differs) if snapshot else None
+            )
     plan, survey = work.plan, work.plan.survey
+    is_cut = any(origin.after for origin in plan.origins.values())
     return {
         "dry_run": dry_run,
-        "time": iso(survey.taken_ms if choice.time_ms is None else choice.time_ms),
+        "time": iso(choice.time_ms if choice.time_ms is not None and is_cut else survey.taken_ms),
+        "point": iso(survey.taken_ms),
         "cluster_id": survey.cluster_id,
-        "topics": [_restored(work, topic) for topic in survey.topics],
+        "topics": [
+            _restored(work, _reached(work, topic) if faults else topic) for topic in survey.topics
+        ],
         "groups": [group.name for group in survey.groups],
         "schemas": len({each.schema.id for each in work.additions.versions}),
         "rules": len(survey.rules),
         "quotas": len(survey.quotas),
         "users": len({each.user for each in survey.users}),
-        "store": snapshot is not None,
+        "store": snapshot is not None and not faults,
+        "compared": work.comparison.counts(),
         "notices": plan.notices,
         "differences": work.differences,
         "faults": _faults(faults),
     }
+
+
+def _reached(work: Restore, topic: Topic) -> Topic:
+    """Return the topic with the offsets that the cluster has got."""
+    positions = work.copier.positions
+    spans = [
+        span and Span(span.start, positions[place].offset if place in positions else span.start)
+        for place, span in topic.spans()
+    ]
+    return replace(topic, partitions=spans)
 
 
 def _restored(work: Restore, topic: Topic) -> Document:
@@ -294,7 +336,12 @@ def _restored(work: Restore, topic: Topic) -> Document:
         "source_id": topic.id,
         "partitions": len(topic.partitions),
         "replication_factor": work.replicas[topic.name],
-        "offsets": _offsets(topic),
-        "bytes": sum([each.size for each in work.plan.of_topic(topic)]),
+        "offsets": offsets_of(topic),
+        "bytes": sum(
+            each.size
+            for place, span in topic.spans()
+            for each in work.plan.segments[place]
+            if span and each.start < span.end
+        ),
         "ranges": msgspec.to_builtins(topic.partitions),
     }

@@ -35,7 +35,8 @@ _OWN_WORDS: Final = {
     "remote.log.storage.region": "--region or AWS_REGION",
     "remote.log.storage.truststore.location": "SSL_CERT_FILE, or for S3 AWS_CA_BUNDLE",
     "the broker's settings and environment have no key": "AWS_ACCESS_KEY_ID, "
-    "GOOGLE_APPLICATION_CREDENTIALS or AZURE_STORAGE_ACCOUNT_KEY is not set (profiles are not read)",
+    "GOOGLE_APPLICATION_CREDENTIALS or AZURE_STORAGE_ACCOUNT_KEY is not set "
+    "(profiles are not read)",
     "this broker's": "this machine's",
 }
 """The backends name what a broker reads. This is what the commands read in its place."""

@@ -15,9 +15,10 @@ from cli.errors import Failed, Invalid
 from metadata.host import copying
 from metadata.host.client import RemoteStore, connect
 from metadata.store import snapshots
-from metadata.store.errors import StoreError, Unavailable
+from metadata.store.errors import LoginRequired, StoreError, Unavailable
+from metadata.store.state.machine import StoreMachine
 from partitions.client import Address, Client, ClientError, configs
-from partitions.copy.backup.target import Snapshot
+from partitions.copy.backup.files import Snapshot
 from partitions.errors import ErrorCode
 from raftlog.addresses import split
 from raftlog.errors import Misconfigured
@@ -116,11 +117,15 @@ class BrokersStore:
         if revision == self._last[0] and now_s < self._last[1] + UNCHANGED_S:
             return self._last[2]
         data = await copying.snapshot_of(store)
+        try:
+            saved = snapshots.read(data)
+        except ValueError as error:
+            raise Unavailable(f"its snapshot could not be read back: {error}") from error
         if await store.users() or await store.roles():
             found = Snapshot(data, has_credentials=True)
             if not self._with_users:
                 text = "the users of the key-value store are left out: there is no passphrase"
-                found = Snapshot(await copying.without_users(snapshots.read(data)), omitted=text)
+                found = Snapshot(await copying.without_users(saved), omitted=text)
         else:
             found = Snapshot(data if await store.count() or await store.leases() else None)
         self._last = revision, now_s, found
@@ -132,16 +137,27 @@ class BrokersStore:
 
     async def load(self, data: bytes, differs: Callable[[str], None]) -> None:
         """Add what a snapshot has. Raises Failed."""
-        try:
-            saved = snapshots.read(data)
-        except ValueError as error:
-            raise Failed(f"the backup's key-value store cannot be read: {error}") from error
+        saved = read_snapshot(data)
 
         async def work(store: RemoteStore) -> bool:
             await copying.load(store, saved, differs)
             return True
 
         await self._required(work)
+
+    async def enable_auth(self, data: bytes, differs: Callable[[str], None]) -> None:
+        """Turn on logins if the snapshot has them on. Raises Failed."""
+        saved = read_snapshot(data)
+
+        async def work(store: RemoteStore) -> bool:
+            await copying.enable_auth(store, saved, differs)
+            return True
+
+        try:
+            await self._required(work)
+        except Failed as error:
+            if not isinstance(error.__cause__, LoginRequired):  # An earlier run has done it.
+                raise
 
     async def _required(self, work: Callable[[RemoteStore], Awaitable[object]]) -> None:
         try:
@@ -152,6 +168,14 @@ class BrokersStore:
                 )
         except StoreError as error:
             raise Failed(f"the key-value store cannot be written: {error}", _ADVICE) from error
+
+
+def read_snapshot(data: bytes) -> StoreMachine:
+    """Return the state in a backup's snapshot. Raises Failed."""
+    try:
+        return snapshots.read(data)
+    except ValueError as error:
+        raise Failed(f"the backup's key-value store cannot be read: {error}") from error
 
 
 def _is_remote(host: str) -> bool:

@@ -6,7 +6,7 @@ the snapshot has: keys, leases, users and roles. Revisions and versions are the 
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from operator import itemgetter
 from typing import Final
@@ -15,7 +15,7 @@ from metadata.host.store import Store
 from metadata.store import snapshots, values
 from metadata.store.auth import changes
 from metadata.store.auth.changes import ChangeAuth
-from metadata.store.auth.table import Auth
+from metadata.store.auth.table import Account, Auth
 from metadata.store.errors import LeaseNotFound, Refused
 from metadata.store.operations import Grant, Range
 from metadata.store.state.machine import StoreMachine
@@ -45,7 +45,8 @@ async def without_users(saved: StoreMachine) -> bytes:
 
 async def load(store: Store, saved: StoreMachine, differs: Callable[[str], None]) -> None:
     """Add what `store` lacks. `differs` gets a sentence about what it has with other values, which
-    stays. The same again changes nothing. Raises StoreError."""
+    stays. The same again goes on after an interruption. `enable_auth` comes afterwards, because it
+    may lock the caller out. Raises StoreError."""
     present = {each.id for each in await store.leases()}
     for lease, ttl in saved.keys.leases.captured():
         if lease not in present:
@@ -111,17 +112,34 @@ async def _load_roles(store: Store, auth: Auth, differs: Callable[[str], None]) 
 
 
 async def _load_users(store: Store, auth: Auth, differs: Callable[[str], None]) -> None:
-    """A user who is there keeps the password, and gets no roles: it may be somebody else."""
-    users = await store.users()
+    """Another user of the same name keeps the password, and gets no roles."""
+    present = await _accounts(store)
     for user, account in auth.users.items():
-        if user in users:
+        if user not in present:
+            await store._write(ChangeAuth(changes.ADD_USER, user, password=account.password))
+        elif not _is_copy(present[user], account):
             differs(f"the key-value store keeps its own user {user}")
             continue
-        await store._write(ChangeAuth(changes.ADD_USER, user, password=account.password))
         for role in account.roles:
             await store.grant_role(user, role)
-    if auth.enabled and not await store.auth_enabled():
-        if changes.ROOT in users:
-            differs("the key-value store's authentication stays disabled")
-        else:
+
+
+async def enable_auth(store: Store, saved: StoreMachine, differs: Callable[[str], None]) -> None:
+    """After `load`, ask clients for a login if the saved store did. Raises StoreError."""
+    if saved.auth.enabled and not await store.auth_enabled():
+        root = (await _accounts(store)).get(changes.ROOT)
+        if root is not None and _is_copy(root, saved.auth.users[changes.ROOT]):
             await store.enable_auth()
+        else:
+            differs("the key-value store's authentication stays disabled")
+
+
+async def _accounts(store: Store) -> Mapping[str, Account]:
+    """Only a snapshot has the hashes of passwords."""
+    return snapshots.read(await snapshot_of(store)).auth.users if await store.users() else {}
+
+
+def _is_copy(present: Account, saved: Account) -> bool:
+    """A hash has a random salt, so nobody else has the same. A user without one is whoever has the
+    certificate with that name."""
+    return present.password == saved.password and {*present.roles} <= {*saved.roles}

@@ -6,8 +6,8 @@ broken connection, with growing pauses. It aborts an upload in parts that fails.
 process or a stalled upload leaves are only removed by the bucket's own rule.
 
 S3 verifies each upload against its SHA-256 or another checksum. The library sends none to GCS and
-Azure, so there an upload is read back. A bucket with Object Lock also wants the checksum in a header
-that not all stores know, so that is sent once the bucket has asked for it.
+Azure, so there an upload is read back. A bucket with Object Lock also wants the checksum in a
+header that not all stores know, so that is sent once the bucket has asked for it.
 """
 
 from __future__ import annotations

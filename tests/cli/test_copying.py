@@ -6,10 +6,11 @@ import json
 
 import pytest
 
-from cli.copying.objects import Location, open_objects
+from cli.copying.objects import Location, in_own_words, open_objects
 from cli.errors import PreconditionFailed
 from cli.exits import ExitCode
 from partitions.copy.cluster.survey import HIDDEN_TOPICS
+from partitions.object_stores import cloud, cloud_errors
 from tests.cli.kafka.test_security import server
 
 
@@ -32,13 +33,20 @@ def test_a_backup_that_may_see_no_topic_fails(
 ):
     async def create(backup):
         made = {"time": "now", "topics": topics, "omitted": omitted}
-        return made | {"faults": [], "damage": [], "store_failed": False}
+        return made | {"faults": [], "damage": [], "differences": [], "notices": []}
 
     monkeypatch.setattr("cli.copying.backups.create", create)
     result = quorate("backup", "create", str(tmp_path), "-b", "unused.invalid:1", "-o", "json")
     assert (result.code, HIDDEN_TOPICS in result.err) == (code, bool(omitted))
     if code:
         assert json.loads(result.err.splitlines()[-1])["error_kind"] == "denied"
+
+
+def test_errors_of_buckets_name_what_the_command_reads():
+    no_key = cloud_errors.explained(OSError("token request"), "S3")
+    texts = [*cloud._UNUSABLE.values(), *cloud_errors._MEANINGS.values(), str(no_key)]
+    for text in map(in_own_words, [*texts, *dict(cloud_errors._CAUSES).values()]):
+        assert "remote.log" not in text and "broker" not in text
 
 
 def test_the_login_of_a_source_has_its_own_option(quorate, mock):

@@ -31,6 +31,21 @@ SHOWN = ("time", "topics", "partitions", "offsets", "groups", "users", "store", 
 
 @click.command(epilog="Example: quorate backup create s3://backups/prod --follow")
 @location_options
+@click.option(
+    "--topic",
+    "-t",
+    "topics",
+    metavar="PATTERN",
+    multiple=True,
+    help="Only these topics, such as 'orders*', and the schemas. May be repeated. [default: all]",
+)
+@click.option(
+    "--exclude",
+    "excluded",
+    metavar="PATTERN",
+    multiple=True,
+    help="Not these topics. May be repeated.",
+)
 @click.option("--follow", "-f", is_flag=True, help="Keep making recovery points, until Ctrl-C.")
 @click.option(
     "--max-lag",
@@ -58,6 +73,8 @@ SHOWN = ("time", "topics", "partitions", "offsets", "groups", "users", "store", 
 @target_options
 def create(
     location: Location,
+    topics: tuple[str, ...],
+    excluded: tuple[str, ...],
     follow: bool,
     lag_s: float,
     metrics: Address | None,
@@ -74,12 +91,13 @@ def create(
     and reads only the records that are new. After an interruption it goes on where it was. The
     credentials of users are only saved with a passphrase, and by a super user.
 
-    Exits with 1 if records were missed, if a partition or the key-value store could not be read, if
-    this user may see no topic, or if a topic of the backup is now hidden from this user. All else
-    is saved then. If the schemas cannot be copied, it exits with 1 and makes no recovery point.
+    The recovery point is compared with the cluster. Exits with 1 if it lacks something that was
+    asked for, or if the backup was damaged, and names that. All else is saved then. If the schemas
+    cannot be copied, it exits with 1 and makes no recovery point.
     """
     from cli.copying import backups, running
     from partitions.copy.cluster.survey import HIDDEN_TOPICS
+    from partitions.copy.model import Selection
 
     if not follow and (metrics is not None or is_given("lag_s")):
         raise Invalid("--max-lag and --metrics need --follow")
@@ -88,6 +106,7 @@ def create(
         cluster=target,
         store=store,
         passphrase=passphrase,
+        selection=Selection(topics, excluded),
         is_full=full,
         bytes_per_second=rate,
     )
@@ -119,10 +138,13 @@ def create(
 def _tell(made: Document, told: list[str]) -> int:
     """Print the notices that are not `told` yet, and the problems. Returns how many these are."""
     problems = [*[each["message"] for each in made["faults"]], *made["damage"]]
-    for text in [*[each for each in made["omitted"] if each not in told], *problems]:
+    named = {text.partition(": ")[0] for text in problems}
+    problems += [each for each in made["differences"] if each.partition(": ")[0] not in named]
+    notices = [each for each in (*made["omitted"], *made["notices"]) if each not in problems]
+    for text in [*[each for each in notices if each not in told], *problems]:
         note(f"quorate: {text}")
-    told[:] = made["omitted"]
-    return len(problems) + int(made["store_failed"])
+    told[:] = notices
+    return len(problems)
 
 
 def _show_round(output: str, told: list[str], made: Document) -> None:

@@ -51,7 +51,8 @@ COLUMNS = {
     "--time",
     "time_ms",
     type=Moment(),
-    help="Restore as of this time, such as 2026-03-01T12:00Z. [default: the end]",
+    help="Restore as of this time, such as 2026-03-01T12:00Z. The time of a recovery point gives "
+    "exactly that point. [default: the newest]",
 )
 @click.option(
     "--all-records",
@@ -84,7 +85,12 @@ COLUMNS = {
 @click.option(
     "--skip-damaged",
     is_flag=True,
-    help="Leave a gap where an object is missing or damaged, and name the offsets.",
+    help="Pass over damaged recovery points, and leave a gap where records are lost.",
+)
+@click.option(
+    "--redeliver",
+    is_flag=True,
+    help="A waiting room whose progress is not in the backup delivers all its records again.",
 )
 @click.option("--dry-run", is_flag=True, help="Only show the plan.")
 @passphrase_option
@@ -102,6 +108,7 @@ def restore(
     acting: tuple[str, ...],
     without_credentials: bool,
     skip_damaged: bool,
+    redeliver: bool,
     dry_run: bool,
     passphrase: str | None,
     store: StoreAccess,
@@ -131,6 +138,7 @@ def restore(
         passphrase=backups.passphrase_of(passphrase),
         without_credentials=without_credentials,
         bytes_per_second=rate,
+        redelivers=redeliver,
     )
     work = partial(backups.restore, location, target, choice=choice, options=options, store=store)
     done = running.run(partial(work, dry_run=dry_run))

@@ -52,7 +52,11 @@ def list_(location: Location, topics: bool, limit: int, output: str) -> None:
     from cli.copying import backups, running
 
     if topics:
-        emit_rows(output, running.run(partial(backups.topics, location)), TOPIC_COLUMNS)
+        damage: list[str] = []
+        rows = running.run(partial(backups.topics, location, damage.append))
+        emit_rows(output, rows, TOPIC_COLUMNS)
+        if damage:
+            raise Failed(f"topics may be missing from this list: {damage[0]}")
         return
     rows = running.run(partial(backups.points, location, limit))
     emit_rows(output, rows, POINT_COLUMNS)
@@ -69,20 +73,26 @@ def list_(location: Location, topics: bool, limit: int, output: str) -> None:
 def verify(location: Location, passphrase: str | None, rate: int | None, output: str) -> None:
     """Read all that the recovery points need, and check it. A passphrase is checked too.
 
-    Exits with 1 if an object is missing or damaged, or if records between two recovery points were
-    missed. It names the offsets.
+    Exits with 1 if an object is missing or damaged, if records between two recovery points were
+    missed, or if the newest one lacks something that the cluster had. It names each of these.
     """
     from cli.copying import backups, running
     from partitions.copy.backup.encryption import WRONG_PASSPHRASE
 
     found = running.run(partial(backups.verify, location, passphrase, rate))
     problems = [*[each["message"] for each in found["faults"]], *found["damage"]]
+    problems += found["differences"]
     shown = {key: found[key] for key in ("points", "objects", "bytes")}
     emit_record(output, found if output == "json" else shown | {"problems": len(problems)})
-    for text in problems:
+    for text in (*found["notices"], *problems):
         note(f"quorate: {text}")
     if problems == [WRONG_PASSPHRASE]:
         raise Failed("nothing is damaged, but the credentials cannot be read with this passphrase")
+    if problems and problems == found["differences"]:
+        raise Failed(
+            "nothing is damaged, but the newest recovery point is not complete",
+            "remove the cause, and run `quorate backup create`",
+        )
     if problems:
         raise Failed(
             f"the backup has {len(problems)} problem(s)",
@@ -97,7 +107,7 @@ def verify(location: Location, passphrase: str | None, rate: int | None, output:
     "--older-than",
     "older_than_ms",
     type=Duration(),
-    help="Remove only recovery points that are older than this, such as 30d.",
+    help="Keep all that a restore to any time within this duration needs, such as 30d.",
 )
 @click.option(
     "--keep",
@@ -120,6 +130,8 @@ def prune(
         raise Invalid("give --older-than, --keep, or both")
     limits = partial(backups.prune, location, older_than_ms=older_than_ms, keep=keep or 1)
     done = running.run(partial(limits, dry_run=dry_run))
+    for text in done["notices"]:
+        note(f"quorate: {text}")
     verb = "would_remove" if dry_run else "removed"
     shown = {f"{verb}_{key}": done[key] for key in ("points", "objects", "bytes", "topics")}
     emit_record(output, done if output == "json" else shown | {"kept_points": done["kept_points"]})

@@ -16,16 +16,8 @@ from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.ledgers import read_whole
 from partitions.client import TopicPartition, offsets
 from partitions.client.groups import progress
-from partitions.copy.backup import upkeep
-from partitions.copy.backup.plan import Choice
-from partitions.copy.backup.repository import Repository
-from partitions.copy.backup.restore import Options, Restore
-from partitions.copy.backup.target import BackupTarget
-from partitions.copy.cluster.source import ClusterSource
-from partitions.copy.copier import Copier
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.promotion import Promotion
-from partitions.copy.model import Exists
 from partitions.records import Record, build_batch
 from partitions.testing.command import SimCommand
 from partitions.testing.copies import Violation
@@ -111,49 +103,6 @@ class Copying:
         found = [at.offset for at in (await progress.positions(self._new, GROUP)).values()]
         if found != [wanted]:
             self._findings.add(anomaly, f"the copied group is at {found}, and not at {wanted}")
-
-
-class Backups(Copying):
-    """Backups with prunes between them, and a restore."""
-
-    async def _copy(self, command: SimCommand) -> bool:
-        repository = Repository(command, command)
-        target = BackupTarget(repository, is_full=self._random.random() < 0.1)
-        source = ClusterSource(command.client(self._source))
-        done = await Copier(source, target, network=command).round()
-        command.world.note(command.address, "backup", done.faults)
-        if self._random.random() < 0.3:
-            await upkeep.prune(repository, before_ms=None, keep=self._random.randint(1, 2))
-        return done.is_finished and not done.faults
-
-    async def _verify(self, command: SimCommand) -> bool:
-        verified = await upkeep.verify(Repository(command, command))
-        command.world.note(command.address, "verify", verified.faults, verified.damage)
-        return not verified.damage
-
-    async def finish(self, topics: Sequence[str]) -> None:
-        is_whole = self._random.random() < 0.5
-        choice = Choice() if is_whole else Choice(topics=dict.fromkeys([*topics, READ]))
-
-        async def restore(command: SimCommand) -> bool:
-            repository, client = Repository(command, command), command.client(self._target)
-            restoring = Restore(repository, client, choice, Options(replication_factor=1))
-            try:
-                await restoring.prepare()
-            except Exists:  # The last one was killed after it had opened the topics.
-                return True
-            if await restoring.copy():
-                return False
-            await restoring.open()
-            return True
-
-        for name, work in ("create", self._copy), ("verify", self._verify), ("restore", restore):
-            if not await self._repeat(work):
-                raise Violation("refused-command", f"`backup {name}` never succeeds")
-        for topic in (*topics, READ):
-            await self._compare(topic)
-        if is_whole:
-            await self._compare_group(1)
 
 
 class Mirroring(Copying):

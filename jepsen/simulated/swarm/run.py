@@ -16,7 +16,8 @@ from jepsen.simulated.draw import FEATURES, STORM_S, UNSYNCED_BYTES, Draw
 from jepsen.simulated.plan import Plan
 from jepsen.simulated.run import LIMIT_US, REPLICAS, Run
 from jepsen.simulated.swarm import commands, lone_faults, recovering, stop_hooks
-from jepsen.simulated.swarm.copying import Backups, Copying, Mirroring
+from jepsen.simulated.swarm.backups import Backups
+from jepsen.simulated.swarm.copying import Copying, Mirroring
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.healing import Healing
 from jepsen.simulated.swarm.ledgers import Ledger

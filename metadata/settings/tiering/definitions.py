@@ -234,7 +234,7 @@ _OF_THE_STORE = (
         "30000",
         Scope.BROKER,
         Whole(100, 600_000),
-        "Time limit of a request to the store, with its retries. An upload has it for each 8 MiB.",
+        "Time limit of a request to the store, with its retries. Progress of an upload renews it.",
         kafka=False,
     ),
 )

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final
+from unicodedata import normalize
 
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
@@ -24,26 +26,30 @@ class Passphrase:
 
     def __init__(self, text: str, random: Callable[[int], bytes]) -> None:
         """`random(n)` gives n bytes that nobody can guess."""
-        self._secret = text.encode(errors="surrogateescape")
+        forms = dict.fromkeys([normalize("NFC", text), text, normalize("NFD", text)])
+        self._secrets = [each.encode(errors="surrogateescape") for each in forms]
+        """The first one encrypts. Version 1 used the text as the keyboard had composed it."""
         self._random = random
         self._salt = random(SALT_BYTES)
-        self._keys: dict[bytes, bytes] = {}
+        self._keys: dict[tuple[bytes, bytes], bytes] = {}
 
-    def _cipher(self, salt: bytes) -> AESGCM:
-        if salt not in self._keys:
-            self._keys = {salt: Scrypt(salt, 32, **COST).derive(self._secret)}
-        return AESGCM(self._keys[salt])
+    def _cipher(self, secret: bytes, salt: bytes) -> AESGCM:
+        if (secret, salt) not in self._keys:
+            self._keys = {(secret, salt): Scrypt(salt, 32, **COST).derive(secret)}
+        return AESGCM(self._keys[secret, salt])
 
     def encrypt(self, plain: bytes) -> bytes:
         """MAGIC, the salt, the nonce, and the encrypted bytes with their tag."""
         nonce = self._random(NONCE_BYTES)
-        return MAGIC + self._salt + nonce + self._cipher(self._salt).encrypt(nonce, plain, MAGIC)
+        cipher = self._cipher(self._secrets[0], self._salt)
+        return MAGIC + self._salt + nonce + cipher.encrypt(nonce, plain, MAGIC)
 
     def decrypt(self, sealed: bytes) -> bytes:
         """Raises Refused."""
         salt_end = len(MAGIC) + SALT_BYTES
         salt, nonce = sealed[len(MAGIC) : salt_end], sealed[salt_end : salt_end + NONCE_BYTES]
-        try:
-            return self._cipher(salt).decrypt(nonce, sealed[salt_end + NONCE_BYTES :], MAGIC)
-        except (InvalidTag, ValueError):
-            raise Refused(WRONG_PASSPHRASE) from None
+        content = sealed[salt_end + NONCE_BYTES :]
+        for secret in self._secrets:
+            with suppress(InvalidTag, ValueError):
+                return self._cipher(secret, salt).decrypt(nonce, content, MAGIC)
+        raise Refused(WRONG_PASSPHRASE)

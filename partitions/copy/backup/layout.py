@@ -4,30 +4,48 @@ from __future__ import annotations
 
 import re
 import zlib
+from collections.abc import Iterator
 from hashlib import sha256
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
 import msgspec
 from crc32c import crc32c
 from msgspec import Struct
+from msgspec.structs import replace
 
-from partitions.copy.model import Chunk, Damaged, Fault, Place, Refused, Survey
+from partitions.copy.model import Chunk, Damaged, Fault, Place, Refused, Span, Survey, Topic
 from partitions.object_stores.seam import ObjectInfo
 
-VERSION: Final = 1
+T = TypeVar("T")
+
+VERSION: Final = 2
 SOURCES: Final = "sources"
 POINTS: Final = "points"
 RECORDS: Final = "records"
 FILES: Final = "files"
+ROUNDS: Final = "rounds"
+DECISIONS: Final = "decisions"
+POINT_LEVELS: Final = 3
+"""There are this many folders between `nested(POINTS)` and a recovery point."""
+VERSION_DATA: Final = bytes.fromhex(
+    "1f8b0800000000000203ab562a4b2d2acecccf53b232aa0500f0c91d5a0d000000"
+)
+VERSION_KEY: Final = f"{POINTS}/{'9' * 15}_{crc32c(VERSION_DATA):08x}.json.gz"
+"""It has {"version":2} in gzip. Version 1 takes it for the newest recovery point, and refuses."""
 POINT_BYTES_MAX: Final = 256 * 1024 * 1024
+_DENIED_IN_VERSION_1: Final = ("the key-value store", "this user may not read the group")
 _GZIP: Final = 31
 """As zlib's `wbits`."""
-_POINT: Final = re.compile(rf"{POINTS}/(\d{{15}})_([0-9a-f]{{8}})\.json\.gz")
+_POINT: Final = re.compile(
+    rf"{POINTS}/(?:v2/[\d/]{{13}}\d{{12}}_)?\d{{15}}_[0-9a-f]{{8}}\.json\.gz"
+)
 _SEGMENT: Final = re.compile(
-    rf"{RECORDS}/([0-9a-f]{{32}})/(\d+)_(\d+)/"
+    rf"{RECORDS}/([0-9a-f]{{32}})/(\d+)_(\d+)/(?:v2/[\d/]{{20}})?"
     r"(\d{20})_(\d{20})_(-?\d+)_(-?\d+)_(-?\d+)_([0-9a-f]{8})\.log"
 )
-_FILE: Final = re.compile(rf"{FILES}/\d{{15}}_[a-z]+_([0-9a-f]{{8}})")
+_FILE: Final = re.compile(rf"{FILES}/(?:\d{{15}}|v2/[\d/]{{13}}\d{{12}})_[a-z]+_[0-9a-f]{{8}}")
+_DECISION: Final = re.compile(rf"{DECISIONS}/\d{{12}}_[0-9a-f]{{8}}\.json\.gz")
+_NOTE: Final = re.compile(rf"{ROUNDS}/\d{{12}}(?:_\d+|(_\d{{15}}_[0-9a-f]{{8}}\.json\.gz))?")
 
 
 class Copy(Struct, frozen=True, array_like=True):
@@ -54,6 +72,25 @@ class Deleted(Struct, frozen=True):
     name: str
     last_point: str
     """The key of the last recovery point with it."""
+    is_left_out: bool = False
+    """The source still had it, but it was no longer chosen."""
+
+
+class Setback(Struct, frozen=True):
+    """A topic of which partitions were emptied or truncated after a recovery point."""
+
+    topic_id: str
+    last_point: str
+    offsets: int
+    is_truncation: bool
+
+
+class Audited(Struct, frozen=True, array_like=True):
+    """The segments in a folder are there up to this key and offset; without a key, all are."""
+
+    folder: str = ""
+    key: str = ""
+    offset: int = 0
 
 
 class Point(Struct, frozen=True, kw_only=True):
@@ -68,10 +105,19 @@ class Point(Struct, frozen=True, kw_only=True):
     """`users` and `store`, if the backup has them."""
     deleted: list[Deleted] = []
     faults: list[Fault] = []
+    setbacks: list[Setback] = []
+    audited: Audited = Audited()
+
+    def partitions(self) -> Iterator[tuple[Topic, Place, Copy, Span]]:
+        """Yield each partition of which it has a copy."""
+        for topic in self.survey.topics:
+            for (place, span), copy in zip(topic.spans(), self.copies[topic.id], strict=True):
+                if span and copy:
+                    yield topic, place, copy, span
 
 
 class _Versioned(Struct):
-    version: int
+    version: int = VERSION
 
 
 class Segment(NamedTuple):
@@ -79,12 +125,23 @@ class Segment(NamedTuple):
 
     start: int
     end: int
-    epoch: int
-    oldest_ms: int
-    latest_ms: int
-    key: str
-    size: int
-    modified_ms: int
+    epoch: int = -1
+    oldest_ms: int = -1
+    latest_ms: int = -1
+    key: str = ""
+    """It is empty for a gap, which stands for offsets that no object has."""
+    size: int = 0
+    modified_ms: int = 0
+    is_extra: bool = False
+    """The source had deleted these offsets. The object may go on after them, and a gap is empty."""
+
+
+class Owner(NamedTuple):
+    """Says to which copy a segment belongs, and where it ends."""
+
+    place: Place
+    generation: int
+    end: int
 
 
 def checksum(data: bytes) -> str:
@@ -102,9 +159,64 @@ def source_key(cluster_id: str) -> str:
     return f"{SOURCES}/{sha256(cluster_id.encode()).hexdigest()[:32]}"
 
 
-def file_key(taken_ms: int, name: str, data: bytes) -> str:
-    """Of a `File`."""
-    return f"{FILES}/{taken_ms:015}_{name}_{checksum(data)}"
+def nested(folder: str) -> str:
+    """Return the part of a folder that version 2 writes. Its keys come after those of version 1,
+    and are spread over folders, so that the last ones are found without listing all."""
+    return f"{folder}/v2"
+
+
+def round_prefix(folder: str, number: int) -> str:
+    """Return how the keys of a round's recovery points or files begin."""
+    digits = f"{number:012}"
+    return f"{nested(folder)}/{digits[:6]}/{digits[6:8]}/{digits[8:10]}/{digits}"
+
+
+def number_of(key: str) -> int:
+    """Return the number in the key of a point, a file, a note or a decision; 0 in version 1."""
+    digits = key.rpartition("/")[2].partition("_")[0]
+    return int(digits) if len(digits) == 12 else 0
+
+
+def announcement_key(number: int) -> str:
+    """Return the key of the note that a round with this number has begun."""
+    return f"{ROUNDS}/{number:012}"
+
+
+def draft_key(point_key: str) -> str:
+    """Return the key of the note with a recovery point that is about to be written."""
+    return f"{ROUNDS}/{point_key.rpartition('/')[2]}"
+
+
+def is_note(key: str) -> bool:
+    """Is it the key of an announcement or of a draft?"""
+    return _NOTE.fullmatch(key) is not None
+
+
+def point_of_draft(key: str) -> str | None:
+    """Return the key of a draft's recovery point, and None for other notes."""
+    found = _NOTE.fullmatch(key)
+    return round_prefix(POINTS, number_of(key)) + found[1] if found and found[1] else None
+
+
+def decision_key(number: int, data: bytes) -> str:
+    """Return the key of decisions, which comes after those that they replace."""
+    return f"{DECISIONS}/{number:012}_{checksum(data)}.json.gz"
+
+
+def is_decision(key: str) -> bool:
+    """Is it a key that `decision_key` makes?"""
+    return _DECISION.fullmatch(key) is not None
+
+
+def file_key(number: int, name: str, data: bytes) -> str:
+    """Return the key of a `File` that the round with this number writes."""
+    return f"{round_prefix(FILES, number)}_{name}_{checksum(data)}"
+
+
+def first_file_key(point_key: str) -> str:
+    """Return the text before the keys of all files that this round and later ones write."""
+    number = number_of(point_key)
+    return round_prefix(FILES, number) if number else f"{FILES}/{time_of(point_key):015}"
 
 
 def is_file(key: str) -> bool:
@@ -112,16 +224,27 @@ def is_file(key: str) -> bool:
     return _FILE.fullmatch(key) is not None
 
 
+def name_of(place: Place) -> str:
+    """Return a partition's name, as keys and decisions have it."""
+    return f"{place.topic_id}/{place.partition}"
+
+
 def folder_of(place: Place, generation: int) -> str:
     """Where the segments of one copy of a partition are."""
-    return f"{RECORDS}/{place.topic_id}/{place.partition}_{generation}"
+    return f"{RECORDS}/{name_of(place)}_{generation}"
+
+
+def segment_prefix(folder: str, start: int) -> str:
+    """Return how the keys of the segments with this first offset begin."""
+    digits = f"{start:020}"
+    return f"{nested(folder)}/{digits[:11]}/{digits[11:14]}/{digits[14:17]}/{digits}"
 
 
 def segment_key(folder: str, chunk: Chunk) -> str:
     """Keys are in the order of their first offsets."""
     oldest_ms, latest_ms = chunk.times
     about = f"{chunk.epoch}_{oldest_ms}_{latest_ms}_{checksum(chunk.batches)}"
-    return f"{folder}/{chunk.start:020}_{chunk.end:020}_{about}.log"
+    return f"{segment_prefix(folder, chunk.start)}_{chunk.end:020}_{about}.log"
 
 
 def segment_of(listed: ObjectInfo) -> Segment | None:
@@ -133,19 +256,41 @@ def segment_of(listed: ObjectInfo) -> Segment | None:
     return Segment(start, end, epoch, oldest_ms, latest_ms, *listed)
 
 
-def time_of(key: str) -> int | None:
-    """When the recovery point with this key was taken; None if it is none."""
-    found = _POINT.fullmatch(key)
-    return None if found is None else int(found[1])
+def owner_of(key: str) -> Owner | None:
+    """Return None unless this is the key of a segment."""
+    if (found := _SEGMENT.fullmatch(key)) is None:
+        return None
+    return Owner(Place(found[1], int(found[2])), int(found[3]), int(found[5]))
 
 
-def encode_point(point: Point) -> tuple[str, bytes]:
-    """Its key and its content."""
-    data = zlib.compress(msgspec.json.encode(point), wbits=_GZIP)
-    return f"{POINTS}/{point.survey.taken_ms:015}_{checksum(data)}.json.gz", data
+def is_point(key: str) -> bool:
+    """Is it the key of a recovery point, of any version?"""
+    return key != VERSION_KEY and _POINT.fullmatch(key) is not None
 
 
-def decode_point(key: str, data: bytes) -> Point:
+def time_of(key: str) -> int:
+    """Return when the recovery point with this key was taken, by its writer's clock."""
+    return int(key.rpartition("_")[0][-15:])
+
+
+def encode(content: Struct) -> bytes:
+    """Return JSON in gzip. Raises Refused for what `decode` would not read."""
+    try:
+        text = msgspec.json.encode(content)
+        if len(text) > POINT_BYTES_MAX:
+            raise ValueError(
+                f"it has {len(text)} bytes, and the limit is {POINT_BYTES_MAX}: divide the topics "
+                "among several URLs with --topic"
+            )
+        msgspec.json.decode(text, type=type(content))
+    except ValueError as error:
+        raise Refused(
+            f"this state is not saved, because it could not be read back: {error}"
+        ) from error
+    return zlib.compress(text, wbits=_GZIP)
+
+
+def decode(key: str, data: bytes, kind: type[T]) -> T:
     """Raises Damaged, and Refused for a later version of the format."""
     try:
         text = zlib.decompressobj(_GZIP).decompress(data, POINT_BYTES_MAX)
@@ -155,12 +300,29 @@ def decode_point(key: str, data: bytes) -> Point:
                 f"{key} has version {version} of the format, and this release reads up to "
                 f"{VERSION}: use a later release"
             )
-        point = msgspec.json.decode(text, type=Point)
+        return msgspec.json.decode(text, type=kind)
     except (zlib.error, ValueError, RecursionError) as error:
-        raise Damaged(f"the recovery point {key} cannot be read: {error}") from error
+        raise Damaged(f"the object {key} cannot be read: {error}") from error
+
+
+def encode_point(number: int, point: Point) -> tuple[str, bytes]:
+    """Return the key and the content of a round's recovery point. Raises Refused."""
+    data = encode(point)
+    key = f"{round_prefix(POINTS, number)}_{point.survey.taken_ms:015}_{checksum(data)}.json.gz"
+    if not is_point(key):
+        raise Refused("no recovery point can have the time of this machine's clock")
+    return key, data
+
+
+def decode_point(key: str, data: bytes) -> Point:
+    """Read a recovery point or its draft, and raise as `decode` does."""
+    point = decode(key, data, Point)
     for topic in point.survey.topics:
         has = [each is not None for each in point.copies.get(topic.id, ())]
         is_id = re.fullmatch("[0-9a-f]{32}", topic.id)
         if not is_id or has != [each is not None for each in topic.partitions]:
             raise Damaged(f"the recovery point {key} contradicts itself about {topic.name}")
+    if point.version == 1:
+        denied = [each for each in point.survey.omitted if each.startswith(_DENIED_IN_VERSION_1)]
+        return replace(point, survey=replace(point.survey, denied=denied))
     return point

@@ -2,21 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import partial
+from heapq import merge
+from itertools import chain, dropwhile, islice
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from metadata.input.dates import iso
-from partitions.copy.backup import layout
+from partitions.copy.backup import history, layout
+from partitions.copy.backup.accidents import Accidents, offsets_of, some_of
 from partitions.copy.backup.layout import Point, Segment
+from partitions.copy.backup.packed import Packed
 from partitions.copy.backup.repository import Repository, cover
 from partitions.copy.backup.source import absent, read_segment
 from partitions.copy.model import (
     DELIVERY_COUNTS,
-    SCHEMAS,
     Cause,
     Committed,
     Damaged,
@@ -27,6 +30,7 @@ from partitions.copy.model import (
     Span,
     Survey,
     Topic,
+    offsets_text,
 )
 from partitions.records import find_record, split_batches
 
@@ -69,29 +73,38 @@ class RestorePlan:
     """With the new names, and the offsets to restore."""
     origins: dict[str, Origin] = field(default_factory=dict)
     """By topic id."""
-    segments: dict[Place, list[Segment]] = field(default_factory=dict)
+    segments: dict[Place, Packed[Segment]] = field(default_factory=dict)
     notices: list[str] = field(default_factory=list)
     differences: list[str] = field(default_factory=list)
     """What will not be as it was."""
+    generations: dict[str, tuple[str, ...]] = field(default_factory=dict)
+    """For all records: the names of the folders with each topic's copies."""
 
-    def of_topic(self, topic: Topic) -> list[Segment]:
+    def of_topic(self, topic: Topic) -> Iterator[Segment]:
         """The segments of all its partitions."""
-        return [each for place, _ in topic.spans() for each in self.segments[place]]
+        return (each for place, _ in topic.spans() for each in self.segments[place])
 
 
-async def make_plan(repository: Repository, keys: Sequence[str], choice: Choice) -> RestorePlan:
+async def make_plan(repository: Repository, keys: Packed[str], choice: Choice) -> RestorePlan:
     """`keys` are those of the recovery points to choose from. Raises CopyError."""
-    time_ms = choice.time_ms
-    count = sum([time_ms is None or (layout.time_of(key) or 0) <= time_ms for key in keys])
-    before = await repository.point(keys[count - 1]) if count else None
-    after = await repository.point(keys[count]) if count < len(keys) else None
+    skipped: list[str] = []
+    index, before, after = await _points(repository, keys, choice, skipped)
     point = before or after
     assert point is not None
-    plan = RestorePlan(point, point.survey)
+    plan = RestorePlan(point, point.survey, differences=skipped)
+    if choice.time_ms is not None:
+        plan.notices += _wrong_clocks(keys, index)
+        if after is None and choice.time_ms > point.survey.taken_ms:
+            plan.notices.append(f"the backup only reaches {iso(point.survey.taken_ms)}")
     present = _origins(before, after)
     chosen = (
         [
-            (await _named(repository, keys, plan, present, wanted), name)
+            (
+                await _named(
+                    repository, keys, plan, present, wanted, skips_damage=choice.skips_damage
+                ),
+                name,
+            )
             for wanted, name in choice.topics.items()
         ]
         if choice.topics
@@ -107,10 +120,83 @@ async def make_plan(repository: Repository, keys: Sequence[str], choice: Choice)
     _check(topics, plan, choice, is_early=before is None)
     groups = _groups(plan, topics, choice)
     plan.survey = replace(point.survey, topics=topics, groups=groups)
+    if after is None and choice.time_ms != point.survey.taken_ms:
+        await _look_for_accidents(Accidents(repository, keys, index, point), plan, choice)
     if choice.topics:
-        plan.survey = replace(plan.survey, rules=[], quotas=[], settings={}, omitted=[])
-    plan.differences += [f"not in the backup: {each}" for each in plan.survey.omitted]
+        plan.survey = replace(plan.survey, rules=[], quotas=[], settings={})
+    else:
+        _name_omissions(plan)
+    plan.survey = replace(plan.survey, omitted=[], denied=[], unreadable=[])
     return plan
+
+
+async def _points(
+    repository: Repository, keys: Packed[str], choice: Choice, skipped: list[str]
+) -> tuple[int, Point | None, Point | None]:
+    """Return the index of the recovery point up to the chosen time, that point, and the one after
+    it if the time lies between them. `skipped` gets a sentence if damaged ones are passed over."""
+    time_ms, damage = choice.time_ms, list[str]()
+    wanted = len(keys) - 1 if time_ms is None else history.index_at(keys, time_ms)
+    index, before = await history.last_intact(repository, keys, wanted, damage.append)
+    after = None
+    if time_ms is not None and not (before and layout.time_of(keys[wanted]) == time_ms):
+        for key in islice(keys, wanted + 1, None):
+            if isinstance(found := await history.point_or_damage(repository, key), Point):
+                after = found
+                break
+            damage.append(str(found))
+    if (nearest := before or after) is None:
+        raise Damaged(f"{damage[0]}, and no other recovery point can be read")
+    when = iso(nearest.survey.taken_ms)
+    if damage and not choice.skips_damage:
+        raise Damaged(
+            f"{damage[0]}; the nearest intact recovery point is of {when}: restore it with "
+            f"--time {when}, or with --skip-damaged"
+        )
+    skipped += [f"{text}, so the recovery point of {when} is used" for text in damage[:1]]
+    return index, before, after
+
+
+def _wrong_clocks(keys: Packed[str], index: int) -> list[str]:
+    chosen_ms = layout.time_of(keys[max(0, index)])
+    for number, key in enumerate(keys):
+        ahead_ms = layout.time_of(key) - chosen_ms
+        if (ahead_ms if number < index else -ahead_ms) > history.CLOCK_ERROR_MS:
+            return [
+                f"a writer's clock was wrong: the recovery points of {iso(chosen_ms)} and "
+                f"{iso(layout.time_of(key))} were made in the other order"
+            ]
+    return []
+
+
+async def _look_for_accidents(accidents: Accidents, plan: RestorePlan, choice: Choice) -> None:
+    """A restore that would bring no records in place of the lost ones is refused."""
+    signs = [] if choice.topics else await accidents.of_cluster()
+    signs += await accidents.of_topics({*plan.origins}, all_records=choice.all_records)
+    grave = [sign.text for sign in signs if sign.is_grave]
+    plan.notices += [sign.text for sign in signs if not sign.is_grave]
+    plan.differences += grave
+    if grave:
+        as_it_is = f"--time {iso(plan.point.survey.taken_ms)} takes the newest state as it is"
+        if not _has_records(plan.survey.topics, plan):
+            raise Refused(f"there would be no records, because {grave[0]}; {as_it_is}")
+        plan.notices.append(as_it_is)
+
+
+def _has_records(topics: Iterable[Topic], plan: RestorePlan) -> bool:
+    return any(offsets_of(topic) for topic in topics if topic.name != plan.survey.registry)
+
+
+def _name_omissions(plan: RestorePlan) -> None:
+    """Name what the source had, and the recovery point has not."""
+    survey, names = plan.survey, {topic.name for topic in plan.survey.topics}
+    absent_topics = [str(fault) for fault in plan.point.faults if fault.topic not in names]
+    plan.differences += [f"not in the backup: {each}" for each in (*survey.denied, *absent_topics)]
+    plan.notices += [
+        f"not in the backup: {each}" for each in survey.omitted if each not in survey.denied
+    ]
+    if survey.left_out:
+        plan.notices.append(f"left out of the backup on request: {some_of(survey.left_out)}")
 
 
 def _check(topics: list[Topic], plan: RestorePlan, choice: Choice, *, is_early: bool) -> None:
@@ -119,9 +205,7 @@ def _check(topics: list[Topic], plan: RestorePlan, choice: Choice, *, is_early: 
         raise Refused(f"two topics would be called {twice[0]}: give one another name")
     if is_early:
         first = iso(plan.point.survey.taken_ms)
-        if not any(
-            s and s.start < s.end for t in topics if t.name != SCHEMAS for s in t.partitions
-        ):
+        if not _has_records(topics, plan):
             raise Refused(f"the backup has no records of that time; it was first made at {first}")
         plan.notices.append(
             f"the first recovery point is of {first}: settings and groups are of that time, and "
@@ -140,20 +224,27 @@ def _origins(before: Point | None, after: Point | None) -> list[Origin]:
 
 async def _named(
     repository: Repository,
-    keys: Collection[str],
+    keys: Packed[str],
     plan: RestorePlan,
     present: list[Origin],
     wanted: str,
+    *,
+    skips_damage: bool,
 ) -> Origin:
     """The topic with this name or id; if there is none, the one that was deleted last."""
     for origin in present:
         if wanted in (origin.topic.name, origin.topic.id):
             return origin
     for deleted in reversed(plan.point.deleted):
-        if wanted in (deleted.name, deleted.id) and deleted.last_point in keys:
-            point = await repository.point(deleted.last_point)
-            when = iso(point.survey.taken_ms)
-            plan.notices.append(f"{deleted.name} was deleted; it is restored as of {when}")
+        if wanted in (deleted.name, deleted.id) and deleted.last_point >= keys[0]:
+            last = sum(key <= deleted.last_point for key in keys) - 1
+            earlier = Packed(str, islice(keys, last + 1))
+            _, point, _ = await _points(
+                repository, earlier, Choice(skips_damage=skips_damage), plan.differences
+            )
+            assert point is not None
+            when, why = iso(point.survey.taken_ms), "left out" if deleted.is_left_out else "deleted"
+            plan.notices.append(f"{deleted.name} was {why}; it is restored as of {when}")
             for topic in point.survey.topics:
                 if topic.id == deleted.id:
                     return Origin(topic, point, None)
@@ -174,6 +265,8 @@ async def _planned(
     repository: Repository, plan: RestorePlan, origin: Origin, choice: Choice
 ) -> Topic:
     topic = origin.topic
+    if choice.all_records:
+        plan.generations[topic.id] = await repository.folders(f"{layout.RECORDS}/{topic.id}")
     places = [Place(topic.id, n) for n in range(len(origin.latest.copies[topic.id]))]
     spans = await repository.each(
         partial(_partition, repository, plan, origin, choice, place) for place in places
@@ -186,12 +279,18 @@ async def _planned(
             for fault in origin.before.faults
             if fault.topic == topic.name and not fault.is_copied_anew
         ]
-    if origin.after is not None and topic.tombstones_ms is not None and topic.name != SCHEMAS:
+    if (
+        origin.after is not None
+        and topic.tombstones_ms is not None
+        and topic.name != plan.survey.registry
+    ):
         plan.notices.append(
             f"{topic.name} is compacted: a value that was replaced before the backup saw it is "
             "not there; the time of a recovery point has no such gaps"
         )
-    return replace(topic, partitions=list(spans))
+    # A room's state of a later time counts records as delivered that its target does not get back.
+    rooms = topic.rooms if origin.before else [None] * len(topic.rooms)
+    return replace(topic, partitions=list(spans), rooms=rooms)
 
 
 async def _partition(
@@ -203,39 +302,73 @@ async def _partition(
         after = None
         plan.differences.append(f"{where} was copied anew later, so it ends at the recovery point")
     if (earliest := before or after) is None:
-        plan.segments[place] = []
+        plan.segments[place] = Packed(Segment)
         plan.differences.append(f"{where} is empty: the backup has never reached its leader")
         return Span(0, 0)
     copy, span = earliest
     segments = await repository.segments(layout.folder_of(place, copy.generation))
     start, end = span.start, span.end
-    if choice.all_records and segments:
-        missing = cover(segments, copy.first, start)[1]
-        start = missing[-1][1] if missing else copy.first
+    extra = Packed(Segment)
+    if choice.all_records:
+        extra = await _deleted_records(repository, plan, place, segments, earliest)
+        if lacking := [each for each in extra if not each.key]:
+            more = f", and {len(lacking) - 1} later range(s)" if lacking[1:] else ""
+            first = offsets_text(lacking[0].start, lacking[0].end)
+            plan.differences.append(f"{where}: the backup does not have {first}{more}")
     if after and choice.time_ms is not None:
         later = Span(end if before else start, after[1].end)
+        if after[0].first > later.start:
+            later = Span(later.start, later.start)
+            plan.differences.append(f"{where} was trimmed later, so it ends at the recovery point")
         end, damage = await _cut(repository, segments, later, choice.time_ms)
         if damage is not None:
             if not choice.skips_damage:
                 raise Damaged(f"{where}: {damage.text}")
             plan.differences.append(f"{where} may end too early: {damage.text}")
-    chosen, missing = cover(segments, start, end)
+    chosen = plan.segments[place] = Packed(Segment, chain(extra, cover(segments, start, end)))
+    missing = next((each for each in chosen if not each.key and not each.is_extra), None)
     if missing and not choice.skips_damage:
-        raise Damaged(f"{where}: {absent(*missing[0]).text}")
-    plan.segments[place] = sorted([*chosen, *[_hole(*each) for each in missing]])
-    return Span(start, end)
+        text = absent(missing.start, missing.end).text
+        raise Damaged(
+            f"{where}: {text}; --skip-damaged restores the rest, or try an earlier --time"
+        )
+    return Span(extra[0].start if extra else start, end)
 
 
-def _hole(start: int, end: int) -> Segment:
-    return Segment(start, end, epoch=-1, oldest_ms=-1, latest_ms=-1, key="", size=0, modified_ms=0)
+async def _deleted_records(
+    repository: Repository,
+    plan: RestorePlan,
+    place: Place,
+    own: Packed[Segment],
+    kept: tuple[layout.Copy, Span],
+) -> Packed[Segment]:
+    """Return what the backup has before a partition's start, also in its earlier copies."""
+    (copy, span), copies = kept, [own]
+    for name in plan.generations[place.topic_id] if copy.first else ():
+        partition, _, generation = name.partition("_")
+        if (
+            partition == str(place.partition)
+            and generation.isdigit()
+            and int(generation) < copy.generation
+        ):
+            copies.append(await repository.segments(layout.folder_of(place, int(generation))))
+    found = (
+        each._replace(start=max(start, each.start), end=min(end, each.end), is_extra=True)
+        for segments, start, end in (
+            (merge(*copies), 0, copy.first),
+            (iter(own), copy.first, span.start),
+        )
+        for each in cover(segments, start, end)
+    )
+    return Packed(Segment, dropwhile(lambda each: not each.key, found))
 
 
 async def _cut(
-    repository: Repository, segments: list[Segment], span: Span, time_ms: int
+    repository: Repository, segments: Packed[Segment], span: Span, time_ms: int
 ) -> tuple[int, Cause | None]:
     """The offset of the first record after a time, or the end. If that record is in a damaged
     segment, the result is the start of the damage, and its cause."""
-    for segment in cover(segments, span.start, span.end)[0]:
+    for segment in cover(segments, span.start, span.end):
         if segment.latest_ms <= time_ms:
             continue
         read = await read_segment(repository, segment, span.start, span.end)

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from functools import partial
+from heapq import merge
+from itertools import islice
 from typing import Final, Protocol, TypeVar
 
 from partitions.client import Network
 from partitions.copy.backup import layout
 from partitions.copy.backup.layout import Point, Segment
-from partitions.copy.model import CopyError, Damaged, Missing, Refused, Unavailable, pages
+from partitions.copy.backup.packed import Packed, batched
+from partitions.copy.model import CopyError, Damaged, Missing, Refused, Unavailable
 from partitions.object_stores.seam import (
     PAGE_OBJECTS_MAX,
     Listing,
@@ -17,6 +21,7 @@ from partitions.object_stores.seam import (
     ObjectMissing,
     ObjectStoreDenied,
     ObjectStoreError,
+    ObjectStoreStalled,
 )
 
 T = TypeVar("T")
@@ -25,6 +30,8 @@ AT_ONCE: Final = 16
 """Requests to the object store."""
 PAUSES_S: Final = (0.2, 1.0, 3.0, 6.0)
 """Between the attempts of one request."""
+DISCARD_PAUSE_S: Final = 600.0
+"""After the store has not let a note be removed, that is not tried for this long."""
 
 
 class Objects(Protocol):
@@ -39,6 +46,9 @@ class Objects(Protocol):
     async def list(self, folder: str, after: str) -> Listing:
         """A page of the objects below a folder."""
 
+    async def folders(self, folder: str) -> tuple[str, ...]:
+        """List the names of the folders directly in a folder, in order."""
+
     async def delete(self, keys: Sequence[str]) -> None:
         """Remove objects."""
 
@@ -49,6 +59,7 @@ class Repository:
     def __init__(self, objects: Objects, network: Network) -> None:
         self.network = network
         self._objects = objects
+        self._discards_from_s = 0.0
 
     async def _retrying(self, attempt: Callable[[], Awaitable[T]]) -> T:
         pauses = iter(PAUSES_S)
@@ -60,7 +71,7 @@ class Repository:
             except ObjectStoreDenied as error:
                 raise Refused(str(error)) from error
             except ObjectStoreError as error:
-                if (pause_s := next(pauses, None)) is None:
+                if (pause_s := next(pauses, None)) is None or isinstance(error, ObjectStoreStalled):
                     raise Unavailable(str(error)) from error
             await self.network.sleep(pause_s)
 
@@ -83,8 +94,30 @@ class Repository:
         return [done[number] for number in range(len(done))]
 
     async def put(self, key: str, data: bytes) -> None:
-        """Write an object."""
-        await self._retrying(partial(self._objects.put, key, data))
+        """Write an object. A locked bucket may refuse one that it has already."""
+        try:
+            await self._retrying(partial(self._objects.put, key, data))
+        except CopyError as error:
+            with suppress(ObjectStoreError):
+                is_answer = not isinstance(error.__cause__, ObjectStoreStalled)
+                if is_answer and await self._objects.get(key, len(data) + 1) == data:
+                    return
+            raise
+
+    async def exists(self, key: str) -> bool:
+        """Is there an object with this key?"""
+        try:
+            await self._retrying(partial(self._objects.get, key, 1))
+        except Damaged:
+            return False
+        return True
+
+    async def mark_version(self) -> None:
+        """Make earlier releases refuse this backup, because they do not know its rules."""
+        try:
+            await self.get(layout.VERSION_KEY, len(layout.VERSION_DATA))
+        except Damaged:
+            await self.put(layout.VERSION_KEY, layout.VERSION_DATA)
 
     async def get(self, key: str, size_max: int) -> bytes:
         """An object whose key has its checksum."""
@@ -93,62 +126,129 @@ class Repository:
             raise Damaged(f"the object {key} is damaged: its checksum is wrong")
         return data
 
-    async def listed(self, folder: str, after: str = "") -> list[ObjectInfo]:
-        """The objects below a folder whose keys are greater than `after`, in order."""
-        found: list[ObjectInfo] = []
+    async def page(self, folder: str, after: str) -> Listing:
+        """List the first objects below a folder whose keys are greater than `after`."""
+        return await self._retrying(partial(self._objects.list, folder, after))
+
+    async def each_page(
+        self, folder: str, visit: Callable[[Sequence[ObjectInfo]], None], after: str = ""
+    ) -> None:
+        """List all of them, in order."""
         while True:
-            page = await self._retrying(partial(self._objects.list, folder, after))
-            found += page.objects
+            page = await self.page(folder, after)
+            visit(page.objects)
             if not page.more:
-                return found
-            after = found[-1].key
+                return
+            after = page.objects[-1].key
+
+    async def listed(self, folder: str) -> list[ObjectInfo]:
+        """Return the objects of a folder that has few."""
+        found: list[ObjectInfo] = []
+        await self.each_page(folder, found.extend)
+        return found
+
+    async def folders(self, folder: str) -> tuple[str, ...]:
+        """Return the names of the folders directly in a folder, in order."""
+        return await self._retrying(partial(self._objects.folders, folder))
 
     async def delete(self, keys: Iterable[str]) -> None:
         """Remove objects."""
-        for some in pages(keys, PAGE_OBJECTS_MAX):
+        for some in batched(keys, PAGE_OBJECTS_MAX):
             await self._retrying(partial(self._objects.delete, some))
 
-    async def points(self, after: str = "") -> list[str]:
-        """The keys of the recovery points, the oldest first."""
-        listed = await self.listed(layout.POINTS, after)
-        return [each.key for each in listed if layout.time_of(each.key) is not None]
+    async def discard(self, keys: Iterable[str]) -> None:
+        """Try to remove objects that do no harm if they stay. A writer needs no right to delete."""
+        if self.network.now_s() < self._discards_from_s:
+            return
+        try:
+            for some in batched(keys, PAGE_OBJECTS_MAX):
+                await self._objects.delete(some)
+        except ObjectStoreError:
+            self._discards_from_s = self.network.now_s() + DISCARD_PAUSE_S
 
-    async def required_points(self) -> list[str]:
-        """The same; Missing if there is none."""
-        if points := await self.points():
-            return points
+    async def notes(self, first: int = 0) -> Packed[str]:
+        """Return the keys of the announcements and drafts, from the drafts of a round on."""
+        found = Packed(str)
+        await self.each_page(
+            layout.ROUNDS,
+            lambda page: found.extend([each.key for each in page if layout.is_note(each.key)]),
+            layout.announcement_key(first),
+        )
+        return found
+
+    async def points(self, first: int = 0) -> Packed[ObjectInfo]:
+        """Return the recovery points from a round on, with pruned ones that are still there."""
+        found = Packed(ObjectInfo)
+        await self.each_page(
+            layout.nested(layout.POINTS) if first else layout.POINTS,
+            lambda page: found.extend([each for each in page if layout.is_point(each.key)]),
+            layout.round_prefix(layout.POINTS, first) if first else "",
+        )
+        return found
+
+    async def newest_points(self, count: int) -> list[str]:
+        """Return the keys of the last recovery points. Only those of version 1 are all listed."""
+        found = await self._newest_below(layout.nested(layout.POINTS), layout.POINT_LEVELS, count)
+        if len(found) == count:
+            return found
+        every = await self.points()
+        return [each.key for each in islice(every, max(0, len(every) - count), None)]
+
+    async def _newest_below(self, folder: str, levels: int, count: int) -> list[str]:
+        if not levels:
+            return [each.key for each in await self.listed(folder) if layout.is_point(each.key)][
+                -count:
+            ]
+        found: list[str] = []
+        for name in reversed(await self.folders(folder)):
+            found[:0] = await self._newest_below(f"{folder}/{name}", levels - 1, count - len(found))
+            if len(found) == count:
+                break
+        return found
+
+    async def why_empty(self) -> Missing:
+        """Return the error for a URL without recovery points."""
         if await self.listed(layout.SOURCES):
-            raise Missing("the backup there is not finished: `quorate backup create` continues it")
-        raise Missing("there is no backup at this URL")
+            return Missing("the backup there is not finished: `quorate backup create` continues it")
+        return Missing("there is no backup at this URL")
 
     async def point(self, key: str) -> Point:
         """A recovery point."""
         return layout.decode_point(key, await self.get(key, layout.POINT_BYTES_MAX))
 
-    async def segments(self, folder: str, first: int = 0) -> list[Segment]:
-        """Those of one copy of a partition that begin at `first` or later."""
-        listed = await self.listed(folder, f"{folder}/{first:020}" if first else "")
-        return [segment for each in listed if (segment := layout.segment_of(each))]
+    async def segments(self, folder: str, first: int | None = None) -> Packed[Segment]:
+        """Return those of one copy of a partition, in order. With `first`, these are only the
+        segments of version 2 that begin there or later."""
+        former, present, nested = Packed(Segment), Packed(Segment), layout.nested(folder)
+
+        def visit(page: Sequence[ObjectInfo]) -> None:
+            found = [segment for each in page if (segment := layout.segment_of(each))]
+            former.extend([each for each in found if each.key < nested])
+            present.extend([each for each in found if each.key > nested])
+
+        if first is None:
+            await self.each_page(folder, visit)
+        else:
+            await self.each_page(nested, visit, layout.segment_prefix(folder, first))
+        return Packed(Segment, merge(former, present)) if former and present else former or present
 
 
-def cover(
-    segments: Sequence[Segment], start: int, end: int
-) -> tuple[list[Segment], list[tuple[int, int]]]:
-    """The segments to read for a range of offsets, and the parts of it that none has. Segments are
-    in order, and overlap if several writers have made them."""
-    chosen, missing = list[Segment](), list[tuple[int, int]]()
-    at, number = start, 0
+def cover(segments: Iterable[Segment], start: int, end: int) -> Iterator[Segment]:
+    """Yield the segments to read for a range of offsets, and a gap for each part that none has.
+    Segments are in order, and overlap if several writers have made them."""
+    waiting, at = iter(segments), start
+    following = next(waiting, None)
     while at < end:
         best = None
-        while number < len(segments) and segments[number].start <= at:
-            if segments[number].end > (best.end if best else at):
-                best = segments[number]
-            number += 1
-        if best is None:
-            following = min(end, segments[number].start) if number < len(segments) else end
-            missing.append((at, following))
-            at = following
-        else:
-            chosen.append(best)
-            at = best.end
-    return chosen, missing
+        while following is not None and following.start <= at:
+            if following.end > (best.end if best else at):
+                best = following
+            following = next(waiting, None)
+        best = best or Segment(at, min(end, following.start) if following else end)
+        yield best
+        at = best.end
+
+
+def gaps(segments: Iterable[Segment], start: int, end: int) -> list[tuple[int, int]]:
+    """Return the parts of a range of offsets that no segment has."""
+    return [(each.start, each.end) for each in cover(segments, start, end) if not each.key]

@@ -2,28 +2,34 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Collection, Mapping
+from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Iterable, Mapping
 from contextlib import aclosing
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import islice
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
 from metadata.input.text import hint
 from metadata.settings import broker_definition
+from metadata.settings.delays import DELAY_TARGET
 from metadata.settings.tiering import URL
-from partitions.client import Client, imports
+from partitions.client import Client, configs, imports
 from partitions.copy.backup import layout
 from partitions.copy.backup.encryption import Passphrase
+from partitions.copy.backup.files import STORE, USERS
+from partitions.copy.backup.history import index_at, point_keys
 from partitions.copy.backup.layout import Point, Segment
+from partitions.copy.backup.packed import Packed, batched
 from partitions.copy.backup.plan import Choice, Origin, RestorePlan, copy_in, make_plan
 from partitions.copy.backup.repository import Repository, cover
-from partitions.copy.backup.source import BackupSource, absent, read_segment
-from partitions.copy.backup.target import STORE, USERS
-from partitions.copy.cluster import marks, schemas, settings
+from partitions.copy.backup.source import BackupSource, read_segment
+from partitions.copy.cluster import marks, registry_topic, rooms, schemas, settings
 from partitions.copy.cluster.survey import Entries
 from partitions.copy.cluster.target import ClusterTarget
+from partitions.copy.comparison import Comparison, Verdict
 from partitions.copy.copier import Copier
 from partitions.copy.model import (
     SCHEMAS,
@@ -34,12 +40,16 @@ from partitions.copy.model import (
     Place,
     Refused,
     Span,
+    Subject,
     Topic,
+    Unavailable,
     User,
-    pages,
 )
 from partitions.records import iter_records, split_batches
 from partitions.registry.state import State
+
+COMPARISONS_MAX: Final = 5
+"""A partition whose leader is changing cannot be compared, so that is tried again."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -53,6 +63,8 @@ class Options:
     passphrase: Passphrase | None = None
     without_credentials: bool = False
     bytes_per_second: int | None = None
+    redelivers: bool = False
+    """Rooms whose state is not in the backup deliver all their records."""
 
 
 class Restore:
@@ -72,12 +84,19 @@ class Restore:
         """The schemas that are added, unless their topic is restored as it is."""
         self.replicas: dict[str, int] = {}
         """The replication factors, by topic."""
+        self.comparison = Comparison([])
+        """After `copy`, this says how the cluster compares with the plan."""
+        self.is_opening = False
+        """An earlier run has written everything, and was interrupted while it opened the topics."""
         self._repository = repository
         self._client = client
         self._choice = choice
         self._options = options
         self._registry = State()
         self._adds_schemas = False
+        self._registry_name = SCHEMAS
+        self._registries: dict[int, Topic | None] = {}
+        self._closed: list[Topic] = []
         self._histories: dict[tuple[str, int], schemas.History] = {}
 
     @property
@@ -90,29 +109,31 @@ class Restore:
         await imports.require(self._client)
         listed = await ClusterTarget(self._client).existing()
         present = {name: entries for name, (_, entries) in listed.items()}
-        keys = await self._repository.required_points()
-        await self._make_plan(keys)
-        if begun := self._begun_with(keys, present):
-            await self._make_plan(begun)
+        await self._make_plan(self._begun_with(await point_keys(self._repository), present))
         plan, choice = self.plan, self._choice
-        topics = [self._with_settings(topic) for topic in plan.survey.topics]
-        own = next((topic for topic in topics if topic.name == SCHEMAS), None)
-        is_taken = own and SCHEMAS in present and self._obstacle(own, present)
+        if registry := await self._registry_of(plan.point):
+            plan.survey = replace(plan.survey, registry=registry.name)
+        name = await registry_topic.name_in_target(self._client, plan.survey.registry)
+        self._registry_name = name
+        topics = self._with_rooms([self._with_settings(topic) for topic in plan.survey.topics])
+        own = next((topic for topic in topics if topic.name == plan.survey.registry), None)
+        is_taken = own and (own.name != name or (name in present and self._obstacle(own, present)))
         merges = own is None or bool(is_taken) or choice.time_ms is not None
         if merges:
             topics = [topic for topic in topics if topic is not own]
-        self._check_names(topics, present)
-        plan.survey = replace(plan.survey, topics=topics)
-        if merges:
-            if SCHEMAS in present:
-                self._registry = await schemas.read_registry(self._client)
-            await self._plan_schemas(topics, is_whole=own is not None)
+        plan.survey = replace(plan.survey, topics=topics, registry=name)
+        self._closed = self._not_opened(topics, present)
+        self._check_names(self._closed, present)
+        if merges and not self.is_opening:
+            if name in present:
+                self._registry = await schemas.read_registry(self._client, name)
+            await self._plan_schemas(topics, whole=own)
         if not choice.topics:
             await self._read_files()
         await self._try_topics(present)
         source = BackupSource(
             self._repository,
-            plan.survey,
+            replace(plan.survey, topics=self._closed),
             plan.segments,
             on_damage=self.target.differs if choice.skips_damage else None,
         )
@@ -124,19 +145,48 @@ class Restore:
     async def copy(self) -> list[Fault]:
         """Write everything. Returns why some records are missing; then the topics stay closed."""
         if self._adds_schemas:
-            await schemas.add(self._client, self.additions, self.target.differs)
-        return (await self.copier.round()).faults
+            await schemas.add(
+                self._client, self.additions, self.target.differs, self._registry_name
+            )
+        faults = (await self.copier.round()).faults
+        if not faults:
+            await self._compare()
+        return faults
 
-    async def open(self) -> None:
-        """Let producers write to the topics."""
-        await self.target.open([topic.name for topic in self.plan.survey.topics])
+    async def _compare(self) -> None:
+        """Brokers cut the state of a room to its records, so that is not compared."""
+        topics = [replace(topic, rooms=[]) for topic in self._closed]
+        for attempt in range(COMPARISONS_MAX):
+            await self._client.network.sleep(attempt / 4)
+            self.comparison = await self.target.compare(replace(self.plan.survey, topics=topics))
+            if not self.comparison.differences:
+                return
+        for finding in self.comparison.findings:
+            if finding[:2] == (Subject.PARTITION, Verdict.BEHIND):
+                raise Unavailable(f"{finding.text}: the same command goes on")
+        for text in self.comparison.differences:
+            self.target.differs(text)
+
+    async def open(self, last_step: Callable[[], Awaitable[None]] | None = None) -> None:
+        """Let producers write to the topics. An open topic has no mark, so the last one tells
+        until the end that the others are this restore's. `last_step` is done once it does."""
+        names = [topic.name for topic in self._closed]
+        if names:
+            mark = self.target.mark(self.plan.survey, self._closed[-1])
+            text = marks.encode(mark._replace(opening=self._checksum_of_names()))
+            changes = {names[-1]: {imports.SOURCE: text}}
+            await configs.alter(self._client, configs.ResourceType.TOPIC, changes)
+        if last_step is not None:
+            await last_step()
+        for some in filter(None, (names[:-1], names[-1:])):
+            await self.target.open(some)
 
     # --- topics
 
-    async def _make_plan(self, keys: list[str]) -> None:
+    async def _make_plan(self, keys: Packed[str]) -> None:
         choice, options = self._choice, self._options
         self.plan = await make_plan(self._repository, keys, choice)
-        point_ms = layout.time_of(keys[-1]) or 0
+        point_ms = layout.time_of(keys[-1])
         self.target = ClusterTarget(
             self._client,
             replication_factor=options.replication_factor,
@@ -146,14 +196,38 @@ class Restore:
         for text in self.plan.differences:
             self.target.differs(text)
 
-    def _begun_with(self, keys: list[str], present: Mapping[str, Entries]) -> list[str]:
-        """The recovery points that there were when this restore was begun, if there are more."""
-        for topic in self.plan.survey.topics:
-            mark = marks.decode(marks.text_in(present.get(topic.name, {})))
-            if mark and (scope := mark.restore):
-                earlier = [key for key in keys if (layout.time_of(key) or 0) <= scope.point_ms]
-                return earlier if earlier != keys else []
-        return []
+    def _begun_with(self, keys: Packed[str], present: Mapping[str, Entries]) -> Packed[str]:
+        """Return the recovery points that there were when this restore was begun."""
+        choice = self._choice
+        wanted = {new or old for old, new in choice.topics.items()}
+        for name, entries in present.items():
+            mark = marks.decode(marks.text_in(entries))
+            if mark and mark.restore and (not wanted or wanted & {name, mark.topic_id}):
+                return Packed(str, islice(keys, index_at(keys, mark.restore.point_ms) + 1)) or keys
+        return keys
+
+    def _checksum_of_names(self) -> str:
+        names = {topic.name for topic in self.plan.survey.topics} - {self._registry_name}
+        return layout.checksum(" ".join(sorted(names)).encode())
+
+    def _not_opened(self, topics: list[Topic], present: Mapping[str, Entries]) -> list[Topic]:
+        texts = {t.name: marks.text_in(present[t.name]) for t in topics if t.name in present}
+        openings = [mark.opening for text in texts.values() if (mark := marks.decode(text))]
+        self.is_opening = self._checksum_of_names() in openings
+        closed = [topic for topic in topics if not self.is_opening or texts.get(topic.name) != ""]
+        return sorted(closed, key=lambda topic: (topic.name != self._registry_name, topic.name))
+
+    def _with_rooms(self, topics: list[Topic]) -> list[Topic]:
+        options, origins = self._options, self.plan.origins
+        return rooms.for_restore(
+            topics,
+            {origins[topic.id].topic.name: topic.name for topic in topics},
+            is_asked=DELAY_TARGET in {*options.acting, *options.settings},
+            keeps_target=DELAY_TARGET in options.settings,
+            redelivers=options.redelivers,
+            is_cut=any(origin.after for origin in origins.values()),
+            differs=self.target.differs,
+        )
 
     def _obstacle(self, topic: Topic, present: Mapping[str, Entries]) -> Cause | None:
         return self.target.obstacle(self.plan.survey, topic, present[topic.name])
@@ -170,7 +244,9 @@ class Restore:
     def _with_settings(self, topic: Topic) -> Topic:
         """With the settings that were asked for, and without a limit that would delete restored
         records at once."""
-        given = {} if topic.name == SCHEMAS else dict(self._options.settings)
+        given = {} if topic.name == self.plan.survey.registry else dict(self._options.settings)
+        if not topic.room_target:
+            given.pop(DELAY_TARGET, None)
         effective = topic.effective | given
         if "delete" in effective.get("cleanup.policy", "delete"):
             for key in self._exceeded(topic, effective):
@@ -190,7 +266,7 @@ class Restore:
         age_ms, size = (int(effective.get(key, -1)) for key in ("retention.ms", "retention.bytes"))
         since_ms = self._client.network.wall_ms() - age_ms
         is_old = any(0 <= each.oldest_ms < since_ms for each in self.plan.of_topic(topic))
-        sizes = [sum([each.size for each in self.plan.segments[p]]) for p, _ in topic.spans()]
+        sizes = [sum(each.size for each in self.plan.segments[p]) for p, _ in topic.spans()]
         is_large = max(sizes, default=0) >= size + int(effective.get("segment.bytes", 0))
         found = ["retention.ms"] if age_ms >= 0 and is_old else []
         return found + (["retention.bytes"] if size >= 0 and is_large else [])
@@ -227,7 +303,7 @@ class Restore:
         if file is None:
             return None
         if file.is_encrypted and self._options.without_credentials:
-            self.target.differs(f"{what} left out, as was asked")
+            self.plan.notices.append(f"{what} left out, as was asked")
             return None
         try:
             data = await self._repository.get(file.key, file.size)
@@ -244,18 +320,37 @@ class Restore:
 
     # --- schemas
 
-    async def _plan_schemas(self, topics: list[Topic], *, is_whole: bool) -> None:
-        for origin in self.plan.origins.values() if is_whole else ():
-            if origin.topic.name == SCHEMAS and (history := await self._history(origin)):
-                self.additions.update(history.for_all())
-                if count := history.state.skipped:
-                    self.target.differs(f"{count} records of {SCHEMAS} cannot be used")
+    async def _registry_of(self, point: Point) -> Topic | None:
+        """Return the registry's topic. Version 1 does not name it, so there its records tell."""
+        if id(point) not in self._registries:
+            found = next((t for t in point.survey.topics if t.name == point.survey.registry), None)
+            for topic, place, copy, span in point.partitions() if point.version == 1 else ():
+                if not found and len(topic.partitions) == 1 and topic.tombstones_ms is not None:
+                    folder = layout.folder_of(place, copy.generation)
+                    found = topic if await self._holds_schemas(folder, span) else None
+            self._registries[id(point)] = found
+        return self._registries[id(point)]
+
+    async def _holds_schemas(self, folder: str, span: Span) -> bool:
+        for segment in cover(await self._repository.segments(folder), span.start, span.end):
+            read = await read_segment(self._repository, segment, span.start, span.end)
+            if not isinstance(read, Cause) and read.batches:
+                return registry_topic.holds_schemas(read.batches)
+        return False
+
+    async def _plan_schemas(self, topics: list[Topic], *, whole: Topic | None) -> None:
+        """`whole` is the registry's topic, if all its schemas are wanted."""
+        if whole and (history := await self._history(self.plan.origins[whole.id])):
+            self.additions.update(history.for_all())
+            if count := history.state.skipped:
+                self.target.differs(f"{count} records of {whole.name} cannot be used")
         self.additions.check(self._registry)
         for topic in topics:
             origin = self.plan.origins[topic.id]
-            history = None if origin.topic.name == SCHEMAS else await self._history(origin)
+            registry = await self._registry_of(origin.latest)
+            history = None if registry and registry.id == topic.id else await self._history(origin)
             # Records may also name a schema that the source has deleted.
-            if history and (not is_whole or history.clashes_with(self._registry)):
+            if history and (not whole or history.clashes_with(self._registry)):
                 used = await self._used(topic, history)
                 self.additions.update(history.for_topic(origin.topic.name, topic.name, used))
         self._adds_schemas = bool([*self.additions.lacking(self._registry, self.target.differs)])
@@ -264,7 +359,7 @@ class Restore:
         """The schemas as of a topic's time. Those of later times are there too, in case clocks
         differ, but later deletions are not."""
         point = origin.latest
-        topic = next((each for each in point.survey.topics if each.name == SCHEMAS), None)
+        topic = await self._registry_of(point)
         found = copy_in(point, Place(topic.id, 0)) if topic else None
         if topic is None or found is None:
             return None
@@ -273,10 +368,8 @@ class Restore:
             history = self._histories[folder, span.end] = schemas.History()
             certain = _end_of_schemas(origin.before, topic.id)
             time_ms = self._choice.time_ms
-            chosen, missing = cover(await self._repository.segments(folder), span.start, span.end)
-            for start, end in missing:
-                self._damaged(SCHEMAS, absent(start, end))
-            async with aclosing(self._read(SCHEMAS, chosen, span)) as read:
+            chosen = cover(await self._repository.segments(folder), span.start, span.end)
+            async with aclosing(self._read(topic.name, chosen, span)) as read:
                 async for batches in read:
                     for _, batch in split_batches(batches):
                         for record in iter_records(batch, errors="replace"):
@@ -298,10 +391,10 @@ class Restore:
         return used
 
     async def _read(
-        self, name: str, segments: list[Segment], span: Span
+        self, name: str, segments: Iterable[Segment], span: Span
     ) -> AsyncGenerator[bytes, None]:
         at = span.start
-        for some in pages(segments, 4):
+        for some in batched(segments, 4):
             starts = [at, *[each.end for each in some]]
             at = starts.pop()
             for read in await self._repository.each(
@@ -316,7 +409,7 @@ class Restore:
     def _damaged(self, name: str, cause: Cause) -> None:
         if not self._choice.skips_damage:
             raise Damaged(f"{name}: {cause.text}")
-        if name == SCHEMAS:  # the copier names the others
+        if all(topic.name != name for topic in self._closed):  # the copier names the others
             self.target.differs(f"{name}: {cause.text}")
 
 

@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Mapping
 from functools import partial
 
 from partitions.copy.backup.layout import Segment
+from partitions.copy.backup.packed import Packed
 from partitions.copy.backup.repository import Repository
 from partitions.copy.batches import chunk_of
 from partitions.copy.model import Cause, Chunk, Damaged, Kind, Place, Survey, Wanted, offsets_text
@@ -25,7 +26,7 @@ class BackupSource:
         self,
         repository: Repository,
         survey: Survey,
-        segments: Mapping[Place, list[Segment]],
+        segments: Mapping[Place, Packed[Segment]],
         *,
         on_damage: Callable[[str], None] | None = None,
     ) -> None:
@@ -55,6 +56,8 @@ class BackupSource:
             if at > end:
                 text = f"the target has {offsets_text(end, at)}, which this restore has not"
                 found[place] = Cause(Kind.EXISTS, end, at, text)
+            if bytes_max <= 0 or len(chosen) >= SEGMENTS_MAX:
+                break
             number = bisect_right(segments, at, key=lambda each: each.end)
             while at < end and bytes_max > 0 and len(chosen) < SEGMENTS_MAX:
                 segment = segments[number]
@@ -93,10 +96,10 @@ async def read_segment(
     """What a segment has of a range of offsets."""
     start, end = max(start, segment.start), min(end, segment.end)
     if not segment.key:
-        return absent(start, end)
+        return Chunk(start, end, b"") if segment.is_extra else absent(start, end)
     try:
         data = await repository.get(segment.key, segment.size)
-        if (start, end) != (segment.start, segment.end):
+        if segment.is_extra or (start, end) != (segment.start, segment.end):
             data = chunk_of(data, start, end).batches
     except (Damaged, KafkaError) as error:
         return Cause(Kind.DAMAGED, start, end, f"{offsets_text(start, end)} are lost: {error}")

@@ -1,7 +1,7 @@
 """The state of a topic that is being filled, and its form in the setting `import.source`.
 
     mirror    CLUSTER/TOPIC_ID [stopped: REASON]
-    restore   CLUSTER/TOPIC_ID restore of POINT_MS [until TIME_MS] [with all records]
+    restore   CLUSTER/TOPIC_ID restore of POINT_MS [until TIME_MS] [with all records] [opening CRC]
 
 Copiers of earlier releases compare these texts, so the form stays. Only this module knows it.
 """
@@ -19,6 +19,7 @@ _HEX_DIGITS: Final = frozenset("0123456789abcdef")
 _STOPPED: Final = " stopped: "
 _OVERTAKEN: Final = " before they were copied"
 _RESTORE: Final = " restore of "
+_OPENING: Final = " opening "
 _UNTIL: Final = " until "
 _ALL_RECORDS: Final = " with all records"
 
@@ -41,6 +42,8 @@ class CopyMark(NamedTuple):
     """A mirror has None."""
     stopped: str | None = None
     """Says why a mirror is not continued, and is None while it is."""
+    opening: str = ""
+    """A restore that only has to open its topics gives the last one a checksum of their names."""
 
     @property
     def is_overtaken(self) -> bool:
@@ -53,7 +56,8 @@ def encode(mark: CopyMark) -> str:
     text = f"{mark.cluster_id}/{mark.topic_id}"
     if (scope := mark.restore) is not None:
         until = "" if scope.until_ms is None else f"{_UNTIL}{scope.until_ms}"
-        return f"{text}{_RESTORE}{scope.point_ms}{until}{_ALL_RECORDS * scope.all_records}"
+        text += f"{_RESTORE}{scope.point_ms}{until}{_ALL_RECORDS * scope.all_records}"
+        return f"{text}{_OPENING}{mark.opening}" if mark.opening else text
     words = (mark.stopped or "").translate(dict.fromkeys(range(32), " ")).split()
     return text + _STOPPED + " ".join(words)[:_REASON_CHARACTERS_MAX] if words else text
 
@@ -67,12 +71,15 @@ def decode(text: str) -> CopyMark | None:
         return None
     if not is_restore:
         return CopyMark(cluster_id, topic_id, stopped=reason or None)
+    scope, _, opening = scope.partition(_OPENING)
     point, _, until = scope.removesuffix(_ALL_RECORDS).partition(_UNTIL)
     try:
         times = int(point), int(until) if until else None
     except ValueError:
         return None
-    return CopyMark(cluster_id, topic_id, RestoreScope(*times, scope.endswith(_ALL_RECORDS)))
+    return CopyMark(
+        cluster_id, topic_id, RestoreScope(*times, scope.endswith(_ALL_RECORDS)), opening=opening
+    )
 
 
 def text_in(entries: Entries) -> str:

@@ -126,7 +126,7 @@ class ClusterTarget:
         """Why the topic with these settings, which has the name of `topic`, cannot be filled."""
         found = marks.text_in(entries)
         mark = marks.decode(found)
-        if mark == self.mark(source, topic):
+        if mark and mark._replace(opening="") == self.mark(source, topic):
             return None
         text = (
             f"it is being filled from {found}" if found else "the target has a topic of this name"

@@ -29,9 +29,12 @@ async def test_what_is_missing_is_added_and_nothing_is_overwritten(tmp_path):
         differences = []
         await copying.load(new, snapshots.read(data), differences.append)
         assert differences == ["the key-value store keeps other values for 1 of the backup's keys"]
+        for user, role in (("root", "root"), ("alice", "readers")):
+            await new.revoke_role(user, role)  # This is what an interruption leaves.
         revision = (await new.status()).revision
         await copying.load(new, snapshots.read(data), differences.append)
-        assert (await new.status()).revision == revision
+        assert (await new.status()).revision == revision and len({*differences}) == 1
+        await copying.enable_auth(new, snapshots.read(data), differences.append)
         assert (await new.get("held")).lease == lease and await new.auth_enabled()
         async with connect(second, user="alice", password="secret") as alice:
             found = [each.value for each in await alice.range(prefix="key/")]

@@ -5,18 +5,21 @@ from __future__ import annotations
 import inspect
 import sys
 import textwrap
+from functools import partial
 from random import Random
 
 from partitions.client import topics
 from partitions.client.groups import progress
+from partitions.copy.backup import layout
 from partitions.copy.backup.encryption import Passphrase
 from partitions.copy.backup.plan import Choice
 from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.restore import Options, Restore
 from partitions.copy.backup.target import BackupTarget
+from partitions.copy.backup.writer import BackupWriter, cluster_id_of
 from partitions.copy.cluster.source import ClusterSource
-from partitions.copy.copier import Copier
 from partitions.copy.mirror.following import Mirror
+from partitions.copy.model import Selection
 from partitions.records import Record, build_batch
 from partitions.registry import records as registry_records
 from partitions.registry import topic as registry_topic
@@ -54,10 +57,12 @@ class Process(SimCommand):
         if name.isupper():
             self.requests.append(name)
 
-    def backup(self, *, passphrase=None, is_full=False, rate=None):
-        source = ClusterSource(self.client(self._site.source), users=passphrase is not None)
+    def backup(self, *, passphrase=None, is_full=False, rate=None, **selection):
+        client = self.client(self._site.source)
+        source = ClusterSource(client, wanted=Selection(**selection), users=passphrase is not None)
         target = BackupTarget(self.repository, passphrase=secret(passphrase), is_full=is_full)
-        return Copier(source, target, network=self, bytes_per_second=rate)
+        ask = partial(cluster_id_of, client)
+        return BackupWriter(source, target, cluster_id=ask, network=self, bytes_per_second=rate)
 
     def mirror(self):
         return Mirror(self.client(self._site.source), self.client(self._site.target))
@@ -121,7 +126,13 @@ class Site:
         await self.write(SCHEMAS, registry_records.schema(subject, number, value), client=client)
 
     def keys(self, folder):
-        return sorted([key for key in self.bucket.objects if key.startswith(folder)])
+        return sorted(
+            [
+                key
+                for key in self.bucket.objects.keys() - {layout.VERSION_KEY}
+                if key.startswith(folder)
+            ]
+        )
 
 
 def framed(schema_id):

@@ -15,7 +15,7 @@ from unittest.mock import patch
 
 from partitions.client import ClientError, TopicPartition, imports, offsets, topics
 from partitions.copy import copier
-from partitions.copy.backup import layout, upkeep
+from partitions.copy.backup import layout, pruning, verification
 from partitions.copy.backup import source as backup_source
 from partitions.copy.backup.repository import cover
 from partitions.copy.cluster import schemas, source
@@ -145,7 +145,7 @@ class Run:
     async def prune(self):
         async def work(process):
             with suppress(CopyError):  # there is no recovery point yet
-                await upkeep.prune(
+                await pruning.prune(
                     process.repository, before_ms=None, keep=self.random.randint(1, 3)
                 )
 
@@ -155,7 +155,7 @@ class Run:
 
     def check_point(self, key, data):
         """A recovery point has all its records, their schemas, and its groups' offsets."""
-        if data is None or layout.time_of(key) is None or key in self.site.bucket.objects:
+        if data is None or not layout.is_point(key) or key in self.site.bucket.objects:
             return
         point, objects = layout.decode_point(key, data), self.site.bucket.objects
         if any(each > key for each in self.site.keys(layout.POINTS)):
@@ -168,8 +168,8 @@ class Run:
                     self.site.keys(layout.folder_of(place, copy.generation) + "/") if copy else []
                 )
                 segments = [layout.segment_of(ObjectInfo(each, 0, 0)) for each in keys]
-                chosen, missing = cover(segments, span.start, span.end) if span else ([], [])
-                assert not missing, (key, topic.name, missing)
+                chosen = [*cover(segments, span.start, span.end)] if span else []
+                assert all(each.key for each in chosen), (key, topic.name, chosen)
                 found.setdefault(topic.name, []).extend(
                     record
                     for segment in chosen
@@ -228,7 +228,7 @@ class Run:
     async def restore(self):
         site, restores = self.site, []
         assert (await site.backup()).faults == []
-        verified = await upkeep.verify(site.process().repository)
+        verified = await verification.verify(site.process().repository)
         assert (verified.faults, verified.damage) == ([], [])
 
         async def work(process):

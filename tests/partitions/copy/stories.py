@@ -21,9 +21,9 @@ from partitions.client import users as credentials
 from partitions.client.configs import ResourceType
 from partitions.client.groups import progress, resets
 from partitions.client.groups.descriptions import Kind as GroupKind
-from partitions.copy.backup import layout, upkeep
+from partitions.copy.backup import layout, pruning, verification
 from partitions.copy.backup.restore import Options
-from partitions.copy.backup.target import BackupTarget, OtherWriter
+from partitions.copy.backup.rounds import Rounds
 from partitions.copy.cluster import schemas, survey
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.model import Damaged, Exists, Kind, Missing, Refused
@@ -314,7 +314,7 @@ async def retention_that_overtakes_is_an_error(site):
         assert fault.kind is Kind.OVERTAKEN and "offsets 1 to 2" in str(fault)
     assert await values(site.new, "t") == [b"0"]
     assert (await site.backup()).faults == []
-    assert len((await upkeep.verify(site.process().repository)).faults) == 1
+    assert len((await verification.verify(site.process().repository)).faults) == 1
     await site.restore(topics={"t": "u"})
     assert await visible(site.new, "u") == await visible(site.old, "t")
 
@@ -428,7 +428,7 @@ async def _three_objects(site):
 @story
 async def a_missing_object_is_named(site):
     del site.bucket.objects[(await _three_objects(site))[1]]
-    (fault,) = (await upkeep.verify(site.process().repository)).faults
+    (fault,) = (await verification.verify(site.process().repository)).faults
     assert (fault.start, fault.end) == (1, 2)
     with pytest.raises(Damaged, match="t-0: offset 1"):
         await site.restore()
@@ -436,8 +436,8 @@ async def a_missing_object_is_named(site):
     assert "offset 1" in (await site.restore(skips_damage=True)).differences[0]
     assert await values(site.new, "t") == [b"0", b"2"]
     await site.backup(is_full=True)
-    await upkeep.prune(site.process().repository, before_ms=None)
-    assert (await upkeep.verify(site.process().repository)).faults == []
+    await pruning.prune(site.process().repository, before_ms=None)
+    assert (await verification.verify(site.process().repository)).faults == []
     assert len(site.keys(layout.RECORDS)) == 1
 
 
@@ -446,7 +446,7 @@ async def a_damaged_object_is_named(site):
     key = (await _three_objects(site))[1]
     # A batch's own checksum does not cover its offset.
     site.bucket.objects[key] = (7).to_bytes(8) + site.bucket.objects[key][8:]
-    (fault,) = (await upkeep.verify(site.process().repository)).faults
+    (fault,) = (await verification.verify(site.process().repository)).faults
     assert (fault.start, fault.end) == (1, 2)
     (fault,) = (await site.restore()).faults
     assert (fault.kind, fault.start, fault.end) == (Kind.DAMAGED, 1, 2)
@@ -461,7 +461,7 @@ async def a_damaged_recovery_point_is_built_around(site):
     with pytest.raises(Damaged):
         await site.restore()
     with pytest.raises(Damaged, match="nothing is removed"):
-        await upkeep.prune(site.process().repository, before_ms=None)
+        await pruning.prune(site.process().repository, before_ms=None)
     assert (await site.backup()).bytes == 0
     await site.restore()
     assert await values(site.new, "t") == [b"0", b"1", b"2"]
@@ -483,8 +483,8 @@ async def prune_keeps_what_is_needed(site):
     async def prune():
         writer.before["list"] = prune  # the last listing is that before the recovery point
         if len(site.keys(layout.RECORDS)) == 6:
-            assert (await upkeep.prune(repository, before_ms=None, dry_run=True)).objects == 2
-            assert (await upkeep.prune(repository, before_ms=None)).topics == ["gone"]
+            assert (await pruning.prune(repository, before_ms=None, dry_run=True)).objects == 2
+            assert (await pruning.prune(repository, before_ms=None)).topics == ["gone"]
 
     await prune()
     await writer.backup().round()
@@ -501,30 +501,26 @@ async def a_writer_does_not_build_on_what_another_has_pruned(site):
 
     async def other():
         await site.backup(is_full=True)
-        await upkeep.prune(site.process().repository, before_ms=None)
+        await pruning.prune(site.process().repository, before_ms=None)
 
-    slow.before["put"] = other
-    copier = slow.backup()
-    with pytest.raises(OtherWriter):
-        await copier.round()
-    await copier.round()
-    assert (await upkeep.verify(slow.repository)).faults == []
+    slow.before["FETCH"] = other
+    await slow.backup().round()
+    assert (await verification.verify(slow.repository)).faults == []
 
 
 @story
 async def another_clusters_backup_is_left_alone(site):
     await site.topic("t")
-    foreign = replace(await ClusterSource(site.old).survey(), cluster_id="other")
     late = site.process()
-    late.before["put"] = lambda: BackupTarget(site.process().repository).begin(foreign, {})
+    late.before["put"] = lambda: Rounds(site.process().repository).announce("other")
     with pytest.raises(Refused, match="another cluster"):
         await late.backup().round()
-    assert list(site.bucket.objects) == [layout.source_key("other")]
+    assert site.keys(layout.SOURCES) == [layout.source_key("other")]
     site.bucket.objects.clear()
     await site.backup()
     objects = dict(site.bucket.objects)
     with pytest.raises(Refused, match="backup of cluster simulated"):
-        await BackupTarget(site.process().repository).begin(foreign, {})
+        await Rounds(site.process().repository).announce("other")
     assert site.bucket.objects == objects
 
 

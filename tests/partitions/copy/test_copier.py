@@ -5,8 +5,10 @@ from __future__ import annotations
 import pytest
 
 from partitions.copy import batches
-from partitions.copy.backup import layout, plan, upkeep
+from partitions.copy.backup import layout, plan
+from partitions.copy.backup.files import FileWriter
 from partitions.copy.backup.restore import Restore
+from partitions.copy.backup.rounds import Rounds
 from partitions.copy.backup.target import BackupTarget
 from partitions.copy.cluster import schemas, settings, survey
 from partitions.copy.cluster.source import ClusterSource
@@ -51,24 +53,21 @@ MUTANTS = [
     (ClusterSource._compared, "!= expected", "is None", "a_truncated_source_stops"),
     (Copier._taken, "task.is_new and read.kind", "read.kind", "retention_that_overtakes"),
     (Copier._may_lack_tombstones, "behind_ms < kept_ms", "True", "a_missed_tombstone"),
-    (BackupTarget._resumed, "if not chosen:", "if True:", "a_killed_backup"),
-    (BackupTarget.finish, "await self._repository.points(self.key)", "False", "a_writer_does"),
-    (BackupTarget._claim, "if keys != [own]:", "if False:", "another_clusters"),
-    (BackupTarget._file, "if is_secret:", "if False:", "all_else"),
+    (BackupTarget._resumed, "if not segment.key:", "if True:", "a_killed_backup"),
+    (Rounds.claim, "if keys != [own]:", "if False:", "another_clusters"),
+    (FileWriter._put, "if is_secret:", "if False:", "all_else"),
     (layout.is_intact, "== checksum(data)", "is not None", "a_damaged_object"),
-    (upkeep.prune, "each.modified_ms >= unclaimed_ms", "False", "prune_keeps"),
-    (upkeep.prune, "segment.end > min", "segment.start > min", "prune_keeps"),
     (plan._partition, "missing and not choice.skips_damage", "False", "a_missing_object"),
     (plan._partition, "end if before else start", "start", "a_time_cuts"),
     (Restore._check_names, "topic.name in present", "False", "nothing_is_overwritten"),
     (Restore._exceeded, "age_ms >= 0 and is_old", "False", "old_records"),
     (Restore._history, "is_later and", "False and", "a_time_keeps"),
-    (Restore.prepare, "await self._make_plan(begun)", "pass", "an_interrupted_restore"),
+    (Restore._begun_with, "if mark and", "if False and", "an_interrupted_restore"),
     (schemas.Additions.check, "not is_same(first, each.schema)", "False", "schemas_are_added"),
     (Restore._plan_schemas, "history.clashes_with(self._registry)", "False", "the_id_of"),
     (settings.accepted, "known.side_effects", "False", "inherited_settings"),
     (settings.of_topic, "differing | ", "", "inherited_settings"),
-    (ClusterTarget.obstacle, "mark == self.mark(source, topic)", "True", "nothing_is_overwritten"),
+    (ClusterTarget.obstacle, "if mark and", "if True or", "nothing_is_overwritten"),
     (ClusterTarget._offsets, "min(each.offset,", "max(each.offset,", "a_mirror_follows"),
 ]
 

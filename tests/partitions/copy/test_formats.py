@@ -8,13 +8,15 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from msgspec.structs import replace
 
 from partitions.copy import metrics
 from partitions.copy.backup import layout
-from partitions.copy.backup.repository import cover
+from partitions.copy.backup.packed import Packed
+from partitions.copy.backup.repository import cover, gaps
 from partitions.copy.batches import chunk_of, whole
 from partitions.copy.copier import CopyProgress
-from partitions.copy.model import Damaged, Refused
+from partitions.copy.model import Damaged, Quota, Refused
 from partitions.errors import KafkaError
 from partitions.records import Codec, Record, build_batch, iter_records, split_batches
 from raftlog.metrics.metric import markdown
@@ -53,9 +55,9 @@ def decoded(point):
 def test_version_1_is_read_and_a_later_one_is_refused():
     point = decoded(POINT)
     assert point.copies["ab" * 16][0].epoch == 7 and point.survey.groups[0].offsets[0].offset == 4
-    assert layout.decode_point(*layout.encode_point(point)) == point
-    with pytest.raises(Refused, match="version 2"):
-        decoded({"version": 2})
+    assert layout.decode_point(*layout.encode_point(1, point)) == point
+    with pytest.raises(Refused, match="version 3"):
+        decoded({"version": 3})
 
 
 @pytest.mark.parametrize("point", [[], {}, {"version": 1}, POINT | {"copies": {}}])
@@ -91,9 +93,10 @@ def test_overlapping_segments_cover_all_that_any_has():
     random = Random(1)
     for _ in range(300):
         ranges = sorted(sorted(random.sample(range(20), 2)) for _ in range(random.randrange(6)))
-        segments = [layout.Segment(*each, 0, 0, 0, "", 0, 0) for each in ranges]
+        segments = [layout.Segment(*each, key="k") for each in ranges]
         start, end = sorted(random.sample(range(20), 2))
-        chosen, missing = cover(segments, start, end)
+        chosen = [each for each in cover(segments, start, end) if each.key]
+        missing = gaps(segments, start, end)
         lost = {at for at in range(start, end) if not any(a <= at < b for a, b in ranges)}
         assert {at for each in missing for at in range(*each)} == lost
         assert {at for s in chosen for at in range(s.start, s.end)} >= {*range(start, end)} - lost
@@ -106,6 +109,31 @@ def test_changed_or_cut_credentials_are_refused():
     for damaged in (sealed[:-1], sealed[:35], sealed[:-1] + bytes([sealed[-1] ^ 1])):
         with pytest.raises(Refused):
             passphrase.decrypt(damaged)
+
+
+@pytest.mark.parametrize(("written", "typed"), [("\u00e4", "a\u0308"), ("a\u0308", "\u00e4")])
+def test_a_passphrase_opens_in_either_form_of_unicode(written, typed):
+    former = secret(written)
+    former._secrets = [written.encode()]  # Version 1 took it as it was typed.
+    assert secret(typed).decrypt(former.encrypt(b"keys")) == b"keys"
+
+
+def test_a_point_that_could_not_be_read_back_is_not_written(monkeypatch):
+    point = decoded(POINT)
+    for change in ({"quotas": [Quota((), "rate", float("inf"))]}, {"taken_ms": -1}):
+        with pytest.raises(Refused):
+            layout.encode_point(1, replace(point, survey=replace(point.survey, **change)))
+    monkeypatch.setattr(layout, "POINT_BYTES_MAX", 100)
+    with pytest.raises(Refused, match="could not be read back"):
+        layout.encode_point(1, point)
+
+
+def test_a_packed_list_is_like_a_list():
+    random, packed, plain = Random(1), Packed(int), []
+    for size in (0, 1, 127, 0, 128, 300):
+        plain += (more := [random.randrange(99) for _ in range(size)])
+        packed.extend(more)
+        assert [*packed] == plain == [packed[at] for at in range(-len(packed), 0)]
 
 
 def test_metrics_are_those_of_the_manual():

@@ -6,7 +6,7 @@ import pytest
 
 from partitions import wire
 from partitions.client import CONTROLLER, TopicPartition, offsets, topics
-from partitions.copy.backup import upkeep
+from partitions.copy.backup import pruning
 from partitions.copy.cluster import survey
 from partitions.copy.comparison import compare
 from partitions.copy.mirror.following import Mirror
@@ -58,9 +58,9 @@ def test_a_backup_keeps_a_topic_that_has_become_hidden(site):
         assert [(each.topic, each.kind) for each in done.faults] == [("t", "hidden")]
         assert survey.HIDDEN_TOPICS in done.survey.omitted
     repository = site.process().repository
-    newest = site.run(repository.point(site.run(repository.required_points())[-1]))
+    newest = site.run(repository.point(site.run(repository.newest_points(1))[-1]))
     assert [each.name for each in newest.deleted] == ["seen"]
-    site.run(upkeep.prune(repository, before_ms=None))
+    site.run(pruning.prune(repository, before_ms=None))
     site.run(site.restore(topics={"t": None}))
     assert site.run(values(site.new, "t")) == [b"a", b"b"]
     assert site.run(committed(site.new, "g")) == {PLACE: 1}

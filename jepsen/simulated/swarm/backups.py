@@ -1,0 +1,97 @@
+"""Two writers of one backup and a prune beside them, with wrong clocks, and a restore."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from typing import Final
+
+from jepsen.simulated.swarm.copying import READ, Copying, Work
+from partitions.client import imports
+from partitions.copy.backup import pruning, verification
+from partitions.copy.backup.plan import Choice
+from partitions.copy.backup.repository import Repository
+from partitions.copy.backup.restore import Options, Restore
+from partitions.copy.backup.target import BackupTarget
+from partitions.copy.backup.writer import BackupWriter, cluster_id_of
+from partitions.copy.cluster.source import ClusterSource
+from partitions.copy.model import Exists, Kind
+from partitions.testing.command import SimCommand
+from partitions.testing.copies import Violation
+
+CLOCK_ERRORS_MS: Final = (0, 0, 86_400_000, -86_400_000)
+
+
+class Backups(Copying):
+    """No recovery point may ever lack an object, and the last one must equal the source."""
+
+    async def follow(self) -> None:
+        async def repeat(work: Work, pause_s_max: float) -> None:
+            while not self._context.healed:
+                await self._attempt(work, may_be_killed=self._random.random() < 0.5)
+                await self._context.pause(self._random.uniform(0, pause_s_max))
+
+        works = (self._copy, 1), (self._copy, 2), (self._prune, 1), (self._verify, 4)
+        await self._old.network.gather([repeat(*each) for each in works])
+
+    async def _copy(self, command: SimCommand) -> bool:
+        command.clock_error_ms = self._random.choice(CLOCK_ERRORS_MS)
+        client = command.client(self._source)
+        target = BackupTarget(Repository(command, command), is_full=self._random.random() < 0.1)
+        writer = BackupWriter(
+            ClusterSource(client),
+            target,
+            cluster_id=partial(cluster_id_of, client),
+            network=command,
+        )
+        done = await writer.round()
+        command.world.note(command.address, "backup", done.faults)
+        self._report(target.rounds.damage)
+        return done.is_finished and not done.faults and not writer.compare(done).differences
+
+    async def _prune(self, command: SimCommand) -> bool:
+        command.clock_error_ms = self._random.choice(CLOCK_ERRORS_MS)
+        before_ms = self._random.choice([None, command.wall_ms() - 1000])
+        await pruning.prune(
+            Repository(command, command), before_ms=before_ms, keep=self._random.randint(1, 2)
+        )
+        self._findings.checked["prunes"] += 1
+        return True
+
+    async def _verify(self, command: SimCommand) -> bool:
+        verified = await verification.verify(Repository(command, command))
+        command.world.note(command.address, "verify", verified.faults, verified.differences)
+        self._report(
+            [*verified.damage, *[str(f) for f in verified.faults if f.kind is Kind.DAMAGED]]
+        )
+        return not verified.differences
+
+    def _report(self, damage: list[str]) -> None:
+        for text in damage:
+            self._findings.add("false-success", f"a recovery point is not whole: {text}")
+
+    async def finish(self, topics: Sequence[str]) -> None:
+        is_whole = self._random.random() < 0.5
+        choice = Choice() if is_whole else Choice(topics=dict.fromkeys([*topics, READ]))
+
+        async def restore(command: SimCommand) -> bool:
+            repository, client = Repository(command, command), command.client(self._target)
+            restoring = Restore(repository, client, choice, Options(replication_factor=1))
+            try:
+                await restoring.prepare()
+            except Exists:  # The last one was killed after it had opened the topics.
+                return True
+            if await restoring.copy():
+                return False
+            await restoring.open()
+            return True
+
+        for name, work in ("create", self._copy), ("verify", self._verify), ("restore", restore):
+            if not await self._repeat(work):
+                raise Violation("refused-command", f"`backup {name}` never succeeds")
+        if closed := await imports.sources(self._new, [*topics, READ]):
+            self._findings.add("false-success", f"the restore has not opened {sorted(closed)}")
+        for topic in (*topics, READ):
+            await self._compare(topic)
+        if is_whole:
+            await self._compare_group(1)

@@ -1,0 +1,148 @@
+"""Notices when the newest recovery point shows the very accident that a restore is to undo.
+
+A loss is a difference while the topic has fewer offsets than it has lost, and a notice afterwards.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from typing import NamedTuple
+
+from metadata.input.dates import iso
+from partitions.copy.backup import history, layout, points
+from partitions.copy.backup.layout import Point, Setback
+from partitions.copy.backup.packed import Packed
+from partitions.copy.backup.repository import Repository
+from partitions.copy.comparison import is_purge
+from partitions.copy.model import Topic
+
+
+class Sign(NamedTuple):
+    """A sentence about a loss, with the options that bring back the state before it."""
+
+    text: str
+    is_grave: bool
+
+
+def offsets_of(topic: Topic) -> int:
+    """Return the number of offsets in all its partitions."""
+    return sum([span.end - span.start for span in topic.partitions if span])
+
+
+class Accidents:
+    """Looks at the past of the recovery point that has this index among the keys."""
+
+    def __init__(self, repository: Repository, keys: Packed[str], index: int, point: Point) -> None:
+        self._repository = repository
+        self._point = point
+        self._oldest_key = keys[0]
+        self._previous_key = keys[index - 1] if index else ""
+        self._deleted = [each for each in point.deleted if each.last_point >= keys[0]]
+        self._last_read: dict[str, Point | None] = {}
+
+    async def _earlier(self, key: str) -> Point | None:
+        if key not in self._last_read:
+            found = (
+                await history.point_or_damage(self._repository, key)
+                if key >= self._oldest_key
+                else None
+            )
+            self._last_read = {key: found if isinstance(found, Point) else None}
+        return self._last_read[key]
+
+    async def of_cluster(self) -> list[Sign]:
+        """Name the topics that the backup has, and that a restore of everything leaves out."""
+        survey, signs = self._point.survey, []
+        own = [topic for topic in survey.topics if topic.name != survey.registry]
+        present = {topic.name for topic in survey.topics}
+        for is_left_out, why in (True, "left out of the backup since"), (False, "deleted"):
+            if names := {d.name for d in self._deleted if d.is_left_out == is_left_out} - present:
+                text = (
+                    f"not restored, because {why}: {some_of(names)}; --topic NAME brings one back"
+                )
+                signs.append(Sign(text, is_grave=False))
+        for key in sorted({each.last_point for each in self._deleted if not each.is_left_out}):
+            if (before := await self._earlier(key)) is None:
+                continue
+            left_out = {each.id for each in self._deleted if each.is_left_out}
+            if before.copies.keys() & {*left_out, *[topic.id for topic in own]}:
+                break
+            had = [t for t in before.survey.topics if t.name != before.survey.registry]
+            if lost := sum(map(offsets_of, had)):
+                when = iso(before.survey.taken_ms)
+                text = f"the cluster has lost all its topics: --time {when} restores them"
+                is_back = present.issuperset([topic.name for topic in had])
+                signs.append(Sign(text, not is_back or sum(map(offsets_of, own)) < lost))
+        return signs
+
+    async def of_topics(self, ids: set[str], *, all_records: bool) -> list[Sign]:
+        """Name those of these topics that were made anew, emptied or truncated."""
+        point, signs = self._point, []
+        by_id = {topic.id: topic for topic in point.survey.topics if topic.id in ids}
+        by_name = {topic.name: topic for topic in by_id.values()}
+        for gone in self._deleted:
+            if gone.name in by_name and (before := await self._earlier(gone.last_point)):
+                signs += _made_anew(by_name[gone.name], gone.id, before)
+        setbacks = point.setbacks
+        if point.version == 1 and (before := await self._earlier(self._previous_key)):
+            setbacks = points.setbacks(before, self._previous_key, point)
+        for setback in sorted(setbacks, key=lambda each: each.last_point):
+            if setback.topic_id in by_id and (setback.is_truncation or not all_records):
+                signs += await self._of_setback(by_id[setback.topic_id], setback)
+        return signs
+
+    async def _of_setback(self, topic: Topic, setback: Setback) -> list[Sign]:
+        if (before := await self._earlier(setback.last_point)) is None:
+            return []
+        when = iso(before.survey.taken_ms)
+        text = f"after {when}, and has lost {setback.offsets} offsets: --time {when}"
+        is_grave = offsets_of(topic) < setback.offsets
+        if setback.is_truncation:
+            return [Sign(f"{topic.name} was truncated {text} restores them", is_grave)]
+        if await self._has_expired(topic, before):
+            return []
+        text = f"{topic.name} was emptied {text} or --all-records restores them"
+        return [Sign(text, is_grave and not self._is_purged(topic))]
+
+    async def _has_expired(self, topic: Topic, before: Point) -> bool:
+        """Would the retention that the topic had then have deleted these records by now?"""
+        now = dict(topic.spans())
+        for old, place, copy, span in before.partitions():
+            if not (new := now.get(place)) or not span.start < span.end <= new.start:
+                continue
+            if new.start < new.end and int(old.effective.get("retention.bytes", -1)) >= 0:
+                continue
+            age_ms = int(old.effective.get("retention.ms", -1))
+            segments = await self._repository.segments(layout.folder_of(place, copy.generation))
+            latest_ms = max((e.latest_ms for e in segments if e.start < span.end), default=-1)
+            if age_ms < 0 or latest_ms + age_ms > self._point.survey.taken_ms:
+                return False
+        return True
+
+    def _is_purged(self, topic: Topic) -> bool:
+        offsets: dict[int, list[int]] = {}
+        for group in self._point.survey.groups:
+            for each in group.offsets:
+                if each.topic_id == topic.id:
+                    offsets.setdefault(each.partition, []).append(each.offset)
+        return all(
+            is_purge(offsets.get(number, ()), span.start)
+            for number, span in enumerate(topic.partitions)
+            if span and span.start
+        )
+
+
+def _made_anew(topic: Topic, former_id: str, before: Point) -> Iterator[Sign]:
+    if lost := sum([offsets_of(each) for each in before.survey.topics if each.id == former_id]):
+        when = iso(before.survey.taken_ms)
+        text = (
+            f"{topic.name} was deleted after {when} with {lost} offsets, and made anew: "
+            f"--time {when} or --topic {former_id}=NEW restores the former one"
+        )
+        yield Sign(text, offsets_of(topic) < lost)
+
+
+def some_of(names: Collection[str], count_max: int = 10) -> str:
+    """Return the first names in order, and how many more there are."""
+    more = f" and {len(names) - count_max} more" if len(names) > count_max else ""
+    return ", ".join(sorted(names)[:count_max]) + more

@@ -1,0 +1,53 @@
+"""Checks that the segments of a recovery point are still there, a few pages in each round."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from partitions.copy.backup import layout
+from partitions.copy.backup.layout import Audited, Point
+from partitions.copy.backup.repository import Repository, gaps
+from partitions.copy.model import Place, Span
+
+PAGES_MAX: Final = 8
+OBJECTS_MAX: Final = 1000
+"""A round asks for no further page after this many objects."""
+
+
+async def audit(repository: Repository, point: Point) -> tuple[Audited, dict[Place, Span]]:
+    """Go on where the point's round has stopped. Returns how far this has got, and the last
+    missing offsets of partitions. After one such find, all partitions are checked."""
+    copies = {
+        layout.folder_of(place, copy.generation): (place, span)
+        for _, place, copy, span in point.partitions()
+        if span.start < span.end
+    }
+    at, objects = point.audited, 0
+    later = [each for each in sorted(copies) if each > at.folder or (each == at.folder and at.key)]
+    for folder in list(dict.fromkeys([*later, *sorted(copies)]))[:PAGES_MAX]:
+        span = copies[folder][1]
+        after, reached = (at.key, at.offset) if folder == at.folder else ("", 0)
+        nested = layout.nested(folder)
+        page = await repository.page(nested if after.startswith(nested) else folder, after)
+        reached = max(reached, span.start)
+        for segment in filter(None, map(layout.segment_of, page.objects)):
+            if segment.start <= reached:
+                reached = max(reached, segment.end)
+        if reached < span.end and page.more:
+            return Audited(folder, page.objects[-1].key, reached), {}
+        at, objects = Audited(folder), objects + len(page.objects)
+        if reached < span.end and await _missing(repository, {folder: copies[folder]}):
+            return at, await _missing(repository, copies)
+        if objects >= OBJECTS_MAX:
+            break
+    return at, {}
+
+
+async def _missing(
+    repository: Repository, copies: dict[str, tuple[Place, Span]]
+) -> dict[Place, Span]:
+    found = {}
+    for folder, (place, span) in copies.items():
+        if missing := gaps(await repository.segments(folder), span.start, span.end):
+            found[place] = Span(*missing[-1])
+    return found

@@ -1,0 +1,68 @@
+"""Finds and reads the recovery points that are not pruned."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from functools import partial
+from typing import Final
+
+from partitions.copy.backup import layout
+from partitions.copy.backup.decisions import DecisionLog
+from partitions.copy.backup.layout import Point
+from partitions.copy.backup.packed import Packed, batched
+from partitions.copy.backup.repository import AT_ONCE, Repository
+from partitions.copy.model import Damaged
+
+CLOCK_ERROR_MS: Final = 15 * 60_000
+"""If clocks differ by more than this, one of them counts as wrong."""
+
+
+async def point_keys(repository: Repository, limit: int = 0) -> Packed[str]:
+    """Return the keys of the newest recovery points, or of all, the oldest first. Raises Missing
+    if there is none."""
+    oldest = (await DecisionLog(repository).read()).oldest_point
+    keys: Iterable[str]
+    if limit:
+        keys = await repository.newest_points(limit)
+    else:
+        keys = (each.key for each in await repository.points())
+    if found := Packed(str, (key for key in keys if key >= oldest)):
+        return found
+    raise await repository.why_empty()
+
+
+def index_at(keys: Iterable[str], time_ms: int) -> int:
+    """Return the index of the recovery point with the latest time up to this one, or -1. Times are
+    those of the writers' clocks, so they need not be in order."""
+    timed = ((layout.time_of(key), index) for index, key in enumerate(keys))
+    return max((each for each in timed if each[0] <= time_ms), default=(0, -1))[1]
+
+
+async def point_or_damage(repository: Repository, key: str) -> Point | Damaged:
+    """Read a recovery point, or return why that is impossible."""
+    try:
+        return await repository.point(key)
+    except Damaged as error:
+        return Damaged(str(error))
+
+
+async def each_point(
+    repository: Repository, keys: Iterable[str], visit: Callable[[str, Point | Damaged], None]
+) -> None:
+    """Read recovery points in order, with few of them in memory."""
+    for some in batched(keys, AT_ONCE):
+        found = await repository.each(partial(point_or_damage, repository, key) for key in some)
+        for key, point in zip(some, found, strict=True):
+            visit(key, point)
+
+
+async def last_intact(
+    repository: Repository, keys: Packed[str], index: int, on_damage: Callable[[str], None]
+) -> tuple[int, Point | None]:
+    """Return the last recovery point up to `index` that can be read, with its index."""
+    for earlier in range(index, -1, -1):
+        found = await point_or_damage(repository, keys[earlier])
+        if isinstance(found, Point):
+            return earlier, found
+        on_damage(str(found))
+    return -1, None

@@ -1,0 +1,127 @@
+"""Makes the content of a recovery point from a round's results and the point before."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from itertools import zip_longest
+
+from msgspec.structs import replace
+
+from partitions.copy.backup import layout
+from partitions.copy.backup.decisions import Decisions
+from partitions.copy.backup.layout import Copy, Deleted, Point, Setback
+from partitions.copy.model import Fault, Group, Kind, Place, Position, Span, Survey, Topic
+
+
+def make_point(
+    survey: Survey,
+    positions: Mapping[Place, Position],
+    faults: list[Fault],
+    base: tuple[str, Point | None],
+    decided: Decisions,
+) -> Point:
+    """`base` is the recovery point before, with its key. The result has no files yet."""
+    base_key, before = base
+    earlier = {topic.id: topic for topic in before.survey.topics} if before else {}
+    names = {fault.topic for fault in faults if fault.kind is Kind.HIDDEN}
+    hidden = {topic.id: topic for topic in earlier.values() if topic.name in names}
+    groups = survey.groups
+    if before and hidden:
+        positions = {**positions_of(before), **positions}
+        groups = _with_offsets(groups, before, hidden)
+    topics = [
+        _as_copied(topic, positions, earlier.get(topic.id), decided)
+        for topic in (*survey.topics, *hidden.values())
+    ]
+    copies = {
+        topic.id: [_copy_of(positions[place]) if span else None for place, span in topic.spans()]
+        for topic in topics
+    }
+    point = Point(
+        version=layout.VERSION,
+        survey=replace(survey, topics=topics, groups=groups, users=[]),
+        copies=copies,
+        faults=list(faults),
+    )
+    if before is None:
+        return point
+    left_out, oldest = {*survey.left_out}, decided.oldest_point
+    gone = [Deleted(t.id, t.name, base_key, t.name in left_out) for t in earlier.values()]
+    return replace(
+        point,
+        deleted=[
+            d for d in (*before.deleted, *gone) if d.id not in copies and d.last_point >= oldest
+        ],
+        setbacks=setbacks(before, base_key, point, oldest),
+    )
+
+
+def setbacks(before: Point, before_key: str, after: Point, oldest_key: str = "") -> list[Setback]:
+    """Return, for each topic of `after` that was ever emptied or truncated, its largest loss and
+    its latest one."""
+    found: dict[str, list[Setback]] = {}
+    for each in before.setbacks:
+        if each.last_point >= oldest_key and each.topic_id in after.copies:
+            found.setdefault(each.topic_id, []).append(each)
+    truncated = {(f.topic, f.partition): f for f in after.faults if f.kind is Kind.TRUNCATED}
+    earlier = {topic.id: topic.partitions for topic in before.survey.topics}
+    for topic in after.survey.topics:
+        emptied = cut = 0
+        for number, (old, new) in enumerate(
+            zip(earlier.get(topic.id, ()), topic.partitions, strict=False)
+        ):
+            if old and new and new.start >= old.end:
+                emptied += old.end - old.start
+            elif old and new:
+                fault = truncated.get((topic.name, number))
+                cut += max(0, old.end - (fault.start if fault else new.end))
+        if emptied or (cut and any(name == topic.name for name, _ in truncated)):
+            largest = sorted(found.get(topic.id, ()), key=lambda each: each.offsets)[-1:]
+            found[topic.id] = [*largest, Setback(topic.id, before_key, emptied or cut, not emptied)]
+    return [each for own in found.values() for each in own]
+
+
+def positions_of(point: Point) -> dict[Place, Position]:
+    """How far a recovery point has each partition."""
+    return {
+        place: Position(copy.first, span.end, copy.since_ms, copy.epoch, copy.generation)
+        for _, place, copy, span in point.partitions()
+    }
+
+
+def _with_offsets(groups: list[Group], earlier: Point, topic_ids: Collection[str]) -> list[Group]:
+    """The groups, with the offsets that an earlier recovery point has in these topics."""
+    found = {group.name: group for group in groups}
+    for group in earlier.survey.groups:
+        if kept := [each for each in group.offsets if each.topic_id in topic_ids]:
+            now = found.get(group.name, replace(group, offsets=[]))
+            is_share = now.is_share if now.offsets else group.is_share
+            found[group.name] = replace(now, is_share=is_share, offsets=[*now.offsets, *kept])
+    return [found[name] for name in sorted(found)]
+
+
+def _as_copied(
+    topic: Topic, positions: Mapping[Place, Position], before: Topic | None, decided: Decisions
+) -> Topic:
+    """Records beyond the survey's ends may lack their schemas, so they are left out."""
+    earlier = dict(before.spans()) if before else {}
+    spans: list[Span | None] = []
+    for place, surveyed in topic.spans():
+        if (position := positions.get(place)) is None:
+            spans.append(None)
+            continue
+        span = surveyed or earlier.get(place) or Span(position.first, position.first)
+        end = max(position.first, min(position.offset, span.end))
+        start = max(position.first, min(span.start, end))
+        is_lost = start < end and decided.condemns(place, position.generation, start)
+        spans.append(None if is_lost else Span(start, end))
+    known = before.rooms[: len(topic.rooms)] if before else []
+    rooms = [
+        state or (old and replace(old, may_repeat=True))
+        for state, old in zip_longest(topic.rooms, known)
+    ]
+    return replace(topic, partitions=spans, rooms=rooms)
+
+
+def _copy_of(at: Position) -> Copy:
+    return Copy(at.generation, at.first, at.epoch, at.since_ms)

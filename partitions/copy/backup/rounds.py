@@ -1,0 +1,131 @@
+"""How a writer takes its place among others: it announces a round, and publishes its result."""
+
+from __future__ import annotations
+
+from partitions.copy.backup import history, layout
+from partitions.copy.backup.decisions import DecisionLog, Decisions
+from partitions.copy.backup.layout import Point
+from partitions.copy.backup.packed import Packed
+from partitions.copy.backup.repository import Repository
+from partitions.copy.model import Refused, Unavailable
+
+
+class Outdated(Unavailable):
+    """The backup has changed under this round. The next one keeps what is still of use."""
+
+
+class Rounds:
+    """The rounds of one writer. Methods raise CopyError."""
+
+    def __init__(self, repository: Repository) -> None:
+        self.number = 0
+        self.key = ""
+        self.point: Point | None = None
+        """This is the base of the round, and after `publish` its result. `key` is its key."""
+        self.decided = Decisions()
+        """These are the decisions as of the round's announcement."""
+        self.damage: list[str] = []
+        self.has_lost_objects = False
+        """What this writer has written may be gone. The caller resets this."""
+        self._repository = repository
+        self._log = DecisionLog(repository)
+        self._cluster_id: str | None = None
+        self._notes: list[str] = []
+
+    async def announce(self, cluster_id: str) -> None:
+        """Find the newest recovery point, and take a higher number than all rounds so far."""
+        newest = self.key if layout.number_of(self.key) else await self._newest()
+        notes, keys = await self._since(layout.number_of(newest))
+        self.decided = await self._log.read()
+        is_gone = layout.number_of(self.key) and self.key not in keys
+        if is_gone and self.key >= self.decided.oldest_point:
+            self._forget(f"the recovery point {self.key} has disappeared")
+        if keys:
+            newest = keys[-1]
+        elif is_gone:
+            newest = await self._newest()
+        if newest != self.key:
+            await self._build_on(newest)
+        await self.claim(cluster_id)
+        self.number = 1 + max(map(layout.number_of, [*notes, newest, self.decided.oldest_point]))
+        self._notes = [*self._notes[-1:], layout.announcement_key(self.number)]
+        await self._repository.put(self._notes[-1], b"")
+
+    async def _newest(self) -> str:
+        return max(await self._repository.newest_points(1), default="")
+
+    async def _since(self, number: int) -> tuple[Packed[str], list[str]]:
+        """List the notes and the points from a round on. A note stays until its point is there."""
+        notes = await self._repository.notes(number)
+        return notes, [each.key for each in await self._repository.points(number or 1)]
+
+    def _forget(self, reason: str) -> None:
+        self.damage.append(f"{reason}, so what the backup lacks is copied again")
+        self.key, self.point, self._cluster_id, self.has_lost_objects = "", None, None, True
+
+    async def _build_on(self, key: str) -> None:
+        found = await history.point_or_damage(self._repository, key) if key else None
+        if isinstance(found, Exception):
+            if key < (await self._log.read()).oldest_point:
+                raise Outdated("the newest recovery point was pruned meanwhile")
+            listed, oldest = await self._repository.points(), self.decided.oldest_point
+            keys = Packed(str, (each.key for each in listed if oldest <= each.key <= key))
+            index, found = await history.last_intact(
+                self._repository, keys, len(keys) - 1, self.damage.append
+            )
+            key = keys[index] if found else ""
+        self.key, self.point = key, found
+
+    async def claim(self, cluster_id: str) -> None:
+        """Refuse the backup of another cluster. Of two that begin together, at most one goes on."""
+        owner = self.point.survey.cluster_id if self.point else self._cluster_id
+        if owner not in (None, cluster_id):
+            raise Refused(
+                f"this URL has the backup of cluster {owner}, and this is cluster {cluster_id}: "
+                "give each its own URL"
+            )
+        if owner is None:
+            own = layout.source_key(cluster_id)
+            keys = [each.key for each in await self._repository.listed(layout.SOURCES)]
+            if not keys:
+                await self._repository.put(own, cluster_id.encode())
+                keys = [each.key for each in await self._repository.listed(layout.SOURCES)]
+                if keys != [own]:
+                    await self._repository.discard([own])
+            if keys != [own]:
+                raise Refused("another cluster has begun a backup at this URL: give each its own")
+        if self._cluster_id is None:
+            await self._repository.mark_version()
+            self._cluster_id = cluster_id
+
+    async def publish(self, point: Point) -> None:
+        """Write the round's recovery point, unless a prune may remove something that it needs."""
+        key, data = layout.encode_point(self.number, point)
+        await self._repository.put(layout.draft_key(key), data)
+        self._check(key, point, await self._log.read())
+        if not await self._repository.exists(layout.VERSION_KEY):
+            self._forget("objects have disappeared during the round")
+            raise Outdated(self.damage[-1])
+        await self._repository.put(key, data)
+        self.key, self.point = key, point
+        notes, self._notes = [*self._notes, layout.draft_key(key)], []
+        await self._repository.discard(notes)
+
+    def _check(self, key: str, point: Point, decided: Decisions) -> None:
+        if decided.full_point != self.decided.full_point:
+            raise Outdated("another writer has copied everything anew")
+        # Files are not condemned one by one: those of the base stay as long as the base does.
+        has_old_files = any(layout.number_of(f.key) != self.number for f in point.files.values())
+        if (self.key if has_old_files else key) < decided.oldest_point:
+            raise Outdated("a prune has overtaken this round")
+        for topic, place, copy, span in point.partitions():
+            if span.start < span.end and decided.condemns(place, copy.generation, span.start):
+                raise Outdated(f"a prune has condemned records of {topic.name} during this round")
+
+    async def hand_over(self) -> bool:
+        """Make all writers continue the copies of this point. Returns whether it is the newest:
+        otherwise, only the points of later rounds are sure to have them."""
+        await self._log.publish(Decisions(full_point=self.key))
+        notes, keys = await self._since(self.number)
+        own = {self.key, layout.draft_key(self.key), layout.announcement_key(self.number)}
+        return own.issuperset([*notes, *keys])

@@ -1,0 +1,207 @@
+"""Reads all that the recovery points need, and compares the newest with what was asked for."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from partitions.copy.backup import history, layout
+from partitions.copy.backup.decisions import DecisionLog
+from partitions.copy.backup.encryption import Passphrase
+from partitions.copy.backup.layout import File, Point, Segment
+from partitions.copy.backup.packed import Packed, batched
+from partitions.copy.backup.repository import Repository, cover
+from partitions.copy.backup.source import read_segment
+from partitions.copy.comparison import compare
+from partitions.copy.model import Cause, Damaged, Fault, Kind, Place, Refused, Span
+from partitions.copy.pace import Pace
+
+BATCH: Final = 1000
+_Copy = tuple[Place, int]
+"""A partition, with the generation of its copy."""
+
+
+class Verified(NamedTuple):
+    """What `verify` has read, and found."""
+
+    points: int
+    objects: int
+    bytes: int
+    faults: list[Fault]
+    """Offsets that cannot be restored."""
+    damage: list[str]
+    """What is wrong with other objects."""
+    differences: list[str]
+    """What the source had, and the newest recovery point has never got."""
+    notices: list[str]
+    compared: dict[str, dict[str, int]]
+
+
+async def verify(
+    repository: Repository,
+    *,
+    passphrase: Passphrase | None = None,
+    bytes_per_second: int | None = None,
+    on_progress: Callable[[int], None] = lambda size: None,
+) -> Verified:
+    """Read all that any recovery point needs. `on_progress` gets the bytes so far."""
+    keys = await history.point_keys(repository)
+    reader = _Reader(repository, Pace(repository.network, bytes_per_second), on_progress)
+    needs = await _needs_of(repository, keys)
+    await reader.read(needs)
+    log = DecisionLog(repository)
+    # What a prune has removed meanwhile is no damage.
+    while (oldest := (await log.read()).oldest_point) > keys[0] and (
+        needs.damage or reader.lost or reader.damage
+    ):
+        keys = Packed(str, (key for key in keys if key >= oldest))
+        if keys:
+            needs = await _needs_of(repository, keys)
+            continue
+        keys = await history.point_keys(repository)
+        needs = await _needs_of(repository, keys)
+        await reader.read(needs)
+    damage = [*log.damage, *needs.damage]
+    damage += {reader.damage[each.key]: None for each in needs.files if each.key in reader.damage}
+    if passphrase is not None and reader.sealed is not None:
+        try:
+            passphrase.decrypt(reader.sealed)
+        except Refused as error:
+            damage.append(str(error))
+    lost = [
+        (copy, cause) for copy, cause in reader.lost if _overlaps(needs.spans.get(copy, ()), cause)
+    ]
+    faults = [
+        Fault(topic=needs.names[place.topic_id], partition=place.partition, **cause._asdict())
+        for (place, _), cause in lost
+    ]
+    found = Verified(
+        len(keys), reader.objects, reader.bytes, needs.missed + faults, damage, [], [], {}
+    )
+    return found if needs.newest is None else _compared(found, needs.newest, lost)
+
+
+def _compared(found: Verified, point: Point, lost: list[tuple[_Copy, Cause]]) -> Verified:
+    survey = replace(point.survey, topics=[replace(t, rooms=[]) for t in point.survey.topics])
+    spans = {(place, copy.generation): [span] for _, place, copy, span in point.partitions()}
+    unread = {copy[0] for copy, cause in lost if _overlaps(spans.get(copy, ()), cause)}
+    readable = [
+        replace(
+            topic, partitions=[None if place in unread else span for place, span in topic.spans()]
+        )
+        for topic in survey.topics
+    ]
+    as_written = compare(survey, survey)
+    behind = [str(fault) for fault in point.faults if not fault.is_copied_anew]
+    return found._replace(
+        differences=list(dict.fromkeys([*behind, *as_written.differences])),
+        notices=as_written.notices,
+        compared=compare(survey, replace(survey, topics=readable)).counts(),
+    )
+
+
+def _overlaps(spans: Iterable[Span], cause: Cause) -> bool:
+    return any(max(span.start, cause.start) < min(span.end, cause.end) for span in spans)
+
+
+class _Needs:
+    """Collects what recovery points refer to."""
+
+    def __init__(self) -> None:
+        self.spans: dict[_Copy, list[Span]] = {}
+        self.names: dict[str, str] = {}
+        self.files = Packed(File)
+        self.new_files: list[File] = []
+        self.missed: list[Fault] = []
+        """The source has deleted these records between two recovery points."""
+        self.damage: list[str] = []
+        self.newest: Point | None = None
+
+    def add(self, key: str, point: Point | Damaged) -> None:
+        if isinstance(point, Damaged):
+            self.damage.append(str(point))
+            return
+        before, self.newest = self.newest, point
+        if before is not None:
+            self.missed += [each for each in point.faults if each.kind is Kind.OVERTAKEN]
+        known = before.files if before else {}
+        self.new_files += [file for name, file in point.files.items() if known.get(name) != file]
+        for topic, place, copy, span in point.partitions():
+            self.names[topic.id] = topic.name
+            if span.start < span.end:
+                spans = self.spans.setdefault((place, copy.generation), [])
+                spans[-1:] = _joined([*spans[-1:], span])
+
+
+async def _needs_of(repository: Repository, keys: Iterable[str]) -> _Needs:
+    needs = _Needs()
+    for some in batched(keys, BATCH):
+        await history.each_point(repository, some, needs.add)
+        needs.files.extend(needs.new_files)
+        needs.new_files = []
+    return needs
+
+
+def _joined(spans: Iterable[Span]) -> list[Span]:
+    joined: list[Span] = []
+    for span in sorted(spans, key=lambda each: each.start):
+        if joined and span.start <= joined[-1].end:
+            joined[-1] = Span(joined[-1].start, max(joined[-1].end, span.end))
+        else:
+            joined.append(span)
+    return joined
+
+
+def _within(segments: Iterable[Segment], spans: list[Span]) -> Iterator[Segment]:
+    """Yield the segments and the gaps that touch these spans, which are apart and in order."""
+    number = 0
+    for segment in cover(segments, spans[0].start, spans[-1].end):
+        while spans[number].end <= segment.start:
+            number += 1
+        if spans[number].start < segment.end:
+            yield segment
+
+
+class _Reader:
+    """Reads objects, and notes those that are missing or damaged."""
+
+    def __init__(
+        self, repository: Repository, pace: Pace, on_progress: Callable[[int], None]
+    ) -> None:
+        self.objects = self.bytes = 0
+        self.lost: list[tuple[_Copy, Cause]] = []
+        self.damage: dict[str, str] = {}
+        self.sealed: bytes | None = None
+        """These are the newest credentials. Earlier ones may have had another passphrase."""
+        self._repository = repository
+        self._pace = pace
+        self._on_progress = on_progress
+
+    async def read(self, needs: _Needs) -> None:
+        self.lost, self.damage = [], {}
+        for copy, spans in needs.spans.items():
+            segments = await self._repository.segments(layout.folder_of(*copy))
+            for some in batched(_within(segments, _joined(spans)), BATCH):
+                causes = await self._repository.each(partial(self._check, each) for each in some)
+                self.lost += [(copy, cause) for cause in causes if cause]
+        for file in needs.files:
+            self.objects += 1
+            try:
+                data = await self._repository.get(file.key, file.size)
+            except Damaged as error:
+                self.damage[file.key] = str(error)
+            else:
+                self.sealed = data if file.is_encrypted else self.sealed
+
+    async def _check(self, segment: Segment) -> Cause | None:
+        read = await read_segment(self._repository, segment, segment.start, segment.end)
+        self.objects += bool(segment.key)
+        self.bytes += segment.size
+        self._on_progress(self.bytes)
+        cause = read if isinstance(read, Cause) else None
+        del read
+        await self._pace.pay(segment.size)
+        return cause

@@ -1,0 +1,89 @@
+"""The copier of `quorate backup create`."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import Final
+
+from msgspec.structs import replace
+
+from partitions.client import Client, Network
+from partitions.copy.backup.rounds import Outdated
+from partitions.copy.backup.target import BackupTarget
+from partitions.copy.comparison import Comparison, compare
+from partitions.copy.copier import Copier, Round
+from partitions.copy.model import Source, Span
+
+ATTEMPTS: Final = 6
+"""A round is begun this often, if prunes or other writers outdate it."""
+
+
+async def cluster_id_of(client: Client) -> str:
+    """Ask a cluster for its id, as a survey has it."""
+    return (await client.metadata([])).cluster_id or "unknown"
+
+
+class BackupWriter(Copier):
+    """Announces each round, and repeats one that is outdated before it is published."""
+
+    def __init__(
+        self,
+        source: Source,
+        target: BackupTarget,
+        *,
+        cluster_id: Callable[[], Awaitable[str]],
+        network: Network,
+        bytes_per_second: int | None = None,
+    ) -> None:
+        super().__init__(source, target, network=network, bytes_per_second=bytes_per_second)
+        self.target = target
+        self._cluster_id = cluster_id
+
+    async def _round(self) -> Round:
+        bytes_before, damage_before = self.progress.bytes, len(self.target.rounds.damage)
+        try:
+            done = await self._published()
+            if self.target.is_full and done.is_finished:
+                done = await self._handed_over(done)
+        finally:
+            self.progress.faults += len(self.target.rounds.damage) - damage_before
+        return done._replace(bytes=self.progress.bytes - bytes_before)
+
+    async def _published(self) -> Round:
+        for _ in range(ATTEMPTS - 1):
+            with suppress(Outdated):
+                return await self._attempt()
+        return await self._attempt()
+
+    async def _attempt(self) -> Round:
+        await self.target.rounds.announce(await self._cluster_id())
+        return await super()._round()
+
+    async def _handed_over(self, done: Round) -> Round:
+        """A full copy takes long, so other writers may have made newer points from the old one."""
+        if not await self.target.rounds.hand_over():
+            done = await self._published()
+            await self.target.rounds.hand_over()
+        self.target.is_full = False
+        return done
+
+    def compare(self, done: Round) -> Comparison:
+        """Compare the recovery point of a finished round with the source."""
+        point = self.target.rounds.point
+        assert done.is_finished and point is not None
+        copied = {place: span for _, place, _, span in point.partitions()}
+        topics = []
+        for topic in done.survey.topics:
+            # If the source has deleted records since the survey, the copier has judged that.
+            spans = [
+                Span(max(span.start, own.start), max(span.end, own.start))
+                if span and (own := copied.get(place))
+                else span
+                for place, span in topic.spans()
+            ]
+            topics.append(replace(topic, partitions=spans, rooms=[]))
+        source = replace(
+            done.survey, topics=topics, omitted=point.survey.omitted, denied=point.survey.denied
+        )
+        return compare(source, replace(point.survey, users=source.users))

@@ -1,0 +1,296 @@
+"""What create, verify, prune and restore choose and say, on simulated clusters."""
+
+from __future__ import annotations
+
+from functools import wraps
+
+import pytest
+
+from bench.backup_history import generate
+from metadata.input.dates import iso
+from partitions.client import TopicPartition, imports, offsets, topics
+from partitions.copy.backup import history, layout, pruning, verification
+from partitions.copy.backup.plan import Choice
+from partitions.copy.backup.restore import Options, Restore
+from partitions.copy.cluster import survey
+from partitions.copy.cluster.groups import GroupWriter
+from partitions.copy.model import Damaged, Exists, Refused
+from partitions.object_stores.seam import ObjectStoreDenied
+from partitions.records import imported
+from partitions.testing.logs import quiet_logs
+from partitions.testing.object_store import Fate
+from tests.partitions.copy.kit import SECOND_US, Site, values
+
+DAY_MS = 86_400_000
+SAVED = [b"0", b"1", b"2"]
+
+
+@pytest.fixture
+def site():
+    with quiet_logs():
+        site = Site()
+        site.run(site.topic("t"))
+        site.run(site.write("t", *SAVED))
+        yield site
+
+
+def simulated(test):
+    @wraps(test)
+    def run(site, **others):
+        site.run(test(site, **others))
+
+    return run
+
+
+async def point(site, clock_error_ms=0, **options):
+    """Make a recovery point, and return its time."""
+    process = site.process()
+    process.clock_error_ms = clock_error_ms
+    return (await process.backup(**options).round()).survey.taken_ms
+
+
+def times(site):
+    return [layout.time_of(key) for key in site.keys(layout.POINTS)]
+
+
+@pytest.mark.parametrize("error_ms", [0, DAY_MS, -DAY_MS])
+@simulated
+async def test_the_time_of_a_point_gives_that_point_whatever_the_clocks(site, error_ms):
+    event_ms, made = site.now_ms() - 2 * DAY_MS, []
+    for own_error_ms in (0, error_ms, 0):
+        made.append(await point(site, own_error_ms))
+        await site.write("t", b"later", at_ms=event_ms)
+    assert times(site) == made
+    for number, time_ms in enumerate([*made, None]):
+        await site.restore(topics={"t": f"t{number}"}, time_ms=time_ms)
+        assert await values(site.new, f"t{number}") == SAVED + [b"later"] * min(number, 2)
+
+
+@pytest.mark.parametrize("accident", ["deleted", "made anew", "emptied"])
+@simulated
+async def test_a_restore_of_the_accident_is_refused_or_named(site, accident):
+    good = await point(site)
+    await (
+        site.old.delete_records("t", 0, 3)
+        if accident == "emptied"
+        else topics.delete(site.old, "t")
+    )
+    if accident == "made anew":
+        await site.topic("t")
+    for _ in range(3):
+        await point(site)
+    with pytest.raises(Refused, match=f"no records.*--time {iso(good)}"):
+        await site.restore()
+    if accident != "deleted":
+        await site.write("t", b"new")
+        newest = await point(site)
+        (difference,) = (await site.restore(topics={"t": "a"})).differences
+        assert accident in difference and iso(good) in difference
+        assert (await site.restore(topics={"t": "b"}, time_ms=newest)).differences == []
+    assert (await site.restore(time_ms=good)).differences == []
+    assert await values(site.new, "t") == SAVED
+
+
+@simulated
+async def test_retention_and_purges_are_no_accidents(site):
+    await site.topic("short", 1, {"retention.ms": "2000"})
+    await site.write("short", b"a")
+    await point(site)
+    await offsets.commit(site.old, "g", {TopicPartition("t", 0): 3})
+    await site.old.delete_records("t", 0, 3)
+    while await values(site.old, "short"):
+        await site.sleep(SECOND_US)
+    await point(site)
+    restore = await site.restore()
+    assert restore.differences == [] and [each[:13] for each in restore.plan.notices] == [
+        "t was emptied"
+    ]
+
+
+@simulated
+async def test_a_damaged_point_is_passed_over_on_request(site):
+    good = await point(site)
+    await point(site)
+    site.bucket.objects[site.keys(layout.POINTS)[-1]] = b"cut"
+    with pytest.raises(Damaged, match=f"--time {iso(good)}, or with --skip-damaged"):
+        await site.restore()
+    assert (await site.restore(topics={"t": "a"}, time_ms=good)).differences == []
+    assert "is damaged" in (await site.restore(skips_damage=True)).differences[0]
+    assert await values(site.new, "t") == await values(site.new, "a") == SAVED
+
+
+@simulated
+async def test_all_records_come_from_all_copies_and_gaps_are_named(site):
+    await point(site)
+    await site.old.delete_records("t", 0, 2)
+    await point(site, is_full=True)
+    assert (await site.restore(topics={"t": "a"}, all_records=True)).differences == []
+    assert await values(site.new, "a") == SAVED
+    await site.write("t", b"missed")
+    await site.old.delete_records("t", 0, 4)
+    await site.write("t", b"4")
+    await point(site)
+    restore = await site.restore(all_records=True)
+    assert restore.differences == ["t-0: the backup does not have offset 3"]
+    assert await values(site.new, "t") == [*SAVED, b"4"]
+
+
+@simulated
+async def test_a_partition_that_was_never_copied_is_named_by_all(site, monkeypatch):
+    async def without_leaders(client, topics):
+        return {}
+
+    writer = site.process().backup()
+    with monkeypatch.context() as patched:
+        patched.setattr(survey, "_spans", without_leaders)
+        created = writer.compare(await writer.round())
+    for found in (
+        created,
+        await verification.verify(site.process().repository),
+        await site.restore(),
+    ):
+        assert "t-0" in found.differences[0]
+
+
+@simulated
+async def test_a_restore_reads_back_what_it_has_written(site, monkeypatch):
+    async def forget(self, groups):
+        pass
+
+    await offsets.commit(site.old, "g", {TopicPartition("t", 0): 1})
+    await point(site)
+    monkeypatch.setattr(GroupWriter, "write", forget)
+    assert "group g has no offset" in (await site.restore()).differences[0]
+
+
+@simulated
+async def test_topics_that_are_left_out_are_named_and_continued_later(site):
+    await site.topic("other")
+    await point(site, is_full=True)
+    await point(site, excluded=["t*"])
+    restore = await site.restore()
+    assert restore.differences == [] and "on request: t" in restore.plan.notices[-1]
+    await site.restore(topics={"t": None})
+    assert await values(site.new, "t") == SAVED
+    assert (await site.backup()).bytes == 0
+
+
+@pytest.mark.parametrize("lost", ["", layout.RECORDS, layout.POINTS])
+@simulated
+async def test_a_follower_notices_that_objects_have_disappeared(site, lost):
+    writer = site.process().backup()
+    await writer.round()
+    for key in [key for key in site.bucket.objects if key.startswith(lost)]:
+        del site.bucket.objects[key]
+    await writer.round()
+    assert writer.progress.faults == 1 and layout.VERSION_KEY in site.bucket.objects
+    await site.restore()
+    assert await values(site.new, "t") == SAVED
+
+
+@simulated
+async def test_single_runs_audit_a_long_history_in_turns(site):
+    for _ in range(6):
+        await site.write("t", b"more")
+        await point(site)
+    site.bucket.page_objects = 2
+    del site.bucket.objects[site.keys(layout.RECORDS)[3]]
+    assert [(await site.backup()).bytes > 0 for _ in range(4)] == [False, False, True, False]
+
+
+@simulated
+async def test_a_bucket_that_lets_nothing_be_deleted_or_replaced_takes_backups(site):
+    def fate(operation, key, random):
+        is_denied = operation == "delete" or (operation == "put" and key in site.bucket.objects)
+        return (
+            Fate(effect_us=None, error=ObjectStoreDenied("it is locked")) if is_denied else Fate()
+        )
+
+    site.bucket.fate = fate
+    await site.old.network.gather([point(site), point(site)])
+    await point(site, is_full=True)
+    with pytest.raises(Refused, match="locked"):
+        await pruning.prune(site.process().repository, before_ms=None)
+    verified = await verification.verify(site.process().repository)
+    assert (verified.points, verified.faults, verified.damage) == (3, [], [])
+
+
+@pytest.mark.parametrize("error_ms", [0, 400 * DAY_MS])
+@simulated
+async def test_prune_keeps_the_start_of_its_window_whatever_the_clocks(site, error_ms):
+    made = [await point(site, each) for each in (0, DAY_MS, 0)]
+    await site.sleep(10 * SECOND_US)
+    made += [await point(site, each) for each in (-DAY_MS, 0, -DAY_MS, 0)]
+    process = site.process()
+    process.clock_error_ms = error_ms
+    done = await pruning.prune(process.repository, before_ms=process.wall_ms() - 5000)
+    assert times(site) == made[2:] and bool(done.notices) == bool(error_ms)
+
+
+@simulated
+async def test_damaged_decisions_are_named_and_replaced(site):
+    repository = site.process().repository
+    await point(site, is_full=True)
+    site.bucket.objects[site.keys(layout.DECISIONS)[0]] = b""
+    await point(site)
+    assert "prune` replaces it" in (await verification.verify(repository)).damage[0]
+    await pruning.prune(repository, before_ms=None, keep=9)
+    assert (await verification.verify(repository)).damage == []
+
+
+@simulated
+async def test_a_batch_that_no_restore_takes_is_refused(site, monkeypatch):
+    monkeypatch.setattr(imported, "BATCH_BYTES_MAX", 10)
+    (fault,) = (await site.backup()).faults
+    assert "a restore takes up to 10" in fault.text and not site.keys(layout.RECORDS)
+
+
+@pytest.mark.parametrize("requests", range(1, 5))
+@simulated
+async def test_the_opening_of_topics_resumes(site, monkeypatch, requests):
+    monkeypatch.setattr(imports, "_TOPICS_AT_ONCE", 1)
+    await site.register("t-value", 1, 1, '"int"')
+    for name in ("a", "b", "theirs"):
+        await site.topic(name)
+    await point(site, excluded=["theirs"])
+    first = site.process()
+    restore = Restore(first.repository, first.client(site.target), Choice(), Options())
+    await restore.prepare()
+    await restore.copy()
+    first.requests.clear()
+
+    async def kill_later():
+        first.before["INCREMENTAL_ALTER_CONFIGS"] = kill_later
+        if first.requests.count("INCREMENTAL_ALTER_CONFIGS") == requests:
+            await first.kill()
+
+    await kill_later()
+    site.source.spawn(restore.open())
+    while not first.is_killed:
+        await site.sleep(SECOND_US)
+    if requests > 2:
+        await site.write("a", b"early", client=site.new)
+        with pytest.raises(Exists):
+            await site.restore(topics={"a": None, "t": None})
+    await point(site)
+    assert (await site.restore()).differences == []
+    assert await imports.sources(site.new, ["_schemas", "a", "b", "t"]) == {}
+
+
+@simulated
+async def test_a_round_and_the_newest_point_cost_the_same_after_a_long_history(site, tmp_path):
+    site.bucket.page_objects, costs = 10, []
+    for rounds in (30, 330):
+        await site.topic(name := f"t{rounds}")
+        await site.write(name, *[b"old"] * rounds)
+        writer = site.process().backup(topics=[name])
+        await writer.round()
+        generate(root := tmp_path / name, writer.target.rounds.point)
+        site.bucket.objects = {str(f.relative_to(root)): f.read_bytes() for f in root.rglob("*.*")}
+        await site.write(name, b"new")
+        site.bucket.requests.clear()
+        assert 0 < (await site.backup(topics=[name])).bytes < 100
+        newest = await history.point_keys(site.process().repository, 1)
+        assert [*newest] == site.keys(layout.POINTS)[-1:]
+        costs.append(site.bucket.requests.total())
+    assert costs[0] == costs[1]
