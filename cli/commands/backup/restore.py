@@ -121,8 +121,8 @@ def restore(
     Records keep their offsets. Nothing is overwritten, and the backup is only read. Producers are
     refused until all is there. After an interruption, the same command goes on.
 
-    Exits with 0 if everything is as it was, with 7 if something is not, which it names, and with 1
-    if it has refused, or if records are missing.
+    Exits with 0 if all that was asked for is as it was, with 7 if something is not, which it names,
+    and with 1 if it has refused, or if records are missing.
     """
     from cli.copying import backups, running
     from partitions.copy.backup.plan import Choice

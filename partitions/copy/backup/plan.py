@@ -18,6 +18,7 @@ from partitions.copy.backup.layout import Point, Segment
 from partitions.copy.backup.packed import Packed
 from partitions.copy.backup.repository import Repository, cover
 from partitions.copy.backup.source import absent, read_segment
+from partitions.copy.cluster.survey import cannot_be_exported
 from partitions.copy.model import (
     DELIVERY_COUNTS,
     Cause,
@@ -188,13 +189,13 @@ def _has_records(topics: Iterable[Topic], plan: RestorePlan) -> bool:
 
 
 def _name_omissions(plan: RestorePlan) -> None:
-    """Name what the source had, and the recovery point has not."""
+    """Name what the source had, and the recovery point has not. That is a difference if more
+    rights or a passphrase would have saved it."""
     survey, names = plan.survey, {topic.name for topic in plan.survey.topics}
     absent_topics = [str(fault) for fault in plan.point.faults if fault.topic not in names]
-    plan.differences += [f"not in the backup: {each}" for each in (*survey.denied, *absent_topics)]
-    plan.notices += [
-        f"not in the backup: {each}" for each in survey.omitted if each not in survey.denied
-    ]
+    for text in (*survey.omitted, *absent_topics):
+        said = plan.notices if cannot_be_exported(text) else plan.differences
+        said.append(f"not in the backup: {text}")
     if survey.left_out:
         plan.notices.append(f"left out of the backup on request: {some_of(survey.left_out)}")
 

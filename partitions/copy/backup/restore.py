@@ -37,6 +37,7 @@ from partitions.copy.model import (
     Damaged,
     Exists,
     Fault,
+    Kind,
     Place,
     Refused,
     Span,
@@ -149,6 +150,11 @@ class Restore:
                 self._client, self.additions, self.target.differs, self._registry_name
             )
         faults = (await self.copier.round()).faults
+        if self.is_opening:
+            # The last request of the interrupted run may have taken effect since `prepare`.
+            opened = {f.topic for f in faults if f.kind is Kind.EXISTS and f.partition is None}
+            self._closed = [topic for topic in self._closed if topic.name not in opened]
+            faults = [fault for fault in faults if fault.topic not in opened]
         if not faults:
             await self._compare()
         return faults

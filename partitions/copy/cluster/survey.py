@@ -63,6 +63,9 @@ _ANY_NAME: Final = "quorate-copy-any-name"
 _ANY_VALUE: Final = 1
 """In each field of a filter for access rules."""
 _TOPIC_RESOURCE: Final = 2
+_SECRET: Final = "the secret setting"
+_NO_EXPORT: Final = "the cluster cannot export them"
+"""Stored recovery points have these words, so they stay."""
 _DENIED: Final = (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, ErrorCode.GROUP_AUTHORIZATION_FAILED)
 _ABSENT: Final = (ErrorCode.SECURITY_DISABLED, ErrorCode.UNSUPPORTED_VERSION)
 
@@ -129,7 +132,7 @@ async def with_entries(client: Client, found: Survey, *, with_users: bool) -> Su
         return result
 
     settings = await read(Subject.SETTING, "the cluster's settings", cluster_settings(client)) or {}
-    omitted += [f"the secret setting {k} cannot be read" for k, v in settings.items() if v is None]
+    omitted += [f"{_SECRET} {k} cannot be read" for k, v in settings.items() if v is None]
     users = await read(Subject.USER, "the users", _users(client, omitted, with_users))
     access_rules = await read(Subject.RULE, "the access rules", rules(client))
     limits = await read(Subject.QUOTA, "the quotas", quotas(client))
@@ -470,6 +473,11 @@ async def user_names(client: Client) -> set[str]:
     return {each.user for each in (await client.request(ANY, request)).results}
 
 
+def cannot_be_exported(omission: str) -> bool:
+    """Is this sentence of `Survey.omitted` about something that the source gives to nobody?"""
+    return omission.startswith(_SECRET) or omission.endswith(_NO_EXPORT)
+
+
 async def _users(client: Client, omitted: list[str], are_wanted: bool) -> list[User] | None:
     if not (count := len(await user_names(client))):
         return []
@@ -481,6 +489,6 @@ async def _users(client: Client, omitted: list[str], are_wanted: bool) -> list[U
         if error.code not in (*_DENIED, *_ABSENT):
             raise
         is_denied = error.code in _DENIED
-        why = "only a super user can export them" if is_denied else "the cluster cannot export them"
+        why = "only a super user can export them" if is_denied else _NO_EXPORT
     omitted.append(f"the credentials of {count} user(s) are left out: {why}")
     return None

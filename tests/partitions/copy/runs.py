@@ -238,7 +238,8 @@ class Run:
         self.failing = site.target
         await self.storm((lambda: self.killed_soon(work, 1.5), 0.3), (self.check_target, 1))
         await work(site.process())
-        assert {f.kind for each in restores for f in each.faults} <= {Kind.UNAVAILABLE}
+        lasting = [f for each in restores for f in each.faults if f.kind is not Kind.UNAVAILABLE]
+        assert not lasting, lasting
         assert not [text for each in restores for text in each.differences]
 
     async def compare(self):

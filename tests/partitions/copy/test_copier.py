@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from partitions.client import ClientError
 from partitions.copy import batches
 from partitions.copy.backup import layout, plan
 from partitions.copy.backup.files import FileWriter
@@ -79,5 +80,5 @@ MUTANTS = [
 def test_mutant_is_caught(function, right, wrong, name, monkeypatch):
     (story,) = [each for each in stories.STORIES if each.__name__.startswith(name)]
     mutate(monkeypatch, function, right, wrong)
-    with pytest.raises((AssertionError, ValueError, pytest.fail.Exception, CopyError)):
+    with pytest.raises((AssertionError, ValueError, pytest.fail.Exception, CopyError, ClientError)):
         tell(story)

@@ -8,13 +8,14 @@ import pytest
 
 from bench.backup_history import generate
 from metadata.input.dates import iso
-from partitions.client import TopicPartition, imports, offsets, topics
+from partitions.client import ClientError, TopicPartition, imports, offsets, topics, users
 from partitions.copy.backup import history, layout, pruning, verification
 from partitions.copy.backup.plan import Choice
 from partitions.copy.backup.restore import Options, Restore
 from partitions.copy.cluster import survey
 from partitions.copy.cluster.groups import GroupWriter
 from partitions.copy.model import Damaged, Exists, Refused
+from partitions.errors import ErrorCode
 from partitions.object_stores.seam import ObjectStoreDenied
 from partitions.records import imported
 from partitions.testing.logs import quiet_logs
@@ -163,6 +164,32 @@ async def test_a_restore_reads_back_what_it_has_written(site, monkeypatch):
     assert "group g has no offset" in (await site.restore()).differences[0]
 
 
+@pytest.mark.parametrize(
+    ("why", "is_difference"),
+    [("no passphrase", True), ("cannot export", False), ("as was asked", False)],
+)
+@simulated
+async def test_missing_users_are_a_difference_if_they_were_wanted_and_could_be_saved(
+    site, monkeypatch, why, is_difference
+):
+    async def export(client):
+        if why == "cannot export":
+            raise ClientError("it is Kafka", code=ErrorCode.UNSUPPORTED_VERSION)
+        return [users.Credential("alice", 1, 4096, *[bytes(32)] * 3)]
+
+    async def names(client):
+        return ["alice"]
+
+    with monkeypatch.context() as patched:
+        patched.setattr(users, "export_credentials", export)
+        patched.setattr(survey, "user_names", names)
+        writer = site.process().backup(passphrase=None if why == "no passphrase" else "secret")
+        assert writer.compare(await writer.round()).differences == []
+    restore = await site.restore(options=Options(without_credentials=why == "as was asked"))
+    (text,) = restore.differences + restore.plan.notices
+    assert why in text and bool(restore.differences) == is_difference
+
+
 @simulated
 async def test_topics_that_are_left_out_are_named_and_continued_later(site):
     await site.topic("other")
@@ -278,9 +305,23 @@ async def test_the_opening_of_topics_resumes(site, monkeypatch, requests):
 
 
 @simulated
+async def test_a_late_request_of_the_interrupted_restore_is_no_fault(site):
+    await point(site)
+    first, second = [
+        Restore(site.process().repository, site.new, Choice(), Options()) for _ in range(2)
+    ]
+    await first.prepare()
+    await first.copy()
+    await first.open(last_step=second.prepare)
+    assert await second.copy() == []
+    await second.open()
+    assert second.differences == [] and await site.write("t", b"3", client=site.new) == 3
+
+
+@simulated
 async def test_a_round_and_the_newest_point_cost_the_same_after_a_long_history(site, tmp_path):
     site.bucket.page_objects, costs = 10, []
-    for rounds in (30, 330):
+    for rounds in (35, 335):
         await site.topic(name := f"t{rounds}")
         await site.write(name, *[b"old"] * rounds)
         writer = site.process().backup(topics=[name])
