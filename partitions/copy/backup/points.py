@@ -114,7 +114,9 @@ def _as_copied(
         end = max(position.first, min(position.offset, span.end))
         start = max(position.first, min(span.start, end))
         is_lost = start < end and decided.condemns(place, position.generation, start)
-        spans.append(None if is_lost else Span(start, end))
+        # If the source can be read, `publish` refuses the point, and the round is repeated.
+        is_unreadable = surveyed is None or topic is before
+        spans.append(None if is_lost and is_unreadable else Span(start, end))
     known = before.rooms[: len(topic.rooms)] if before else []
     rooms = [
         state or (old and replace(old, may_repeat=True))

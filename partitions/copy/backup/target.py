@@ -63,7 +63,8 @@ class BackupTarget:
             positions.clear()
             rounds.has_lost_objects = False
         spans = {place: span for topic in survey.topics for place, span in topic.spans()}
-        offers = [positions, *map(positions_of, await self._bases(survey))]
+        published = [positions_of(base) for base in await self._bases(survey)]
+        offers = [positions, *published]
         highest = max(
             [
                 rounds.decided.highest_generation(),
@@ -78,6 +79,9 @@ class BackupTarget:
             if self.is_full
             else await self._audit(spans)
         )
+        # A copy that was replaced may be damaged, so it is no way out if the new one is condemned.
+        for place, at in [each for own in published for each in own.items()]:
+            lowest[place] = max(at.generation, lowest.get(place, 0))
 
         async def choose(place: Place, span: Span | None) -> Position | None:
             known = [_with_sane_time(own[place], now_ms) for own in offers if place in own]

@@ -53,8 +53,21 @@ class Process:
         await pause(1)
 
     async def gather(self, works):
+        """All begin at once, and then each runs to its end in turn."""
+        results = {}
+
+        def advance(work):
+            try:
+                return work.send(None)
+            except StopIteration as end:
+                results[work] = end.value
+
         try:
-            return [await work for work in works]
+            for work, steps in [(work, advance(work)) for work in works]:
+                while work not in results:
+                    await pause(steps)
+                    steps = advance(work)
+            return [results[work] for work in works]
         finally:
             for work in works:
                 work.close()
