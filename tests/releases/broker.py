@@ -32,7 +32,7 @@ real_ns = time.time_ns
 time.time_ns = lambda: real_ns() - int({behind_s} * 1e9)
 time.time = lambda: time.time_ns() / 1e9
 from cli.main import main
-main()
+raise SystemExit(main())
 """
 SETTINGS = {
     1: {
