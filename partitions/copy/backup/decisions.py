@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, TypeVar
 
 from msgspec import Struct
 
 from partitions.copy.backup import layout
 from partitions.copy.backup.repository import Repository
 from partitions.copy.model import Damaged, Place, Unavailable
+
+T = TypeVar("T", int, tuple[int, int])
 
 READS_MAX: Final = 10
 
@@ -24,6 +26,8 @@ class Decisions(Struct, frozen=True, kw_only=True):
     """By partition, the later generations that are condemned as a whole."""
     full_point: str = ""
     """Writers continue the copies of this recovery point, which `--full` has made."""
+    full_generations: dict[str, int] = {}
+    """By partition, the lowest generation to continue, even if `full_point` is pruned."""
 
     def condemns(self, place: Place, generation: int, offset: int) -> bool:
         """May the segment with this offset be removed at any time?"""
@@ -32,15 +36,14 @@ class Decisions(Struct, frozen=True, kw_only=True):
         return is_early or generation in self.generations.get(name, ())
 
     def highest_generation(self) -> int:
-        """Nothing of a higher generation is condemned."""
+        """Nothing of a higher generation is condemned or replaced."""
         whole = [each for own in self.generations.values() for each in own]
-        return max([0, *whole, *[generation for generation, _ in self.starts.values()]])
+        partly = [generation for generation, _ in self.starts.values()]
+        return max([0, *whole, *partly, *self.full_generations.values()])
 
     def merged(self, other: Decisions) -> Decisions:
         """Return all that either has decided."""
-        starts = self.starts | {
-            name: max(start, self.starts.get(name, start)) for name, start in other.starts.items()
-        }
+        starts = _highest(self.starts, other.starts)
         generations = {}
         for name in self.generations | other.generations:
             both = {*self.generations.get(name, ()), *other.generations.get(name, ())}
@@ -51,7 +54,12 @@ class Decisions(Struct, frozen=True, kw_only=True):
             starts=starts,
             generations=generations,
             full_point=max(self.full_point, other.full_point),
+            full_generations=_highest(self.full_generations, other.full_generations),
         )
+
+
+def _highest(one: dict[str, T], other: dict[str, T]) -> dict[str, T]:
+    return one | {name: max(value, one.get(name, value)) for name, value in other.items()}
 
 
 class DecisionLog:

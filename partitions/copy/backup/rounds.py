@@ -112,7 +112,7 @@ class Rounds:
         await self._repository.discard(notes)
 
     def _check(self, key: str, point: Point, decided: Decisions) -> None:
-        if decided.full_point != self.decided.full_point:
+        if decided.full_generations != self.decided.full_generations:
             raise Outdated("another writer has copied everything anew")
         # Files are not condemned one by one: those of the base stay as long as the base does.
         has_old_files = any(layout.number_of(f.key) != self.number for f in point.files.values())
@@ -125,7 +125,10 @@ class Rounds:
     async def hand_over(self) -> bool:
         """Make all writers continue the copies of this point. Returns whether it is the newest:
         otherwise, only the points of later rounds are sure to have them."""
-        await self._log.publish(Decisions(full_point=self.key))
+        assert self.point is not None
+        copies = self.point.partitions()
+        generations = {layout.name_of(place): copy.generation for _, place, copy, _ in copies}
+        await self._log.publish(Decisions(full_point=self.key, full_generations=generations))
         notes, keys = await self._since(self.number)
         own = {self.key, layout.draft_key(self.key), layout.announcement_key(self.number)}
         return own.issuperset([*notes, *keys])

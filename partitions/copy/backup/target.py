@@ -63,8 +63,7 @@ class BackupTarget:
             positions.clear()
             rounds.has_lost_objects = False
         spans = {place: span for topic in survey.topics for place, span in topic.spans()}
-        published = [positions_of(base) for base in await self._bases(survey)]
-        offers = [positions, *published]
+        offers = [positions, *map(positions_of, await self._bases(survey))]
         highest = max(
             [
                 rounds.decided.highest_generation(),
@@ -79,9 +78,6 @@ class BackupTarget:
             if self.is_full
             else await self._audit(spans)
         )
-        # A copy that was replaced may be damaged, so it is no way out if the new one is condemned.
-        for place, at in [each for own in published for each in own.items()]:
-            lowest[place] = max(at.generation, lowest.get(place, 0))
 
         async def choose(place: Place, span: Span | None) -> Position | None:
             known = [_with_sane_time(own[place], now_ms) for own in offers if place in own]
@@ -103,7 +99,8 @@ class BackupTarget:
     def _is_usable(
         self, place: Place, at: Position, span: Span | None, lowest: Mapping[Place, int]
     ) -> bool:
-        if span and at.generation < lowest.get(place, 0):
+        full = self.rounds.decided.full_generations.get(layout.name_of(place), 0)
+        if span and at.generation < max(full, lowest.get(place, 0)):
             return False
         start = max(at.first, span.start) if span else at.offset
         return not self.rounds.decided.condemns(place, at.generation, start)

@@ -8,6 +8,7 @@ import pytest
 
 from partitions.copy.backup import pruning
 from partitions.copy.backup.rounds import Rounds
+from partitions.copy.backup.target import BackupTarget
 from tests.partitions.copy.backup.races import run_seed
 from tests.partitions.copy.kit import mutate
 from tests.soak import first
@@ -27,6 +28,7 @@ MUTANTS = {
     "condemned records are used": (Rounds._check, "span.start < span.end", "False", "lost records"),
     "files outlive their point": (Rounds._check, "if has_old_files", "if False", "lost file"),
     "rounds are not announced": (Rounds.announce, "*notes, ", "", "stale"),
+    "a replaced copy is continued": (BackupTarget._is_usable, "max(full,", "max(0,", "full"),
     "a full copy is not handed over": (
         Rounds.hand_over,
         "return own",
