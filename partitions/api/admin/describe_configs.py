@@ -14,6 +14,7 @@ settings. They are still answered.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
+from dataclasses import replace
 
 from metadata.cluster.decisions.topics import name_fault
 from metadata.cluster.live_settings import ALL_BROKERS
@@ -149,7 +150,7 @@ def _entries(
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"there is no topic {name}")
         entries = services.configs.of_topic(name)
         if context.client_id in _OWN_COMMANDS and (filled := entries[IMPORT_SOURCE]).read_only:
-            return {**entries, IMPORT_SOURCE: filled._replace(source=ConfigSource.DYNAMIC_TOPIC)}
+            return {**entries, IMPORT_SOURCE: replace(filled, source=ConfigSource.DYNAMIC_TOPIC)}
         return entries
     if kind == ResourceKind.BROKER and not name:
         return cluster_entries(services.image().config(ALL_BROKERS))
