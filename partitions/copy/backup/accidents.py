@@ -61,6 +61,10 @@ class Accidents:
                     f"not restored, because {why}: {some_of(names)}; --topic NAME brings one back"
                 )
                 signs.append(Sign(text, is_grave=False))
+        if not own and (keys := [each.last_point for each in self._deleted if each.is_left_out]):
+            when = iso(layout.time_of(max(keys)))
+            text = f"the newest recovery point leaves out all topics: --time {when} restores them"
+            signs.append(Sign(text, is_grave=True))
         for key in sorted({each.last_point for each in self._deleted if not each.is_left_out}):
             if (before := await self._earlier(key)) is None:
                 continue

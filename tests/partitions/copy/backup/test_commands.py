@@ -202,6 +202,14 @@ async def test_topics_that_are_left_out_are_named_and_continued_later(site):
     assert (await site.backup()).bytes == 0
 
 
+@simulated
+async def test_a_point_that_leaves_out_every_topic_is_an_accident(site):
+    good = await point(site)
+    await point(site, topics=["mistyped"])
+    with pytest.raises(Refused, match=f"no records.*--time {iso(good)}"):
+        await site.restore()
+
+
 @pytest.mark.parametrize("lost", ["", layout.RECORDS, layout.POINTS])
 @simulated
 async def test_a_follower_notices_that_objects_have_disappeared(site, lost):
