@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -13,7 +13,7 @@ from cli.commands.decoding import decode_option, decoding_if
 from cli.errors import Failed, Invalid
 from cli.input.completion import complete_topics
 from cli.input.values import Duration
-from cli.kafka import delays
+from cli.kafka import delays, refused_records
 from cli.kafka.connecting import doing, run
 from cli.kafka.delays import LEADERS, ROOM_PREFIX, Room, Waiting
 from cli.kafka.topic_partitions import no_partition
@@ -30,6 +30,7 @@ from cli.words import counted, moment
 from metadata.input.text import printable
 from metadata.settings.delays import DELAY_DEFAULT, DELAY_MAX
 from partitions.client import Client
+from partitions.client.delays import PAGE_RECORDS
 from partitions.client.delays import cancel as cancel_offsets
 from partitions.records import Record
 
@@ -41,6 +42,20 @@ SHOWN_BYTES = 60
 CANCELLED, TOO_LATE, WOULD_BE = "cancelled", "does not wait", "would be cancelled"
 _PLACE = {"room": "ROOM", "partition": "PARTITION"}
 _COUNTS = {"waiting": "WAITING", "overdue": "OVERDUE", "refused": "REFUSED", "next": "NEXT DUE"}
+_partition_option = click.option(
+    "--partition",
+    "-p",
+    type=click.IntRange(min=0),
+    help="Only in this partition. --offset needs it if the room has several.",
+)
+_offset_option = click.option(
+    "--offset",
+    "offsets",
+    type=click.IntRange(0, 2**63 - 1),
+    multiple=True,
+    help="A record's offset in the room, as `quorate delay list` shows it. May be repeated.",
+)
+_all_option = click.option("--all", "takes_all", is_flag=True, help="All refused records.")
 
 
 @click.group()
@@ -93,6 +108,11 @@ def create(
     made, is_new = run(target, delays.create, topic, name, settings, if_not_exists)
     about = {"room": made.name, "target": topic, "partitions": made.partitions}
     emit_record(output, about | {"outcome": "created" if is_new else "existed"})
+    if is_new and run(target, delays.checks_schemas, topic):
+        note(
+            f"quorate: {topic} validates schemas, and so does its room: producers have to give "
+            f"their serializers the name {topic}, or the subjects of {name} have to be aliases"
+        )
 
 
 @delay.command(epilog="Example: quorate delay describe orders")
@@ -102,8 +122,8 @@ def create(
 def describe(name: str, output: str, target: Target) -> None:
     """Show for each partition of a room what waits, and why records do not arrive.
 
-    Overdue records wait although their time has passed. The latest records that the target has
-    refused are named, with the reasons.
+    Overdue records wait although their time has passed. Records that the target has refused are
+    kept, and the last 100 are named with the reasons.
     """
     rows = [row for _, own in run(target, _states, name) for row in own]
     if output == "json":
@@ -143,6 +163,7 @@ def _with_times(rows: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
 @click.argument("name", required=False, shell_complete=complete_topics)
 @click.option("--partition", "-p", type=click.IntRange(min=0), help="Only this partition.")
 @click.option("--key", "-k", type=click.UNPROCESSED, help="Only records with this key.")
+@click.option("--refused", is_flag=True, help="List the records that the target has refused.")
 @click.option(
     "--max-messages",
     "-n",
@@ -160,6 +181,7 @@ def list_delays(
     name: str | None,
     partition: int | None,
     key: str | None,
+    refused: bool,
     limit: int,
     decode: bool,
     output: str,
@@ -170,14 +192,24 @@ def list_delays(
     The table cuts long keys and values; --output json has them whole, with the headers.
     """
     if name is None:
-        if partition is not None or key is not None:
-            raise Invalid("--partition and --key need the NAME of a room or of its target")
+        if partition is not None or key is not None or refused:
+            raise Invalid(
+                "--partition, --key and --refused need the NAME of a room or of its target"
+            )
         _list_rooms(output, target)
         return
-    found = run(target, _next_due, name, partition, _bytes(key), limit + 1)
+    if refused and key is not None:
+        raise Invalid("--refused excludes --key")
+    kept = run(target, _refused, name, partition, limit + 1) if refused else []
+    found = [each.record for each in kept]
+    if not refused:
+        found = run(target, _next_due, name, partition, _bytes(key), limit + 1)
     decoding, plain = decoding_if(decode, target), _as_json if output == "json" else _as_text
     rows = [plain(each) | _decoded(each, decoding, output) for each in found[:limit]]
     columns = {"offset": "OFFSET", "due": "DUE", "key": "KEY", "value": "VALUE"}
+    if refused:
+        rows = [row | {"reason": each.reason} for row, each in zip(rows, kept, strict=False)]
+        columns["reason"] = "REASON"
     emit_rows(output, rows, _PLACE | columns)
     if len(found) > limit:
         note(f"quorate: the list ends after {counted(limit, 'record')}; --max-messages lists more")
@@ -197,12 +229,26 @@ def _list_rooms(output: str, target: Target) -> None:
     emit_rows(output, rows if output == "json" else _with_times(rows), columns)
 
 
-async def _places(client: Client, name: str, partition: int | None) -> list[tuple[str, int]]:
+async def _places(
+    client: Client, name: str, partition: int | None, *, for_offsets: bool = False
+) -> list[tuple[str, int]]:
     rooms = await delays.required_rooms(client, name)
     found = [each for each in delays.places_of(rooms) if partition in (None, each[1])]
     if partition is not None and not found:
         raise no_partition(rooms[0].name, partition, rooms[0].partitions)
+    if for_offsets and len(found) > 1:
+        names = sorted({room for room, _ in found})
+        wanted = f"one of the rooms {', '.join(names)} as NAME" if names[1:] else "--partition"
+        raise Invalid(f"--offset needs {wanted}")
     return found
+
+
+async def _refused(
+    client: Client, name: str, partition: int | None, limit: int
+) -> list[refused_records.Kept]:
+    places = await _places(client, name, partition)
+    with doing(f"listing the refused records of {name!r}", LEADERS):
+        return await refused_records.listed(client, places, limit)
 
 
 async def _next_due(
@@ -256,19 +302,8 @@ def _bytes(text: str | None) -> bytes | None:
     "quorate delay cancel orders --partition 0 --offset 41"
 )
 @click.argument("name", shell_complete=complete_topics)
-@click.option(
-    "--partition",
-    "-p",
-    type=click.IntRange(min=0),
-    help="Only in this partition. --offset needs it if the room has several.",
-)
-@click.option(
-    "--offset",
-    "offsets",
-    type=click.IntRange(0, 2**63 - 1),
-    multiple=True,
-    help="A record's offset in the room, as `quorate delay list` shows it. May be repeated.",
-)
+@_partition_option
+@_offset_option
 @click.option("--key", "-k", type=click.UNPROCESSED, help="All waiting records with this key.")
 @dry_run_option("Only print what would be cancelled.")
 @output_option
@@ -295,10 +330,7 @@ def cancel(
         if rows:  # a cancellation stands, also if a later one has failed
             emit_rows(output, rows, _PLACE | {"offset": "OFFSET", "outcome": "OUTCOME"})
     if not rows:
-        raise Failed(
-            "no waiting record has this key; those behind an open transaction are only found when "
-            "it has ended"
-        )
+        raise Failed("no waiting record has this key")
     if late := sum(row["outcome"] == TOO_LATE for row in rows):
         raise Failed(
             f"{late} of {counted(len(rows), 'record')} did not wait: delivered, refused or "
@@ -316,12 +348,7 @@ async def _cancel(
     rows: list[dict[str, Any]],
 ) -> None:
     """Adds the outcome of each record to `rows`."""
-    places = await _places(client, name, partition)
-    if offsets and len(places) > 1:
-        rooms = sorted({room for room, _ in places})
-        wanted = f"one of the rooms {', '.join(rooms)} as NAME" if rooms[1:] else "--partition"
-        raise Invalid(f"--offset needs {wanted}")
-    for room, number in places:
+    for room, number in await _places(client, name, partition, for_offsets=bool(offsets)):
         with doing(f"cancelling records in partition {number} of {room!r}", LEADERS):
             chosen = offsets
             if key is not None or dry_run:
@@ -347,3 +374,101 @@ async def _matching(
 
     await delays.scan(client, room, partition, take)
     return found
+
+
+@delay.command(epilog="Example: quorate delay retry orders --all")
+@click.argument("name", shell_complete=complete_topics)
+@_partition_option
+@_offset_option
+@_all_option
+@output_option
+@target_options
+def retry(
+    name: str,
+    partition: int | None,
+    offsets: tuple[int, ...],
+    takes_all: bool,
+    output: str,
+    target: Target,
+) -> None:
+    """Deliver records that the target has refused, after the cause is mended.
+
+    `quorate delay list NAME --refused` shows them. A repetition delivers none twice. Exits with 1
+    if one of them is refused again, or is not kept.
+    """
+    _decide(refused_records.retry, name, partition, _chosen(offsets, takes_all), output, target)
+
+
+@delay.command(epilog="Example: quorate delay drop orders --partition 0 --offset 41")
+@click.argument("name", shell_complete=complete_topics)
+@_partition_option
+@_offset_option
+@_all_option
+@dry_run_option("Only print what would be dropped.")
+@output_option
+@target_options
+def drop(
+    name: str,
+    partition: int | None,
+    offsets: tuple[int, ...],
+    takes_all: bool,
+    dry_run: bool,
+    output: str,
+    target: Target,
+) -> None:
+    """Give up records that the target has refused, so that they never arrive.
+
+    Exits with 1 if one of them is not kept.
+    """
+    action = _would_drop if dry_run else refused_records.drop
+    _decide(action, name, partition, _chosen(offsets, takes_all), output, target)
+
+
+def _chosen(offsets: tuple[int, ...], takes_all: bool) -> list[int]:
+    if bool(offsets) == takes_all:
+        raise Invalid("choose the records with either --offset or --all")
+    return sorted(set(offsets))
+
+
+async def _would_drop(
+    client: Client, room: str, partition: int, offsets: Sequence[int]
+) -> list[dict[str, Any]]:
+    kept = await refused_records.offsets_in(client, room, partition)
+    return refused_records.rows_of(
+        room, partition, offsets, dict.fromkeys(kept, "would be dropped")
+    )
+
+
+def _decide(
+    action: Callable[[Client, str, int, Sequence[int]], Awaitable[list[dict[str, Any]]]],
+    name: str,
+    partition: int | None,
+    offsets: list[int],
+    output: str,
+    target: Target,
+) -> None:
+    """Apply an action to the refused records at these offsets, or to all if there are none."""
+    rows: list[dict[str, Any]] = []
+
+    async def work(client: Client) -> None:
+        for room, number in await _places(client, name, partition, for_offsets=bool(offsets)):
+            with doing(f"handling refused records in partition {number} of {room!r}", LEADERS):
+                chosen = offsets or await refused_records.offsets_in(client, room, number)
+                for at in range(0, len(chosen), PAGE_RECORDS):
+                    if at:
+                        note(f"quorate: {at} of {len(chosen)} records of partition {number}")
+                    rows.extend(await action(client, room, number, chosen[at : at + PAGE_RECORDS]))
+
+    columns = _PLACE | {"offset": "OFFSET", "outcome": "OUTCOME", "reason": "REASON"}
+    try:
+        run(target, work)
+    finally:
+        if rows:  # These outcomes stand, also if a later request has failed.
+            emit_rows(output, rows, columns)
+    if not rows:
+        emit_rows(output, rows, columns)
+    outcomes, total = [row["outcome"] for row in rows], counted(len(rows), "record")
+    if staying := outcomes.count(refused_records.STAYS):
+        raise Failed(f"{staying} of {total} could not be delivered")
+    if unknown := outcomes.count(refused_records.NOT_KEPT):
+        raise Failed(f"{unknown} of {total} not kept: retried or dropped before, or never refused")

@@ -151,6 +151,13 @@ async def create(
     return there[0], False
 
 
+async def checks_schemas(client: Client, topic: str) -> bool:
+    """Does the topic refuse records without its schemas, as far as the user may know?"""
+    keys = [f"confluent.{field}.schema.validation" for field in ("key", "value")]
+    said = await configs.describe(client, ResourceType.TOPIC, [topic], keys, accept=ALL_ERRORS)
+    return any(each.value == "true" for each in said.get(topic, {}).values())
+
+
 def require_bound(room: Room) -> None:
     """Fails if the room would never deliver to the topic that has its target's name."""
     if room.is_orphan:

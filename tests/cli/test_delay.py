@@ -80,6 +80,28 @@ def test_records_are_listed_in_order_and_cancelled(quorate, broker):
     assert "NEXT DUE" in quorate("delay", "describe", "t").out
 
 
+def test_refused_records_are_listed_retried_and_dropped(quorate, broker):
+    validation = "confluent.value.schema.validation"
+    quorate("delay", "create", "t")
+    write(broker, "delay.t", 1, later(b"a", b"9s"), later(b"b", b"9s"))
+    assert quorate("config", "set", "--topic", "t", f"{validation}=true").code == 0
+    broker.run(broker.client.network.sleep(10))
+    rows = as_json(quorate, "delay", "list", "t", "--refused")
+    assert [(row["key"], validation in row["reason"]) for row in rows] == [("a", True), ("b", True)]
+    assert quorate("delay", "drop", "t").code == ExitCode.USAGE
+    assert quorate("delay", "drop", "t", "--all", "--dry-run").out.count("would be") == 2
+    again = quorate("delay", "retry", "t", "--all")
+    assert (again.code, again.out.count(validation)) == (ExitCode.FAILED, 2)
+    codes = [quorate("delay", "drop", "t", "-p1", "--offset", "0").code for _ in range(2)]
+    assert codes == [0, ExitCode.FAILED]
+    assert "serializers the name t" in quorate("delay", "create", "t", "--room", "second").err
+    quorate("config", "unset", "--topic", "t", validation)
+    assert [row["outcome"] for row in as_json(quorate, "delay", "retry", "t", "--all")] == [
+        "delivered"
+    ]
+    assert as_json(quorate, "delay", "retry", "t", "--all") == []
+
+
 def test_delayed_records_go_to_the_room_or_nowhere(quorate, broker, sent, tmp_path):
     lines = tmp_path / "lines"
     lines.write_text('{"value": "x", "headers": [["deliver-after", "0"], ["own", "1"]]}\n')

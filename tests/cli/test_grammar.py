@@ -39,7 +39,7 @@ OTHER_VERBS = {
         backup prune, backup restore, mirror promote""",
     "it prints one value for a script": "container rack",
     "it handles messages, and not the queue": "queue send, queue dead-letters",
-    "it handles records, and not the room": "delay cancel",
+    "it handles records, and not the room": "delay cancel, delay retry, delay drop",
     "it prints something to keep, and asks no server": """
         storage random-id, monitoring dashboard, monitoring rules""",
 }
@@ -50,7 +50,7 @@ OWN_VERBS = ("meta", "jepsen")
 DELETES_OR_MOVES = re.compile(
     r"delete.*|del|remove|unset|revoke.*|trim|prune|purge|compact|abort|reset-.*|resume"
     r"|reassign|balance|decommission|drain|refill|replace|update|move|recover|promote|dead-letters"
-    r"|cancel"
+    r"|drop|cancel"
 )
 INSTEAD = {
     "--dry-run": ("--validate-only", "--preview", "--check-only", "--simulate", "--no-act"),

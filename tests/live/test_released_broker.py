@@ -72,6 +72,7 @@ def test_a_room_of_857b1237_delivers_what_it_holds_once(tmp_path):
         ask("delay cancel t --offset 2")
         wait_for(lambda: has(waiting=len(waiting), refused=1), PATIENCE_S, "the first step")
         wait_for(lambda: list(broker.data.rglob("*.due")), PATIENCE_S, "a file of the index")
+        assert "no key" in ask("delay list t --refused")
         ask("config set --topic t cleanup.policy=delete")
     broker.code = ROOT
     with broker.running():

@@ -1,17 +1,18 @@
-"""The records that wait in a room, or for a topic. They can be cancelled."""
+"""The records that wait in a room, or for a topic, and those that the target has refused."""
 
 from __future__ import annotations
 
 from functools import partial
 from typing import Final
 
-from cli.kafka import delays
+from cli.kafka import delays, refused_records
 from cli.schemas.serdes import HEADERS
 from cli.servers.console.records import decoding
 from cli.servers.console.records.chunks import Field
 from cli.servers.console.routes import Data, Done, Refused, Routes, url
 from cli.servers.console.views.topics import partitions_of, summary
 from cli.servers.console.visit import Visit
+from cli.words import counted
 from partitions.client import ClientError
 from partitions.client.delays import cancel as cancel_offsets
 from partitions.errors import ErrorCode
@@ -20,6 +21,7 @@ ROOMS_S: Final = 5.0
 """How long the list of rooms is kept: it takes the settings of all topics."""
 LISTED: Final = 200
 """The next records, of which the page shows some."""
+REFUSED_LISTED: Final = 50
 SHOWN_BYTES: Final = 1024
 
 routes = Routes()
@@ -34,17 +36,14 @@ async def all_rooms(visit: Visit) -> list[delays.Room]:
 async def delayed(visit: Visit, topic: str) -> Data:
     """The rooms of a topic, with the records that are due next."""
     parts = await partitions_of(visit, topic)
-    rooms, refused = [], []
+    rooms, keeping = [], []
     found = delays.belonging_to(await all_rooms(visit), topic)
     for room in found:
         rows = await visit.shared(("delays", room), partial(delays.states, visit.client, room))
         rooms.append({"room": room.name, "target": room.target} | delays.totals(rows))
-        refused += [
-            {"room": room.name, "partition": row["partition"]} | each
-            for row in rows
-            for each in row["latest_refused"]
-        ]
+        keeping += [(room.name, row["partition"]) for row in rows if row["refused"]]
     records, may_read = await visit.shared(("waiting", *found), partial(_next, visit, found))
+    refused = await visit.shared(("refused", *keeping), partial(_kept, visit, keeping, may_read))
     return {
         "topic": topic,
         "summary": summary(parts),
@@ -52,7 +51,7 @@ async def delayed(visit: Visit, topic: str) -> Data:
         "totals": delays.totals(rooms),
         "records": visit.paged(records),
         "may_read": may_read,
-        "refused": sorted(refused, key=lambda each: -each["due_ms"])[:LISTED],
+        "refused": refused,
     }
 
 
@@ -64,11 +63,28 @@ async def _next(visit: Visit, rooms: list[delays.Room]) -> tuple[list[Data], boo
         if error.code is not ErrorCode.TOPIC_AUTHORIZATION_FAILED:
             raise
         return [], False
+    return [await _row(visit, record) for record in found], True
+
+
+async def _kept(visit: Visit, places: list[tuple[str, int]], may_read: bool) -> list[Data]:
+    found = await refused_records.listed(
+        visit.client, places, REFUSED_LISTED, with_contents=may_read
+    )
     return [
-        {"room": x.room, "partition": x.partition, "offset": x.offset, "due_ms": x.due_ms}
-        | {"key": await _shown(visit, x, "key"), "value": await _shown(visit, x, "value")}
-        for x in found
-    ], True
+        await _row(visit, record) | {"reason": reason, "stored_at": stored_at}
+        for record, reason, stored_at in found
+    ]
+
+
+async def _row(visit: Visit, record: delays.Waiting) -> Data:
+    return {
+        "room": record.room,
+        "partition": record.partition,
+        "offset": record.offset,
+        "due_ms": record.due_ms,
+        "key": await _shown(visit, record, "key"),
+        "value": await _shown(visit, record, "value"),
+    }
 
 
 async def _shown(visit: Visit, record: delays.Waiting, field: str) -> Data | None:
@@ -85,10 +101,53 @@ async def _shown(visit: Visit, record: delays.Waiting, field: str) -> Data | Non
 @routes.action("/topics/{topic}/delayed/cancel", confirm="offset")
 async def cancel(visit: Visit, topic: str) -> Done:
     """Cancel one record; `topic` is the page to return to."""
+    room, partition, offset = await _named_record(visit)
+    if not await cancel_offsets(visit.client, room, partition, [offset]):
+        raise Refused(f"It is too late: the record at offset {offset} does not wait any more.", 409)
+    return Done("The record is cancelled, and never arrives.", url("/topics/{}/delayed", topic))
+
+
+@routes.action("/topics/{topic}/delayed/retry")
+async def retry(visit: Visit, topic: str) -> Done:
+    """Give one refused record to the target again."""
+    room, partition, offset = await _named_record(visit)
+    return _retried(await refused_records.retry(visit.client, room, partition, [offset]), topic)
+
+
+@routes.action("/topics/{topic}/delayed/retry-all")
+async def retry_all(visit: Visit, topic: str) -> Done:
+    """Give all refused records of the topic's rooms to the target again."""
+    rows = []
+    for room, partition in delays.places_of(await delays.required_rooms(visit.client, topic)):
+        offsets = await refused_records.offsets_in(visit.client, room, partition)
+        rows += await refused_records.retry(visit.client, room, partition, offsets)
+    return _retried(rows, topic)
+
+
+def _retried(rows: list[Data], topic: str) -> Done:
+    delivered = sum(row["outcome"] == refused_records.DELIVERED for row in rows)
+    said = f"Delivered {delivered} of {counted(len(rows), 'record')}."
+    if reasons := [row["reason"] for row in rows if row["reason"]]:
+        raise Refused(f"{said} The room keeps {len(reasons)}: {reasons[0]}.", 409)
+    if not delivered:
+        raise Refused("No such record is kept: it was retried or dropped before.", 409)
+    return Done(said, url("/topics/{}/delayed", topic))
+
+
+@routes.action("/topics/{topic}/delayed/drop", confirm="offset")
+async def drop(visit: Visit, topic: str) -> Done:
+    """Give one refused record up."""
+    room, partition, offset = await _named_record(visit)
+    (row,) = await refused_records.drop(visit.client, room, partition, [offset])
+    if row["outcome"] != refused_records.DROPPED:
+        raise Refused(f"The record at offset {offset} is not kept any more.", 409)
+    return Done("The record is dropped, and never arrives.", url("/topics/{}/delayed", topic))
+
+
+async def _named_record(visit: Visit) -> tuple[str, int, int]:
+    """Return the room, the partition and the offset in the form."""
     room, offset = visit.text("room"), visit.number("offset", -1)
     partition = visit.number("partition", -1, high=len(await partitions_of(visit, room)) - 1)
     if min(partition, offset) < 0:
         raise Refused("A record is named by its partition and its offset.", 400)
-    if not await cancel_offsets(visit.client, room, partition, [offset]):
-        raise Refused(f"It is too late: the record at offset {offset} does not wait any more.", 409)
-    return Done("The record is cancelled, and never arrives.", url("/topics/{}/delayed", topic))
+    return room, partition, offset
