@@ -8,12 +8,13 @@ from metadata.cluster.feature_levels import LEVEL_FEATURE
 from metadata.quorum import controller
 from partitions.api.admin.delays import request
 from partitions.api.data.deliveries import Deliveries
+from partitions.api.share_groups import dead_letters
 from partitions.client import ClientError
 from partitions.delays import notes
 from partitions.delays.delivery import Delivery
 from partitions.delays.index import limits
 from partitions.records import Codec, Record, split_batches
-from tests.partitions.sim.test_waiting_rooms import Scene, after
+from tests.partitions.sim.test_waiting_rooms import ROOM, Scene, after
 
 pytestmark = pytest.mark.sim
 
@@ -107,6 +108,20 @@ def test_a_time_that_was_served_leaves_the_next_pause_on():
     assert scene.values() == [b"never served", b"own time"]
     scene.wait(1)
     assert tuple(scene.records()[2].headers) == at(now_ms + 500, b"").headers
+
+
+def test_a_dead_letter_pauses_although_its_time_has_passed():
+    scene = Scene()
+    settings = ROOM | {"delay.default.ms": "3000", dead_letters.ENABLED: "true"}
+    scene.run(scene.client.create_topic("dlq.t", 1, 3, settings))
+    scene.wait(1)
+    topics, errors = scene.cluster.brokers[1].broker.services.dead_letters._topics, []
+    letter = scene.batch(at(scene.client.network.wall_ms() - 500, b"letter"))
+    topics.write(topics.find("dlq.t", scene.leading("t")), letter, errors.append)
+    scene.wait(2)
+    assert (errors, scene.values()) == ([None], [])
+    scene.wait(2)
+    assert scene.values() == [b"letter"]
 
 
 def test_what_a_room_holds_at_level_8_arrives_once_at_level_9(monkeypatch):
