@@ -27,6 +27,8 @@ TIER_FACTOR = threshold(16, tiny=(1, 2))
 _PAGE_RECORDS: Final = CANCELLED_MAX // len(notes.CANCELLED_PAGES) + 1
 """There is always a page with fewer records that are still needed."""
 _INSERTED_MAX: Final = 256
+_PAGES_TRIED: Final = 2
+"""If so many pages in use have no room, an unused one is taken."""
 
 
 class Cancellations:
@@ -62,8 +64,7 @@ class Cancellations:
                 self.due_by_offset[offset] = due_ms
                 new.append((due_ms, offset))
         if len(new) > _INSERTED_MAX:
-            self._keys += new
-            self._keys.sort()
+            self._keys = _merged(self._keys, new)
         else:
             for key in new:
                 insort(self._keys, key)
@@ -93,6 +94,19 @@ class Cancellations:
         return self._keys[start : start + count]
 
 
+def _merged(keys: list[Key], new: list[Key]) -> list[Key]:
+    """Insert into sorted keys. Unlike sorting, this does not compare all the old ones again."""
+    merged: list[Key] = []
+    start = 0
+    for key in sorted(new):
+        end = bisect_right(keys, key, start)
+        merged += keys[start:end]
+        merged.append(key)
+        start = end
+    merged += keys[start:]
+    return merged
+
+
 def _done_among(keys: list[Key], done: DeliveryProgress) -> dict[int, int]:
     return {offset: due_ms for due_ms, offset in keys if done.is_done(due_ms, offset)}
 
@@ -104,6 +118,8 @@ class CancellationWriter:
         """`is_needed` tells whether the cancellation of an offset still has to be stored."""
         self._notes = {kind: committed.get(kind) for kind in notes.CANCELLED_KINDS}
         self._is_needed = is_needed
+        self._pages = list(notes.CANCELLED_PAGES)
+        """The page that was looked at longest ago comes first."""
 
     def add(self, new: Mapping[int, int], write: Callable[[int, bytes], None]) -> None:
         """Write one note for these due times by offset. Nothing changes if `write` raises."""
@@ -121,7 +137,11 @@ class CancellationWriter:
         self._notes |= dict.fromkeys([tier for tier in notes.CANCELLED_TIERS if tier < kind])
 
     def _page_with_room(self) -> tuple[int, dict[int, int]]:
-        for kind in notes.CANCELLED_PAGES:
+        used = [kind for kind in self._pages if self._notes[kind] is not None]
+        unused = [kind for kind in self._pages if self._notes[kind] is None]
+        for kind in used[:_PAGES_TRIED] + unused + used[_PAGES_TRIED:]:
+            self._pages.remove(kind)
+            self._pages.append(kind)
             rows = notes.decode_cancelled(kind, self._notes[kind])
             needed = list(filter(self._is_needed, rows))
             if len(needed) < _PAGE_RECORDS:

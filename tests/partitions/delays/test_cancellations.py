@@ -15,6 +15,7 @@ from partitions.delays.progress import LAST_KEY, NO_PROGRESS
 def test_any_replica_finds_the_cancelled_records_that_are_not_done(monkeypatch, seed):
     monkeypatch.setattr(cancellations, "TIER_FACTOR", 2)
     monkeypatch.setattr(cancellations, "_PAGE_RECORDS", 10)
+    monkeypatch.setattr(cancellations, "_INSERTED_MAX", 2)
     random, notes, wanted, done = Random(seed), {}, {}, NO_PROGRESS
     for now in range(400):
         if now % 37 == 0:
@@ -34,10 +35,11 @@ def test_any_replica_finds_the_cancelled_records_that_are_not_done(monkeypatch, 
 
 @pytest.mark.guard
 def test_the_last_of_100000_cancellations_write_as_little_as_the_first():
-    random, sizes = Random(1), []
-    writer = CancellationWriter({}, lambda offset: True)
+    random, sizes, asked = Random(1), [], []
+    writer = CancellationWriter({}, lambda offset: asked.append(offset) or True)
     for offset in random.sample(range(10**7), 100_000):
         due_ms = 1_800_000_000_000 + random.randrange(86_400_000)
         writer.add({offset: due_ms}, lambda kind, note: sizes.append(len(note)))
     first, last = sum(sizes[:20_000]) / 20_000, sum(sizes[-20_000:]) / 20_000
     assert last < 1.1 * first < 400
+    assert len(asked) <= 2 * 100_000
