@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from cli.errors import Invalid, NotFound
 from cli.kafka.topic_partitions import why_unlisted
 from metadata.input.text import hint
-from partitions.client import Client, configs, results
+from partitions.client import Client, ClientError, configs, results
 from partitions.client.groups import progress
 from partitions.client.groups.descriptions import Kind, describe, list_groups
 from partitions.errors import ErrorCode
@@ -47,10 +47,22 @@ async def letter_topics(client: Client, groups: Collection[str]) -> dict[str, st
     return found
 
 
+async def hides_settings(client: Client, group: str) -> bool:
+    """Does the user lack DESCRIBE_CONFIGS on this group?"""
+    kind, denied = configs.ResourceType.GROUP, (ErrorCode.GROUP_AUTHORIZATION_FAILED,)
+    return not (await configs.describe(client, kind, [group], [LETTERS], accept=denied)).get(group)
+
+
 async def topics_read_by(client: Client, group: str) -> set[str]:
-    """A group that has read nothing yet is meant for the topic of its name."""
-    places = list(await progress.positions(client, group, Kind.SHARE))
-    if (described := await describe(client, group, [Kind.SHARE])) is not None:
+    """A group that has read nothing yet, or is hidden, is meant for the topic of its name."""
+    try:
+        places = list(await progress.positions(client, group, Kind.SHARE))
+        described = await describe(client, group, [Kind.SHARE])
+    except ClientError as error:
+        if error.code is not ErrorCode.GROUP_AUTHORIZATION_FAILED:
+            raise
+        return {group}
+    if described is not None:
         places += [place for member in described.members for place in member.assignment]
     return {place.topic for place in places} or {group}
 

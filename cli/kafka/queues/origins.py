@@ -1,7 +1,8 @@
 """Decides where a dead letter goes back to, and with which message.
 
 Whoever may write to the dead-letter topic can write any header. So a destination only counts if a
-group with this dead-letter topic reads it.
+group with this dead-letter topic reads it. A user who may not look that up can only send letters
+from dlq.X back to the queue X that they have named.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from typing import NamedTuple
 
 from cli.kafka.connecting import told
 from cli.kafka.queues import letters
-from cli.kafka.queues.lookup import all_queues, letter_topics, topics_read_by
+from cli.kafka.queues.lookup import Queue, all_queues, hides_settings, letter_topics, topics_read_by
 from partitions.client import Client, ClientError, TopicPartition
 from partitions.client.records import fetch
 from partitions.errors import ErrorCode, KafkaError
@@ -68,9 +69,9 @@ class Origins:
         self._page: tuple[TopicPartition, Page] | None = None
         self._unreadable: dict[TopicPartition, str] = {}
 
-    async def look_up(self, group: str) -> None:
-        """Ask what the groups read. This one counts also if its broker does not list it now."""
-        client = self._client
+    async def look_up(self, queue: Queue) -> None:
+        """Ask what the groups read. The queue's own counts also if no broker lists it now."""
+        client, group = self._client, queue.group
         self._partitions = {
             x.name or "": len(x.partitions) for x in (await client.metadata()).topics
         }
@@ -78,6 +79,8 @@ class Origins:
         self._read = {each.topic for each in queues if each.letters == self._topic}
         if await letter_topics(client, [group]) == {group: self._topic}:
             self._read |= await topics_read_by(client, group)
+        elif await hides_settings(client, group):
+            self._read.add(queue.topic)
         self._read.discard(self._topic)
 
     async def of(self, letter: Record | None) -> Return:
@@ -91,7 +94,8 @@ class Origins:
             raise Stays(f"its topic {topic} is deleted, or hidden from you")
         if topic not in self._read:
             raise Stays(
-                f"no group that you may describe reads {topic} with dead letters in {self._topic}"
+                f"no group reads {topic} with dead letters in {self._topic}, "
+                "or you lack DESCRIBE or DESCRIBE_CONFIGS on that group"
             )
         place = TopicPartition(topic, _number(about.partition, "partition"))
         if place.partition >= self._partitions[topic]:

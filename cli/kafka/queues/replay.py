@@ -3,6 +3,9 @@
 The journal gets a batch's producer id and sequence before the batch is sent. The next replay sends
 that batch again, and the broker drops it if it has it. A transaction would not do: share groups get
 aborted records too, unless they are set up otherwise.
+
+A user without the right to the journal only has trims to remember by. Such a replay sends a
+partition's letters in order, and ends at the first that stays.
 """
 
 from __future__ import annotations
@@ -12,11 +15,12 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
-from cli.errors import Failed, NotFound
+from cli.errors import Denied, Failed, NotFound
 from cli.kafka.connecting import told
-from cli.kafka.queues.journal import Intent, Journal, Unsent, unsent_letters
+from cli.kafka.queues.journal import Journal, journal_right, unsent_letters
 from cli.kafka.queues.lookup import Queue
 from cli.kafka.queues.origins import Origins, Return, Stays, Unreadable, read_page
+from cli.kafka.queues.unsent import Intent, Unsent
 from cli.kafka.subjects import final_topic
 from cli.words import counted
 from partitions import wire
@@ -55,6 +59,8 @@ class Outcome:
     """These are the first NAMED_MAX letters that stay."""
     not_deleted: str = ""
     """Why letters that were sent are still stored. They are not sent again."""
+    missing_right: str = ""
+    """The replay has no journal, because the user lacks this right."""
     is_complete: bool = True
 
     def sentences(self, named: int = NAMED_MAX, *, dry_run: bool = False) -> Iterator[str]:
@@ -68,6 +74,11 @@ class Outcome:
             yield f"{self.stayed:,} letters stay in all"
         if self.not_deleted:
             yield f"letters that were sent are marked so, but not deleted: {self.not_deleted}"
+        if self.missing_right:
+            yield (
+                f"without {self.missing_right}, a letter that stays holds up the later ones, "
+                "and those that an earlier replay has sent but not deleted are sent again"
+            )
 
 
 def require_letters(queue: Queue) -> str:
@@ -90,10 +101,10 @@ class Replay:
     ) -> None:
         """`goes_on` is asked after each fetch of letters."""
         self._client = client
-        self._group, self._topic = queue.group, require_letters(queue)
+        self._queue, self._topic = queue, require_letters(queue)
         self._dry_run = dry_run
         self._goes_on = goes_on
-        self._journal = Journal(client, self._topic)
+        self._journal: Journal | None = None
         self._origins = Origins(client, self._topic)
         self._producer_id: int | None = None
         self._sequences = Counter[TopicPartition]()
@@ -107,19 +118,26 @@ class Replay:
             raise Failed(
                 f"{self._topic} is a waiting room: its letters go to {target} by themselves"
             )
-        await self._origins.look_up(self._group)
+        await self._origins.look_up(self._queue)
         if not self._dry_run:
-            await self._journal.open()
-        for source, unsent in (await unsent_letters(self._client, self._topic)).items():
+            await self._open_journal()
+        for source, unsent in (await unsent_letters(self._client, self._topic, exact=True)).items():
             if self._dry_run:
                 await self._go_through(source, unsent)
             elif unsent.end:
                 await self._resume(source, unsent)
                 await self._go_through(source, unsent)
                 await self._trim(source, unsent)
-        if not self._dry_run:
+        if self._journal:
             await self._journal.close()
         return self.outcome
+
+    async def _open_journal(self) -> None:
+        self._journal = Journal(self._client, self._topic)
+        try:
+            await self._journal.open()
+        except Denied:
+            self._journal, self.outcome.missing_right = None, journal_right(self._topic)
 
     async def _resume(self, source: TopicPartition, unsent: Unsent) -> None:
         """Repeat the batch at which the last replay has ended. If that has become impossible, its
@@ -145,8 +163,12 @@ class Replay:
                 raise refusal
 
     async def _go_through(self, source: TopicPartition, unsent: Unsent) -> None:
-        at = 0
+        at, in_order = 0, bool(self.outcome.missing_right)
         while (at := unsent.first_from(at)) < unsent.end:
+            if in_order:
+                if at > unsent.bounds[0]:
+                    return
+                await self._trim(source, unsent)  # The first trim shows whether trims work.
             page = await read_page(self._client, source, at, committed=True)
             if not page.offsets or not self._goes_on(self.outcome):
                 self.outcome.is_complete = False
@@ -162,15 +184,21 @@ class Replay:
                         self._stay(source, offset, str(reason))
             unsent.remove(at, end)
             at = end
-            for batch in _batches(returns):
+            for batch in _batches(returns, in_order=in_order):
                 await self._send(source, unsent, batch)
 
     async def _send(self, source: TopicPartition, unsent: Unsent, batch: list[Return]) -> None:
+        if self.outcome.missing_right:
+            # No trim could delete what is behind a letter that stays.
+            batch = _leading(batch, unsent)
+            if not batch:
+                return
         place = batch[0].place
         refusal = self._closed.get(place)
         if refusal is None and not self._dry_run:
             unsent.intent = await self._intent(batch)
-            await self._journal.write(source, unsent)
+            if self._journal:
+                await self._journal.write(source, unsent)
             refusal = await self._produce(batch, unsent.intent)
             unsent.intent = None
         if refusal is None:
@@ -214,9 +242,8 @@ class Replay:
             if error.unknown:
                 raise
             if error.code is ErrorCode.MESSAGE_TOO_LARGE and len(batch) == 1 and not codec:
-                return await self._produce(
-                    batch, intent, Codec.ZSTD
-                )  # It may have come compressed.
+                # The message may have come compressed.
+                return await self._produce(batch, intent, Codec.ZSTD)
             return error
         return None
 
@@ -233,23 +260,43 @@ class Replay:
 
     async def _trim(self, source: TopicPartition, unsent: Unsent) -> None:
         """Delete the letters before the first one that stays."""
-        await self._journal.write(source, unsent)
+        if self._journal:
+            await self._journal.write(source, unsent)
         result = (await topics.trim(self._client, {source: unsent.bounds[0]}))[source]
         if isinstance(result, ClientError):
+            if not self._journal:
+                is_denied = result.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED
+                raise (Denied if is_denied else Failed)(
+                    f"letters cannot be deleted from {self._topic}: {told(result)}",
+                    f"a replay needs DELETE on this topic, or {self.outcome.missing_right}",
+                )
             self.outcome.not_deleted = told(result)
-        elif len(unsent.bounds) == 1:
-            await self._journal.write(source, None)
+        elif self._journal and len(unsent.bounds) == 1:
+            await self._journal.clear(source)
+
+
+def _leading(batch: list[Return], unsent: Unsent) -> list[Return]:
+    """Return the start of a batch, as far as no other unsent letter comes before it."""
+    at = 0
+    for count, each in enumerate(batch):
+        if each.letter != unsent.first_from(at):
+            return batch[:count]
+        at = each.letter + 1
+    return batch
 
 
 def _size(message: Record) -> int:
     return len(message.key or b"") + len(message.value or b"")
 
 
-def _batches(returns: list[Return]) -> Iterator[list[Return]]:
-    """Group by destination, and keep the order within each."""
+def _batches(returns: list[Return], *, in_order: bool) -> Iterator[list[Return]]:
+    """Group by destination, and keep the order within each, or with `in_order` among all."""
     waiting: dict[TopicPartition, list[Return]] = {}
     sizes = Counter[TopicPartition]()
     for each in returns:
+        if in_order and waiting and each.place not in waiting:
+            yield waiting.popitem()[1]
+            sizes.clear()
         batch, size = waiting.get(each.place), _size(each.message)
         if batch and (len(batch) == BATCH_RECORDS or sizes[each.place] + size > BATCH_BYTES):
             yield waiting.pop(each.place)

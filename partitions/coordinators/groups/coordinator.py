@@ -394,7 +394,7 @@ class Coordinator(PartitionCoordinator):
         # The members of a mirrored group are in another cluster.
         in_use |= {*filter(self._is_being_filled, {topic for topic, _ in committed.offsets})}
         if group_id.startswith(REPLAY_GROUP):  # Without these offsets, letters would be sent twice.
-            in_use |= {group_id.removeprefix(REPLAY_GROUP)}
+            in_use |= {topic for (topic, _), each in committed.offsets.items() if each.metadata}
         places = expired(committed, in_use, left_ms, now_ms, retention_ms)
         if places:
             # refused deletions are repeated at the next check

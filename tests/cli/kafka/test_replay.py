@@ -9,20 +9,28 @@ from random import Random
 import pytest
 
 from cli.errors import Failed
-from cli.kafka.queues.journal import Journal, Unsent
+from cli.kafka.queues.journal import Journal
 from cli.kafka.queues.lookup import LETTERS, Queue
 from cli.kafka.queues.replay import Replay
-from partitions.client import TopicPartition, configs, records, topics
+from cli.kafka.queues.unsent import Unsent, decode_note, page_name
+from partitions import wire
+from partitions.client import CONTROLLER, TopicPartition, configs, records, topics
+from partitions.client.groups.descriptions import list_groups
 from partitions.client.groups.share_consumer import REJECT, ShareConsumer
 from partitions.records import Codec, Record, build_batch
+from partitions.security import Operation
+from partitions.security.authorizer import ResourceKind
 from partitions.testing import SimCluster
 from partitions.testing.command import Killed, SimCommand
 from partitions.testing.reading import visible
 from tests.cli.conftest import send_commands_to
 
 DEAD = "dlq.orders"
+JOURNAL_RIGHT = f"READ on the groups with the prefix quorate-replay.{DEAD}"
 QUEUE = Queue("orders", "orders", "workers", DEAD)
 SETTINGS = {
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "allow.everyone.if.no.acl.found": "true",
     "offsets.topic.num.partitions": "1",
     "share.coordinator.state.topic.num.partitions": "1",
     "offsets.retention.minutes": "1",
@@ -55,6 +63,19 @@ class Shop:
 
     def set(self, name, values, kind=configs.ResourceType.TOPIC):
         self.run(configs.alter(self.client, kind, {name: values}))
+        self.run(self.client.network.sleep(0.2))
+
+    def deny(self, kind, prefix, operation=Operation.ALL):
+        rules = [
+            wire.create_acls.AclCreation(
+                resource_type=kind, resource_name=prefix, resource_pattern_type=4,
+                principal="User:ANONYMOUS", host="*", operation=which, permission_type=permission,
+            )
+            for which, permission in ((Operation.ALL, 3), (operation, 2))
+        ]  # fmt: skip
+        self.run(
+            self.client.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=rules))
+        )
         self.run(self.client.network.sleep(0.2))
 
     def write(self, topic, *some):
@@ -206,16 +227,97 @@ def test_a_replay_that_is_killed_at_any_call_sends_each_letter_once(
     if forgets_intent:
         monkeypatch.setattr(Replay, "_resume", nothing)
     monkeypatch.setattr("cli.kafka.queues.replay.BATCH_RECORDS", 2)
-    shop.write(DEAD, Record(value=b"stays"))
+    monkeypatch.setattr("cli.kafka.queues.unsent.NOTE_BOUNDS_MAX", 4)
     shop.reject("orders", Record(value=b"first"))
     wanted = [b"first"] * 2
     for call in count(1):
         wanted += [b"%d-%d" % (call, n) for n in range(3)]
-        shop.write(DEAD, *[letter(b"orders", value) for value in wanted[-3:]])
+        for value in wanted[-3:]:
+            shop.write(DEAD, Record(value=b"stays"), letter(b"orders", value))
         if shop.run(ends(call)):
             break
         shop.run(ends(None))
+        shop.run(topics.trim(shop.client, {TopicPartition(DEAD, 0): -1}))
+        shop.run(ends(None))  # This clears the pages, so each round has the same calls.
     assert ([each.value for each in shop.read("orders")] == wanted) != forgets_intent
+
+
+def test_scattered_letters_that_stay_hold_up_no_other(shop, monkeypatch):
+    def journals():
+        listed = shop.run(list_groups(shop.client))[0]
+        return [each for each in listed if each.group.startswith("quorate-replay.")]
+
+    def let_offsets_expire():
+        for _ in range(9):
+            shop.run(shop.client.network.sleep(10))
+
+    monkeypatch.setattr("cli.kafka.queues.unsent.NOTE_BOUNDS_MAX", 20)
+    shop.reject("orders", Record(value=b"first"))
+    shop.write(DEAD, *[letter(b"orders", b"good"), letter(b"refunds", b"bad")] * 60)
+    assert shop.replay()[0] == {"orders": 61}
+    let_offsets_expire()
+    assert len(journals()) > 5 and shop.replay()[0] == {} and shop.listed("dead") == [(60,)]
+    shop.reject("refunds", Record(value=b"first"))
+    assert shop.replay() == ({"refunds": 61}, [])
+    let_offsets_expire()
+    assert journals() == [] and shop.read(DEAD) == []
+
+
+def test_a_journal_with_a_hidden_page_sends_nothing_again(shop, monkeypatch):
+    monkeypatch.setattr("cli.kafka.queues.unsent.NOTE_BOUNDS_MAX", 4)
+    shop.reject("orders", Record(value=b"first"))
+    shop.write(DEAD, *[letter(b"gone", b"bad"), letter(b"orders", b"good")] * 5)
+    shop.replay()
+    shop.deny(ResourceKind.GROUP, f"quorate-replay.{DEAD}:")
+    result = shop.quorate("queue", "dead-letters", "orders", "--replay")
+    assert result.code and JOURNAL_RIGHT in result.err
+    assert len(shop.read("orders")) == 7 and shop.listed("queue") == [("orders",)]
+
+
+def test_rights_on_topics_are_enough_for_the_named_queue(shop):
+    shop.reject("orders", Record(value=b"first"))
+    for prefix in ("workers", "orders", "quorate-replay."):
+        shop.deny(ResourceKind.GROUP, prefix)
+    assert shop.replay() == ({"orders": 1}, []) and shop.read(DEAD) == []
+    shop.write(DEAD, *[letter(topic, b"x") for topic in (b"orders", b"payroll", b"orders")])
+    sent, [reason] = shop.replay()
+    assert sent == {"orders": 1} and "DESCRIBE_CONFIGS" in reason
+    assert JOURNAL_RIGHT in shop.quorate("queue", "dead-letters", "orders", "--replay").err
+    assert [len(shop.read(x)) for x in ("orders", "payroll", DEAD)] == [3, 0, 2]
+
+
+def test_without_a_journal_only_what_can_be_deleted_is_sent(shop):
+    for topic in ("orders", "refunds"):
+        shop.reject(topic, Record(key=b"k"))
+    shop.write(DEAD, *[letter(topic, b"x") for topic in (b"orders", b"refunds", b"orders")])
+    shop.set("refunds", {"cleanup.policy": "compact"})
+    shop.deny(ResourceKind.GROUP, "quorate-replay.")
+    assert [shop.replay()[0], shop.replay()[0]] == [{"orders": 2, "refunds": 1}, {}]
+    shop.set("refunds", {"cleanup.policy": "delete"})
+    shop.deny(ResourceKind.TOPIC, DEAD, Operation.DELETE)
+    result = shop.quorate("queue", "dead-letters", "orders", "--replay")
+    assert result.code and "needs DELETE" in result.err and len(shop.read("refunds")) == 2
+
+
+def test_a_named_queue_that_visibly_has_no_group_gets_nothing(shop):
+    shop.write(DEAD, letter(b"orders", b"x"))
+    assert shop.replay()[0] == {}
+
+
+def test_notes_hold_any_number_of_scattered_letters():
+    random, unsent, pages = Random(1), Unsent(0, 10**6), {}
+    for count_sent in (10, 20_000, 1, 3000):
+        for offset in random.sample(range(10**6), count_sent):
+            unsent.remove(offset, offset + 1)
+        texts = unsent.take_notes()
+        assert max(map(len, texts)) <= 4096
+        pages |= {page_name(text): text for text in texts[:-1]}
+        notes = [decode_note(texts[-1])]
+        while notes[0].previous_page:
+            notes.insert(0, decode_note(pages[notes[0].previous_page]))
+        before, unsent = unsent, Unsent(0, 10**6, notes)
+        assert (unsent.bounds, unsent.pages) == (before.bounds, before.pages)
+    assert 5 < len(pages) < 20
 
 
 def test_a_later_replay_excludes_an_earlier_one(shop):
@@ -223,7 +325,7 @@ def test_a_later_replay_excludes_an_earlier_one(shop):
     shop.run(earlier.open())
     shop.run(later.open())
     with pytest.raises(Failed, match="taken over"):
-        shop.run(earlier.write(TopicPartition(DEAD, 0), Unsent([0], 0)))
+        shop.run(earlier.write(TopicPartition(DEAD, 0), Unsent(0, 0)))
 
 
 def test_names_alone_make_no_queue_and_two_groups_make_two(shop):
@@ -241,7 +343,7 @@ def test_names_alone_make_no_queue_and_two_groups_make_two(shop):
 def test_unsent_offsets_are_a_set():
     random = Random(1)
     for _ in range(100):
-        unsent, model = Unsent([0], 40), set(range(40))
+        unsent, model = Unsent(0, 40), set(range(40))
         for first in random.choices(range(36), k=15):
             end = first + random.randrange(4)
             unsent.remove(first, end)

@@ -1,0 +1,125 @@
+"""The dead letters that were not sent back, and the notes that store them.
+
+A note has a limited length. What does not fit goes to a chain of pages: notes that never change,
+and are named by their content. A letter was sent if any note of the chain says so.
+"""
+
+from __future__ import annotations
+
+import zlib
+from base64 import b85decode, b85encode
+from bisect import bisect_left, bisect_right
+from collections.abc import Sequence
+from hashlib import sha256
+from itertools import accumulate, pairwise
+from typing import Final, NamedTuple
+
+import msgspec
+
+NOTE_CHARACTERS_MAX: Final = 4096
+"""This is the default of offset.metadata.max.bytes."""
+NOTE_BOUNDS_MAX: Final = 8000
+"""A note is encoded for each batch, so it must be small also before compression."""
+
+
+class Intent(NamedTuple):
+    """A batch that may have been written. Brokers recognize it if it is sent again."""
+
+    letters: list[int]
+    topic_id: bytes
+    producer_id: int
+    sequence: int
+
+
+class Note(NamedTuple):
+    """The content of one committed offset's metadata."""
+
+    bounds: list[int]
+    """Spans of unsent offsets begin and end here in turn. The last span has no end."""
+    intent: Intent | None = None
+    previous_page: str = ""
+
+    def encode(self) -> str | None:
+        """Return the text that is committed, or None if the note is too large."""
+        if len(self.bounds) > NOTE_BOUNDS_MAX:
+            return None
+        steps = [after - before for before, after in pairwise([0, *self.bounds])]
+        data = msgspec.msgpack.encode(self._replace(bounds=steps))
+        text = b85encode(zlib.compress(data)).decode()
+        return text if len(text) <= NOTE_CHARACTERS_MAX else None
+
+
+def decode_note(text: str) -> Note | None:
+    """Return None for a text that no replay has written."""
+    try:
+        note = msgspec.msgpack.decode(zlib.decompress(b85decode(text)), type=Note)
+    except (ValueError, zlib.error, msgspec.DecodeError):
+        return None
+    if len(note.bounds) % 2 == 0 or min(note.bounds) < 0:
+        return None
+    return note._replace(bounds=list(accumulate(note.bounds)))
+
+
+def page_name(text: str) -> str:
+    """With such names, a replay that was excluded cannot overwrite the page of a later one."""
+    return sha256(text.encode()).hexdigest()[:16]
+
+
+class Unsent:
+    """The offsets of one partition whose letters were not sent back."""
+
+    def __init__(self, first: int, end: int, notes: Sequence[Note] = ()) -> None:
+        """The partition has the offsets from `first` to `end`. The oldest note comes first."""
+        if any(note.bounds[-1] > end for note in notes):
+            notes = ()  # The log was cut or replaced, so its offsets mean other letters.
+        self.end = end
+        self.intent = notes[-1].intent if notes else None
+        self.pages = [note.previous_page for note in notes[1:]]
+        self.bounds = [0]
+        for note in notes:
+            for sent in zip([0, *note.bounds[1::2]], note.bounds[::2], strict=True):
+                _cut_out(self.bounds, *sent)
+        self._recent = list(notes[-1].bounds) if notes else [0]
+        """These bounds have the removals that are in no page."""
+        self.remove(0, first)
+
+    def __contains__(self, offset: int) -> bool:
+        return bisect_right(self.bounds, offset) % 2 == 1
+
+    def spans(self) -> list[range]:
+        """Return the offsets before `end`, in order. The last span may be empty."""
+        return list(map(range, self.bounds[::2], [*self.bounds[1::2], self.end]))
+
+    def first_from(self, offset: int) -> int:
+        """Return the first unsent offset that is not smaller."""
+        return offset if offset in self else self.bounds[bisect_right(self.bounds, offset)]
+
+    def remove(self, first: int, end: int) -> None:
+        """Note that these offsets were sent, or have no letter."""
+        if self.first_from(first) < end:
+            _cut_out(self.bounds, first, end)
+            _cut_out(self._recent, first, end)
+
+    def take_notes(self) -> list[str]:
+        """Return the texts of any new pages, and then that of the newest note."""
+        if whole := Note(self.bounds, self.intent).encode():
+            self.pages, self._recent = [], list(self.bounds)
+            return [whole]
+        texts = []
+        while not (newest := self._chained(self._recent, self.intent)):
+            spans = min(len(self._recent), NOTE_BOUNDS_MAX - 1) // 2
+            while not (page := self._chained(self._recent[: 2 * spans + 1])):
+                spans = spans * 3 // 4
+            self._recent[: 2 * spans + 1] = [0]
+            self.pages.append(page_name(page))
+            texts.append(page)
+        return [*texts, newest]
+
+    def _chained(self, bounds: list[int], intent: Intent | None = None) -> str | None:
+        return Note(bounds, intent, self.pages[-1] if self.pages else "").encode()
+
+
+def _cut_out(bounds: list[int], first: int, end: int) -> None:
+    if first < end:
+        low, high = bisect_left(bounds, first), bisect_right(bounds, end)
+        bounds[low:high] = [first] * (low % 2) + [end] * (high % 2)
