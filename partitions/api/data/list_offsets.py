@@ -296,7 +296,8 @@ def offset_for_epoch(
             answers.append(answer)
             try:
                 if denied is not None:
-                    raise denied
+                    answer.error_code = denied.code.value
+                    continue
                 replica = services.leadership.leading_replica(
                     topic, part.partition, part.current_leader_epoch
                 )
@@ -372,7 +373,8 @@ def delete_records(
             try:
                 _once(times[wanted.name, part.partition_index])
                 if denied is not None:
-                    raise denied
+                    answer.error_code = denied.code.value
+                    continue
                 check_trim(wanted.name, kind)
                 replica = services.leadership.leading_replica(topic, part.partition_index)
                 offset = _trim_offset(replica, part.offset)
