@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 from cli.errors import Invalid, NotFound
 from cli.kafka.topic_partitions import why_unlisted
 from metadata.input.text import hint
+from metadata.settings import ConfigSource
 from partitions.client import Client, ClientError, configs, results
 from partitions.client.groups import progress
 from partitions.client.groups.descriptions import Kind, describe, list_groups
@@ -47,10 +48,15 @@ async def letter_topics(client: Client, groups: Collection[str]) -> dict[str, st
     return found
 
 
+async def _setting_sources(client: Client, group: str) -> set[int]:
+    hidden = (ErrorCode.GROUP_AUTHORIZATION_FAILED,)
+    said = await configs.describe(client, configs.ResourceType.GROUP, [group], accept=hidden)
+    return {entry.config_source for entry in said.get(group, {}).values()}
+
+
 async def hides_settings(client: Client, group: str) -> bool:
     """Does the user lack DESCRIBE_CONFIGS on this group?"""
-    kind, denied = configs.ResourceType.GROUP, (ErrorCode.GROUP_AUTHORIZATION_FAILED,)
-    return not (await configs.describe(client, kind, [group], [LETTERS], accept=denied)).get(group)
+    return not await _setting_sources(client, group)
 
 
 async def topics_read_by(client: Client, group: str) -> set[str]:
@@ -88,13 +94,16 @@ async def all_queues(client: Client, topics: Collection[str]) -> list[Queue]:
 
 
 async def find_queue(client: Client, name: str) -> Queue:
-    """A topic that no group with dead letters reads gets the names of `quorate queue create`."""
+    """A group of the topic's name comes first, if it has settings. A topic that no group with dead
+    letters reads gets the names of `quorate queue create`."""
     topic, _, group = name.partition(":")
     topics = await require_queue(client, topic)
     chosen = group or topic
     letters = (await letter_topics(client, [chosen])).get(chosen)
     if letters is None and not group:
-        queues = [each for each in await all_queues(client, topics) if each.topic == topic]
+        queues = []
+        if ConfigSource.DYNAMIC_GROUP not in await _setting_sources(client, topic):
+            queues = [each for each in await all_queues(client, topics) if each.topic == topic]
         if len(queues) > 1:
             names = ", ".join(each.name for each in queues)
             raise Invalid(f"several groups work on {topic}: name one of {names}")

@@ -10,7 +10,7 @@ import pytest
 
 from cli.errors import Failed
 from cli.kafka.queues.journal import Journal
-from cli.kafka.queues.lookup import LETTERS, Queue
+from cli.kafka.queues.lookup import LETTERS, Queue, find_queue
 from cli.kafka.queues.replay import Replay
 from cli.kafka.queues.unsent import Unsent, decode_note, page_name
 from partitions import wire
@@ -338,6 +338,13 @@ def test_names_alone_make_no_queue_and_two_groups_make_two(shop):
     shop.set("orders", {"retention.ms": "60000"})
     result = shop.quorate("queue", "alter", "orders:audit", "--backoff", "30s")
     assert result.code == 0 and "raise its retention.ms" in result.err
+
+
+def test_workers_without_dead_letters_do_not_join_another_group(shop):
+    shop.reject("orders", Record(value=b"1"))
+    shop.set("orders", {"share.auto.offset.reset": "earliest"}, configs.ResourceType.GROUP)
+    assert shop.run(find_queue(shop.client, "orders")).group == "orders"
+    assert shop.run(find_queue(shop.client, "orders:workers")).group == "workers"
 
 
 def test_unsent_offsets_are_a_set():

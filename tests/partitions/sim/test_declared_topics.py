@@ -9,6 +9,7 @@ from metadata.settings.delays import DELAY_TARGET
 from partitions import wire
 from partitions.client import CONTROLLER, TopicPartition, configs, records, topics
 from partitions.errors import ErrorCode
+from partitions.ops.warnings import Cause
 from partitions.records import Codec, Record, build_batch
 from partitions.testing import SimCluster
 from partitions.testing.command import SimCommand
@@ -70,9 +71,17 @@ def test_internal_state_is_not_among_a_topic_s_own_settings(cluster, client):
     assert {name: found["copy"][name].value for name in state} == state
 
 
+def test_commands_of_earlier_releases_recognize_their_copies(cluster, client):
+    client.network.client_id = "quorate-copy"
+    cluster.run(topics.create(client, "copy", 1, 1, {"import.source": "elsewhere"}))
+    found = cluster.run(configs.describe(client, TOPIC, ["copy"]))
+    assert found["copy"]["import.source"].config_source == ConfigSource.DYNAMIC_TOPIC
+
+
 def test_a_delay_in_an_ordinary_topic_that_is_named_like_a_room_is_a_warning(cluster, client):
     def warned():
-        return [each.text.split()[0] for each in cluster.brokers[1].broker.warnings()]
+        found = cluster.brokers[1].broker.warnings()
+        return [each.text.split()[0] for each in found if each.cause is Cause.IDLE_DELAY]
 
     targets = {"t": "", "delay.t": "t", "delay.plain": "", "delay.mistake": ""}
     cluster.run(create(client, targets))
