@@ -305,8 +305,8 @@ CLIENTS: Final = (
     Alert(
         "QuorateDeadLettersStuck",
         WARNING,
-        "quorate_dead_letters_waiting{} > 0 and rate(quorate_dead_letter_errors_total{}[5m]) > 0",
-        "5m",
+        "quorate_dead_letters_stuck_seconds{} > 300",
+        "1m",
         f"{_AT} cannot write dead letters.",
         "dead-letters-are-stuck",
     ),

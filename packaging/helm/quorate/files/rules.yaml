@@ -236,8 +236,8 @@ groups:
           summary: "The target of a waiting room of {{ $labels.job }} has refused records."
           runbook_url: "@RUNBOOK@#delayed-records-do-not-arrive"
       - alert: "QuorateDeadLettersStuck"
-        expr: "quorate_dead_letters_waiting{job=\"@JOB@\"} > 0 and rate(quorate_dead_letter_errors_total{job=\"@JOB@\"}[5m]) > 0"
-        for: "5m"
+        expr: "quorate_dead_letters_stuck_seconds{job=\"@JOB@\"} > 300"
+        for: "1m"
         labels:
           severity: "warning"
         annotations:
