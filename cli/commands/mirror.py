@@ -203,11 +203,18 @@ def _tell(sentences: Sequence[str], output: str) -> None:
     is_flag=True,
     help="Copy what can be copied, and open the topics even if the source is dead or in use.",
 )
+@click.option(
+    "--redeliver",
+    is_flag=True,
+    help="A waiting room whose source did not say what it has delivered delivers all its records.",
+)
 @click.option("--dry-run", is_flag=True, help="Only compare.")
 @wait_option("How long to wait for the source's clients to stop.")
 @output_option
 @pair_options
-def promote(force: bool, dry_run: bool, wait_s: float, output: str, pair: Pair) -> None:
+def promote(
+    force: bool, redeliver: bool, dry_run: bool, wait_s: float, output: str, pair: Pair
+) -> None:
     """Copy the rest, compare, and open the mirrored topics for producers. This is final.
 
     Stop the source's producers and consumers first. It waits until the source stands still, without
@@ -216,13 +223,17 @@ def promote(force: bool, dry_run: bool, wait_s: float, output: str, pair: Pair) 
 
     Exits with 0 if they are equal and open. Exits with 1 if a topic is stopped or a dry run finds a
     difference, and with 4 if the source is still in use or differs after --wait; nothing is opened
-    then. With --force it exits with 7 if something may be missing, which it names.
+    then. It exits with 7 if they are open, but something may be missing or arrive twice.
     """
     from cli.copying import mirrors, running
 
     if pair.source is None and not force:
         raise Invalid("give the source's address with --from", "if it is lost, use --force")
-    done = running.run(partial(mirrors.promote, pair, wait_s=wait_s, force=force, dry_run=dry_run))
+    done = running.run(
+        partial(
+            mirrors.promote, pair, wait_s=wait_s, force=force, dry_run=dry_run, redelivers=redeliver
+        )
+    )
     rows = [
         each._asdict()
         | ({"state": "open"} if done.is_open and not (each.reason and each.end is None) else {})

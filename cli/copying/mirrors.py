@@ -157,10 +157,12 @@ async def compare(pair: Pair) -> tuple[Status, list[str]]:
         return found, found.comparison.texts(Verdict.DIFFERENT)
 
 
-async def promote(pair: Pair, *, wait_s: float, force: bool, dry_run: bool) -> Outcome:
+async def promote(
+    pair: Pair, *, wait_s: float, force: bool, dry_run: bool, redelivers: bool = False
+) -> Outcome:
     """See `Promotion.run`."""
     with pair.clients() as (source, target):
-        promotion = Promotion(source, target, pair.wanted)
+        promotion = Promotion(source, target, pair.wanted, redelivers=redelivers)
         progress = running.tell_progress(
             lambda: promotion.waits_for and f"waiting: {promotion.waits_for}"
         )

@@ -6,7 +6,7 @@ allow it. Code reads the columns, and does not look at the settings that select 
     who may append or trim  partitions.replicas.admission
     what retention does     PartitionReplica.kept_from
     what may be combined    metadata.cluster.decisions.kinds
-    what a copy makes of it partitions.copy.cluster.settings
+    what a copy makes of it partitions.copy.cluster.survey
 """
 
 from __future__ import annotations
@@ -51,7 +51,6 @@ class Copy(Enum):
 
     SAME_KIND = auto()
     """The copy is filled first, so the kind must allow FILLING and the COPIER."""
-    ORDINARY = auto()
     LEFT_OUT = auto()
     """This is only for a kind that a topic's name selects."""
 
@@ -99,8 +98,6 @@ class TopicKind(TopicRules):
     stays_because: str = ""
     """If there is a reason, the kind's setting cannot be removed."""
     copy: Copy
-    copy_differs_because: str = ""
-    """Users are told this if the copy is an ordinary topic."""
 
 
 _ALL_BUT_COPIERS: Final = (Writer.PRODUCER, Writer.DELIVERY, Writer.COORDINATOR)
@@ -157,9 +154,7 @@ WAITING_ROOM: Final = TopicKind(
     can_be_compacted=False,
     can_be_tiered=False,
     stays_because="records may wait in it: give it another target, or delete the topic",
-    copy=Copy.ORDINARY,
-    copy_differs_because="a copy cannot tell which records were delivered: it is an ordinary "
-    "topic, and the records that wait in it never arrive unless you send them again",
+    copy=Copy.SAME_KIND,
 )
 INTERNAL: Final = TopicKind(
     name="an internal topic, in which the brokers store their state",

@@ -147,6 +147,25 @@ def all_done(end: int) -> bytes:
     return _encode_state([(end, _UNBOUNDED, _UNBOUNDED)] if end else [], [], [], [])
 
 
+def includes(state: bytes, other: bytes) -> bool:
+    """Does a state know all that the other one has done, cancelled or kept? A merged state may say
+    the same with other bytes."""
+    (progress, _, cancelled, kept), theirs = _decode_state(state), _decode_state(other)
+
+    def is_done(below: int, *key: int) -> bool:
+        return not below or any(step[0] >= below and tuple(step[1:]) >= key for step in progress)
+
+    known = set(cancelled)
+    return (
+        all(is_done(*step) for step in theirs[0])
+        and all(
+            at in known or is_done(at + 1, due_ms, at)
+            for due_ms, at in zip(theirs[1], theirs[2], strict=True)
+        )
+        and {row[0] for row in kept} >= {row[0] for row in theirs[3]}
+    )
+
+
 async def _export(client: Client, topic: str, partition: int) -> bytes:
     """The room goes on between the pages. Progress ends cancellations and adds kept records, so it
     is read after the former and before the latter."""

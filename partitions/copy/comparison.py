@@ -12,6 +12,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from metadata.settings import topic_definition
+from partitions.client import delays
 from partitions.copy import entries
 from partitions.copy.cluster import settings
 from partitions.copy.entries import Entry, Made
@@ -161,7 +162,9 @@ def _room(topic: Topic, copy: Topic, number: int) -> tuple[Verdict, str]:
     state, copied = [
         each.rooms[number] if number < len(each.rooms) else None for each in (topic, copy)
     ]
-    if state is None or (state.data and (copied is None or state.data != copied.data)):
+    if state is None or (
+        state.data and (copied is None or not delays.includes(copied.data, state.data))
+    ):
         return Verdict.BEHIND, "the copy does not know all that the room has delivered or cancelled"
     return Verdict.EQUAL, ""
 

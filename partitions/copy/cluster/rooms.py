@@ -6,13 +6,71 @@ open room that is not bound holds its records until somebody sets its target aga
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 
 from msgspec.structs import replace
 
 from metadata.input.text import hint
-from metadata.settings.delays import DELAY_TARGET
-from partitions.copy.model import RoomState, Topic
+from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
+from partitions.client import Client, ClientError, TopicPartition, configs, delays, imports
+from partitions.copy.model import RoomState, Topic, Unavailable, pages
+from partitions.errors import ErrorCode
+
+Exported = Mapping[TopicPartition, bytes | ClientError]
+
+
+async def with_states(
+    client: Client, topics: list[Topic], before: Exported, ids: Collection[str]
+) -> list[Topic]:
+    """Give rooms the states that they had `before` the ends of the topics were read. `ids` are
+    those of all topics in the cluster."""
+    known = {place: data for place, data in before.items() if isinstance(data, bytes)}
+    busy = set()
+    for some in pages(known):
+        said = await client.gather({place: delays.describe(client, *place) for place in some})
+        busy |= {p for p, own in said.items() if isinstance(own, ClientError) or own.overdue}
+    after = await delays.export_state(client, list(known))
+    states = {p: RoomState(data, p in busy or after[p] != data) for p, data in known.items()}
+
+    def room(topic: Topic) -> Topic:
+        places = [TopicPartition(topic.name, number) for number in range(len(topic.partitions))]
+        is_too_old = all(
+            isinstance(error := before[place], ClientError)
+            and error.code is ErrorCode.UNSUPPORTED_VERSION
+            for place in places
+        )
+        # A room on a standby is not bound yet, but is meant to be.
+        is_bound = imports.SOURCE in topic.settings or topic.effective.get(DELAY_TARGET_ID) in ids
+        return replace(
+            topic, rooms=[] if is_too_old else [states.get(p) for p in places], is_bound=is_bound
+        )
+
+    return [room(topic) if topic.room_target else topic for topic in topics]
+
+
+async def write_states(client: Client, states: Mapping[TopicPartition, bytes]) -> None:
+    """Tell rooms that are being filled which of their records are done. Raises Unavailable."""
+    for place, error in (await delays.import_state(client, states)).items():
+        if error is not None:
+            raise Unavailable(f"{place.topic}-{place.partition} does not take its state: {error}")
+
+
+async def open_topics(
+    client: Client, names: Iterable[str], targets: Mapping[str, str]
+) -> list[str]:
+    """Open topics, and bind the rooms among them to these targets. One request does both for a
+    room, so no interruption leaves it unbound. Returns a sentence for each that cannot be bound."""
+    names, unbound = list(names), []
+    for name in filter(targets.__contains__, names):
+        change = {imports.SOURCE: None, DELAY_TARGET: targets[name]}
+        try:
+            await configs.alter(client, configs.ResourceType.TOPIC, {name: change})
+        except ClientError as error:
+            if error.retriable or error.unknown:
+                raise
+            unbound.append(unbound_text(name, targets[name], error.reason))
+    await imports.open_topics(client, names)
+    return unbound
 
 
 def unbound_text(room: str, target: str, why: str) -> str:

@@ -3,14 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
-from typing import Final
 
 from metadata.settings import TOPIC_CONFIGS, ConfigDef
 from metadata.settings.errors import InvalidConfig
-from metadata.settings.kinds import KINDS, Copy
 from partitions.copy.model import Topic
-
-_MADE_ORDINARY: Final = {kind.setting: kind for kind in KINDS if kind.copy is Copy.ORDINARY}
 
 
 def follows_source(name: str) -> bool:
@@ -37,9 +33,7 @@ def accepted(
         except InvalidConfig as error:
             left_out(f"{name} is left out: {error}")
             continue
-        if (kind := _MADE_ORDINARY.get(name)) and kind.is_selected_by(given):
-            left_out(f"{name}={value} is left out, because {kind.copy_differs_because}")
-        elif known.side_effects and name not in acting and value != known.default:
+        if known.side_effects and name not in acting and value != known.default:
             left_out(f"{name}={value} is left out, because it acts; --with-setting brings it back")
         else:
             kept[name] = value

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple, TypeVar
 from msgspec.structs import replace
 
 from metadata.settings import TOPIC_CONFIGS, ConfigSource
+from metadata.settings.delays import DELAY_TARGET
 from metadata.settings.kinds import Copy, kind_of
 from partitions import wire
 from partitions.client import (
@@ -21,12 +22,14 @@ from partitions.client import (
     TopicPartition,
     cluster,
     configs,
+    delays,
     offsets,
     results,
 )
 from partitions.client import users as credentials
 from partitions.client.configs import ResourceType
 from partitions.client.groups import descriptions, progress
+from partitions.copy.cluster import rooms
 from partitions.copy.cluster.registry_topic import RegistryFinder
 from partitions.copy.model import (
     JOURNAL,
@@ -96,6 +99,8 @@ async def survey(
 
     listed = _topics_of(before, lambda name: name != registry and is_chosen(name))
     entries = await _topic_settings(client, listed)
+    waiting = {n: listed[n] for n, own in entries.items() if room_target(own)}
+    states = await delays.export_state(client, _partitions_of(waiting))
     taken_ms = client.network.wall_ms()
     watermarks = await _high_watermarks(client, _partitions_of(listed))
     spans = await _spans(client, listed)
@@ -110,7 +115,7 @@ async def survey(
     found = Survey(
         cluster_id=after.cluster_id or "unknown",
         taken_ms=taken_ms,
-        topics=topics,
+        topics=await rooms.with_states(client, topics, states, ids),
         groups=_groups_in(positions, watermarks, topics),
         omitted=denied,
         denied=denied,
@@ -301,6 +306,11 @@ async def described(client: Client, kind: ResourceType, names: Iterable[str]) ->
 
 async def _topic_settings(client: Client, topics: Mapping[str, Listed]) -> dict[str, Entries]:
     return await client.retrying(lambda: described(client, ResourceType.TOPIC, topics))
+
+
+def room_target(entries: Entries) -> str:
+    """Return the topic into which a topic with these settings delivers, or an empty text."""
+    return (entries[DELAY_TARGET].value or "") if DELAY_TARGET in entries else ""
 
 
 def values_of(entries: Entries, source: ConfigSource) -> dict[str, str]:

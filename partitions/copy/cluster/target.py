@@ -12,6 +12,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from metadata.settings import ConfigSource, topic_definition
+from metadata.settings.delays import DELAY_TARGET
 from partitions import wire
 from partitions.client import (
     CONTROLLER,
@@ -19,12 +20,13 @@ from partitions.client import (
     ClientError,
     TopicPartition,
     configs,
+    delays,
     imports,
     results,
     topics,
 )
 from partitions.client.configs import ResourceType
-from partitions.copy.cluster import marks, settings, survey
+from partitions.copy.cluster import marks, rooms, settings, survey
 from partitions.copy.cluster.groups import GroupWriter, Offsets
 from partitions.copy.cluster.journal import Journal
 from partitions.copy.cluster.marks import CopyMark, RestoreScope
@@ -83,6 +85,9 @@ class ClusterTarget:
         """Those that are being filled, by the source's id."""
         self._ids: dict[str, bytes] = {}
         """The ids that they have here."""
+        self._rooms: set[str] = set()
+        """The source's ids of those that are waiting rooms here."""
+        self._room_states: dict[Place, bytes] = {}
         self._starts: dict[Place, int] = {}
 
     def differs(self, text: str) -> None:
@@ -95,7 +100,13 @@ class ClusterTarget:
 
     async def open(self, names: Collection[str]) -> None:
         """End the filling of these topics: producers may write to them."""
-        await imports.open_topics(self._client, list(names))
+        targets = {
+            t.name: t.room_target
+            for t in self._topics.values()
+            if t.id in self._rooms and t.is_bound
+        }
+        for text in await rooms.open_topics(self._client, names, targets):
+            self.differs(text)
 
     async def compare(self, source: Survey) -> Comparison:
         """Read the cluster, and compare it with what it should have."""
@@ -147,7 +158,7 @@ class ClusterTarget:
                 refused[topic.id] = cause
         if absent:
             present = await self.existing()
-        self._topics = {}
+        self._topics, self._rooms = {}, set()
         for topic in source.topics:
             if topic.id in refused:
                 continue
@@ -221,6 +232,14 @@ class ClusterTarget:
         except ClientError as error:
             if error.retriable or error.unknown:
                 raise
+            if topic.room_target and error.code is ErrorCode.UNSUPPORTED_VERSION:
+                # It becomes a room when the feature level allows that.
+                plain = replace(
+                    topic, settings={k: v for k, v in topic.settings.items() if k != DELAY_TARGET}
+                )
+                return await self.create(
+                    source, plain, defaults, brokers, validate_only=validate_only
+                )
             return Cause(Kind.UNAVAILABLE, 0, -1, f"it cannot be created: {error.reason}")
         return None
 
@@ -237,6 +256,7 @@ class ClusterTarget:
             self._ids[topic.id] = listed.topic_id
             for place, _ in topic.spans():
                 positions.pop(place, None)
+                self._room_states.pop(place, None)
         if len(listed.partitions) < len(topic.partitions):
             try:
                 await topics.grow(self._client, topic.name, len(topic.partitions))
@@ -250,15 +270,19 @@ class ClusterTarget:
             for key in sorted({*own, *wanted})
             if own.get(key) != wanted.get(key) and (key in wanted or settings.follows_source(key))
         }
+        refusals = self.state.refusals
         if changes:
             change = configs.alter(self._client, ResourceType.TOPIC, {topic.name: changes})
             await self.state.attempt(f"the settings of topic {topic.name}", change)
+        if topic.room_target and (DELAY_TARGET in own or self.state.refusals == refusals):
+            self._rooms.add(topic.id)
         self._topics[topic.id] = topic
 
     async def _recheck(self, positions: dict[Place, Position]) -> None:
         """Others may have changed the target, and a forced recovery may have cost it records."""
         self.state.forget()
         self._groups.forget()
+        self._room_states = {}
         places = [p for t in self._topics.values() for p, _ in t.spans() if p in positions]
         for some in pages(places, 1000):
             ends = await self._append(dict.fromkeys(some, imports.Piece(0, b"", 0)))
@@ -342,6 +366,9 @@ class ClusterTarget:
         """See `Target`."""
         stopped = {fault.topic for fault in faults if fault.kind is not Kind.UNAVAILABLE}
         self._topics = {id: each for id, each in self._topics.items() if each.name not in stopped}
+        await self._write_rooms(
+            [t for t in source.topics if t.id in self._rooms and t.id in self._topics], positions
+        )
         trims = {
             place: imports.Piece(at.offset, b"", at.offset, span.start)
             for topic in self._topics.values()
@@ -355,6 +382,21 @@ class ClusterTarget:
         offsets_by_group = [(group, self._offsets(group, positions)) for group in source.groups]
         await self._groups.write(offsets_by_group)
         await self.state.security(source)
+
+    async def _write_rooms(self, topics: list[Topic], positions: Mapping[Place, Position]) -> None:
+        """If a backup does not say which records are done, all of them count as done."""
+        states = {}
+        for topic in topics:
+            for place in [place for place, _ in topic.spans() if place in positions]:
+                if not topic.rooms and self._restore:
+                    states[place] = delays.all_done(positions[place].offset)
+                elif topic.rooms and (state := topic.rooms[place.partition]) and state.data:
+                    states[place] = state.data
+        new = {
+            self._partition(p): own for p, own in states.items() if self._room_states.get(p) != own
+        }
+        await rooms.write_states(self._client, new)
+        self._room_states = states
 
     def _offsets(self, group: Group, positions: Mapping[Place, Position]) -> Offsets:
         """A group is never ahead of the records that are here."""

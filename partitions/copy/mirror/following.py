@@ -16,6 +16,7 @@ from partitions.copy.cluster.journal import (
     DENIED,
     INHERITED,
     PURGED,
+    ROOMS,
     SELECTIONS,
     Journal,
 )
@@ -175,6 +176,10 @@ class MirrorTarget(ClusterTarget):
             )
         )
         return position._replace(since_ms=0) if may_lack else position
+
+    async def _write_rooms(self, topics: list[Topic], positions: Mapping[Place, Position]) -> None:
+        await super()._write_rooms(topics, positions)
+        await self.journal.record(ROOMS, {topic.id: [] for topic in topics if any(topic.rooms)})
 
     async def _record_times(self, positions: Mapping[Place, Position]) -> None:
         known, times = self.journal.section(CURRENT), {}

@@ -9,15 +9,14 @@ from partitions.client import (
     Client,
     ClientError,
     TopicPartition,
-    imports,
     results,
 )
 from partitions.client.groups import descriptions
-from partitions.copy.cluster import marks
-from partitions.copy.cluster.journal import PROMOTED, Journal
+from partitions.copy.cluster import marks, rooms
 from partitions.copy.cluster.marks import CopyMark
-from partitions.copy.mirror import groups, tails
+from partitions.copy.mirror import tails
 from partitions.copy.mirror.following import Mirror
+from partitions.copy.mirror.opening import Opening, room_obstacles
 from partitions.copy.mirror.status import Partition, State, Status, status
 from partitions.copy.model import DELIVERY_COUNTS, CopyError, Missing, Survey, pages
 
@@ -49,8 +48,16 @@ class Promotion:
     """Promotes the mirrored topics that are `wanted`. A mirror that still runs does no harm."""
 
     def __init__(
-        self, source: Client | None, target: Client, wanted: Callable[[str], bool]
+        self,
+        source: Client | None,
+        target: Client,
+        wanted: Callable[[str], bool],
+        *,
+        redelivers: bool = False,
     ) -> None:
+        """`redelivers`: a room whose state could not be copied delivers all its records."""
+        self._redelivers = redelivers
+        self._survey: Survey | None = None
         self._source = source
         self._target = target
         self._wanted = wanted
@@ -73,26 +80,9 @@ class Promotion:
             outcome = await self._without_source(names, f"the source cannot be compared: {error}")
         if dry_run or (outcome.obstacles and not force):
             return outcome
-        # A running mirror may have brought further topics meanwhile, which were compared too.
-        compared = {each.topic for each in outcome.partitions}
-        mirrored = await marks.mirrored(self._target)
-        await self._open(
-            {n: mark for n, mark in mirrored.items() if n in compared}, outcome.partitions
-        )
-        return outcome._replace(is_open=True)
-
-    async def _open(self, copies: Mapping[str, CopyMark], partitions: list[Partition]) -> None:
-        ends: dict[str, list[str]] = {name: [] for name in copies}
-        for each in partitions:
-            ends.get(each.topic, []).append(str(-1 if each.end is None else each.end))
-        journal = Journal(self._target)
-        for cluster_id in sorted({mark.cluster_id for mark in copies.values()}):
-            await journal.load(cluster_id)
-            if journal.exists:
-                own = {m.topic_id: ends[n] for n, m in copies.items() if m.cluster_id == cluster_id}
-                await journal.record(PROMOTED, own)
-        await groups.renew(self._target, copies)
-        await imports.open_topics(self._target, copies)
+        opening = Opening(self._target, outcome.partitions, self._survey)
+        await opening.run(redelivers=self._redelivers, is_forced=bool(outcome.obstacles))
+        return outcome._replace(is_open=True, obstacles=outcome.obstacles + opening.differences)
 
     async def _wait(
         self, mirrored: Mapping[str, CopyMark], wait_s: float, dry_run: bool
@@ -116,8 +106,14 @@ class Promotion:
                 await mirror.round()
             await self._network.sleep(QUIET_S)
             before, now = now, await status(self._target, source, self._wanted)
+            self._survey = now.survey
             obstacles = await self._obstacles(source, before, now)
-            notices = [*now.comparison.notices, *mirror.target.differences, *_of_queues(now)]
+            notices = [
+                *now.comparison.notices,
+                *mirror.target.differences,
+                *_of_queues(now),
+                *_of_rooms(now),
+            ]
             outcome = Outcome(
                 now.partitions,
                 obstacles,
@@ -154,6 +150,10 @@ class Promotion:
         ]
         current = [each for each in now.partitions if each.state is State.CURRENT]
         found += now.comparison.differences
+        names = {each.topic for each in now.partitions}
+        found += await room_obstacles(
+            source, self._target, now.survey, names, redelivers=self._redelivers
+        )
         found += await self._of_groups(source, now.survey)
         for some in pages(current, _AT_ONCE) if not found else ():
             works = {each: self._tail(source, now.survey, each) for each in some}
@@ -185,6 +185,15 @@ class Promotion:
         differing = [each for each in sorted(compared) if theirs.get(each) != ours.get(each)]
         name = f"{place.topic}-{place.partition}"
         return f"{name}: the record at offset {differing[0]} differs" if differing else None
+
+
+def _of_rooms(now: Status) -> list[str]:
+    assert now.survey is not None
+    return [
+        rooms.repeats_text(topic.name, topic.room_target)
+        for topic in now.survey.topics
+        if topic.may_repeat
+    ]
 
 
 def _of_queues(now: Status) -> list[str]:

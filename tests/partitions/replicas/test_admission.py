@@ -39,7 +39,6 @@ def test_the_rows_are_complete():
     assert {topic_config(own, BrokerLayers(), name).kind for name, own, _ in ADMITTED} == {*KINDS}
     assert {row.error for row in KINDS + STATES} <= ErrorCode.__members__.keys()
     for kind in KINDS:
-        assert bool(kind.copy_differs_because) == (kind.copy is Copy.ORDINARY)
         assert kind.copy is not Copy.LEFT_OUT or not kind.setting
         if kind.copy is Copy.SAME_KIND:
             assert FILLING in kind.begins_as

@@ -7,10 +7,8 @@ from random import Random
 
 import pytest
 
-from metadata.settings.table import topic_definition
 from partitions.api.data.deliveries import Deliveries
 from partitions.client import NO_RETRY, ClientError, configs, delays
-from partitions.copy.cluster.settings import accepted
 from partitions.delays.delivery import STEP_RECORDS_MAX, Delivery
 from partitions.delays.room import Rooms
 from partitions.errors import ErrorCode
@@ -396,13 +394,6 @@ def test_naming_a_target_needs_rights_on_both_topics(monkeypatch, operation, top
     with pytest.raises(ClientError) as altering:
         scene.alter("x", {"delay.target.topic": " t "})
     assert {creating.value.code, altering.value.code} == {ErrorCode.TOPIC_AUTHORIZATION_FAILED}
-
-
-def test_a_copy_of_a_room_does_not_deliver_and_that_is_said() -> None:
-    said: list[str] = []
-    given = ROOM | {"delay.target.id": "0" * 32}
-    assert accepted(given, topic_definition, list(given), said.append) == {}
-    assert len(said) == 1 and "never arrive" in said[0]
 
 
 def test_an_ordinary_topic_with_a_former_rooms_name_stays_one_at_a_start() -> None:

@@ -1,0 +1,124 @@
+"""The copy of a waiting room is a room again, and delivers what still waited."""
+
+from __future__ import annotations
+
+import pytest
+
+from metadata.settings.delays import DELAY_TARGET
+from partitions.client import ClientError, configs, delays
+from partitions.client.configs import ResourceType
+from partitions.copy.backup.restore import Options
+from partitions.copy.copier import Copier
+from partitions.copy.mirror.promotion import Promotion
+from partitions.copy.model import Selection
+from partitions.errors import ErrorCode
+from partitions.records import Record
+from tests.partitions.copy.kit import mutate, values
+from tests.partitions.copy.test_mirror import everything
+from tests.partitions.copy.test_standby import Standby
+
+WAIT_S = 20
+
+
+class Rooms(Standby):
+    """Of the room's three records, one is delivered, one is cancelled, and one waits."""
+
+    def __init__(self):
+        super().__init__()
+        self.run(self.topic("mails"))
+        self.run(self.topic("room", 1, {DELAY_TARGET: "mails"}))
+        for value, seconds in (b"done", 0), (b"cancelled", WAIT_S), (b"waits", WAIT_S):
+            self.send(value, seconds)
+        assert self.run(delays.cancel(self.old, "room", 0, [1])) == [1]
+        self.wait(1)
+
+    def send(self, value, seconds, client=None):
+        record = Record(value=value, headers=(("deliver-after", b"%ds" % seconds),))
+        self.run(self.write("room", record, client=client))
+
+    def arrived(self, topic="mails"):
+        self.wait(WAIT_S)
+        return self.run(values(self.new, topic))
+
+    def force(self, **options):
+        return self.run(Promotion(None, self.new, everything, **options).run(0, force=True))
+
+
+@pytest.fixture
+def old_source(monkeypatch):
+    async def refuse(client, places):
+        return dict.fromkeys(places, ClientError.of(ErrorCode.UNSUPPORTED_VERSION))
+
+    monkeypatch.setattr(delays, "export_state", refuse)
+
+
+def test_a_room_is_promoted_with_its_target_and_goes_on():
+    site = Rooms()
+    site.round()
+    for name in ("room", "mails"):
+        assert "together" in site.promote(wanted=Selection([name])).obstacles[0]
+    done = site.promote()
+    assert (done.is_open, done.obstacles, done.notices) == (True, [], ())
+    site.send(b"new", 0, site.new)
+    assert site.arrived() == [b"done", b"new", b"waits"]
+
+
+def test_a_standby_delivers_nothing_until_it_is_promoted():
+    site = Rooms()
+    site.round()
+    assert site.arrived() == [b"done"]
+    assert "twice in mails" in site.force().obstacles[-1]
+    assert site.arrived() == [b"done", b"waits"]
+
+
+@pytest.mark.parametrize("is_mutant", [False, True])
+def test_a_delivery_only_counts_if_the_copy_of_the_target_has_it(is_mutant, monkeypatch):
+    if is_mutant:
+        mutate(monkeypatch, Copier._with_safe_rooms, ", topic.room_target", "")
+    site = Rooms()
+    site.round()
+    site.wait(WAIT_S)
+    site.run(site.old.delete_records("mails", 0, 2))
+    assert site.round().faults
+    site.force()
+    assert (b"waits" in site.arrived()) != is_mutant
+
+
+@pytest.mark.parametrize("redelivers", [False, True])
+def test_a_mirrored_room_without_a_state_delivers_old_records_on_request(old_source, redelivers):
+    site = Rooms()
+    site.round()
+    assert "1 record(s) wait in room" in site.promote().obstacles[0]
+    assert "does not say" in site.force(redelivers=redelivers).obstacles[-1]
+    site.send(b"new", WAIT_S - 1, site.new)
+    assert site.arrived() == [b"done", *[b"done", b"cancelled", b"waits"] * redelivers, b"new"]
+
+
+def test_a_restored_room_delivers_into_the_copy_of_its_target():
+    site = Rooms()
+    site.run(site.backup())
+    assert site.run(site.restore(topics={"room": None, "mails": "other"})).differences == []
+    assert site.arrived("other") == [b"done", b"waits"]
+
+
+@pytest.mark.parametrize("acting", [[], [DELAY_TARGET]])
+def test_a_restored_room_delivers_into_another_topic_on_request(acting):
+    site = Rooms()
+    site.run(site.backup())
+    site.run(site.topic("mails", client=site.new))
+    (text,) = site.run(
+        site.restore(topics={"room": None}, options=Options(acting=acting))
+    ).differences
+    assert ("twice" if acting else "delivers none") in text
+    assert site.arrived() == [b"waits"] * len(acting)
+    site.run(configs.alter(site.new, ResourceType.TOPIC, {"room": {DELAY_TARGET: "mails"}}))
+    assert site.arrived() == [b"waits"]
+
+
+def test_a_restored_room_without_a_state_delivers_only_new_records(old_source):
+    site = Rooms()
+    site.run(site.backup())
+    (text,) = site.run(site.restore(topics={"room": None, "mails": None})).differences
+    assert "--redeliver" in text
+    site.send(b"new", 0, site.new)
+    assert site.arrived() == [b"done", b"new"]
