@@ -18,6 +18,7 @@ from partitions.copy.cluster.journal import (
     PURGED,
     ROOMS,
     SELECTIONS,
+    STATELESS,
     Journal,
 )
 from partitions.copy.cluster.marks import CopyMark
@@ -178,6 +179,10 @@ class MirrorTarget(ClusterTarget):
         return position._replace(since_ms=0) if may_lack else position
 
     async def _write_rooms(self, topics: list[Topic], positions: Mapping[Place, Position]) -> None:
+        known = self.journal.section(ROOMS)
+        upgraded = [topic.id for topic in topics if any(topic.rooms) and known.get(topic.id)]
+        stateless = {t.id: [STATELESS] for t in topics if not t.rooms and t.id not in known}
+        await self.journal.record(ROOMS, stateless | dict.fromkeys(upgraded))
         await super()._write_rooms(topics, positions)
         await self.journal.record(ROOMS, {topic.id: [] for topic in topics if any(topic.rooms)})
 

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
 
-from partitions.client import Client, TopicPartition, delays, offsets, results
+from partitions.client import Client, ClientError, TopicPartition, delays, offsets, results
 from partitions.copy.cluster import marks, rooms, survey
-from partitions.copy.cluster.journal import PROMOTED, ROOMS, Journal
+from partitions.copy.cluster.journal import PROMOTED, ROOMS, STATELESS, Journal
+from partitions.copy.cluster.marks import CopyMark
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.mirror import groups
 from partitions.copy.mirror.status import Partition
-from partitions.copy.model import Survey
+from partitions.copy.model import JOURNAL, CopyError, Survey
 
 
 async def _room_targets(target: Client) -> dict[str, str]:
@@ -45,9 +47,12 @@ class Opening:
 
     def __init__(self, target: Client, partitions: list[Partition], source: Survey | None) -> None:
         self.differences: list[str] = []
-        """A sentence for each room that does not go on exactly where its source was."""
+        """A sentence for each thing that does not go on exactly as in the source."""
         self._target = target
         self._unbound = {t.name for t in source.topics if not t.is_bound} if source else set()
+        self._exported = {t.name for t in source.topics if t.rooms} if source else set()
+        self._has_state: dict[str, bool] = {}
+        """Says for the rooms that are in the journal whether their copies have got a state."""
         self._ends: dict[str, list[int]] = {}
         for each in partitions:
             self._ends.setdefault(each.topic, []).append(-1 if each.end is None else each.end)
@@ -55,30 +60,59 @@ class Opening:
     async def run(self, *, redelivers: bool, is_forced: bool) -> None:
         """`is_forced` means that the comparison has found something, or was not possible."""
         copies = {n: m for n, m in (await marks.mirrored(self._target)).items() if n in self._ends}
-        journal, with_state = Journal(self._target), set[str]()
+        with self._unless_forced(f"the promotion is not recorded in {JOURNAL}", is_forced):
+            await self._update_journal(copies)
+        with self._unless_forced("the offsets of idle groups may expire early", is_forced):
+            await groups.renew(self._target, copies)
+        targets = {}
+        for room, topic in (await _room_targets(self._target)).items():
+            if room not in copies:
+                continue
+            why = await self._prepare(room, topic, redelivers=redelivers, is_forced=is_forced)
+            if topic not in copies or room in self._unbound:
+                why = "its target is not promoted with it"
+            if why:
+                self.differences.append(rooms.unbound_text(room, topic, why))
+            else:
+                targets[room] = topic
+        self.differences += await rooms.open_topics(self._target, copies, targets)
+
+    @contextmanager
+    def _unless_forced(self, effect: str, is_forced: bool) -> Iterator[None]:
+        """After a disaster, a step that fails must not keep the topics closed."""
+        try:
+            yield
+        except (ClientError, CopyError) as error:
+            if not is_forced:
+                raise
+            self.differences.append(f"{effect}: {error}")
+
+    async def _update_journal(self, copies: Mapping[str, CopyMark]) -> None:
+        """Learn what the journal knows about rooms, and record where the topics end."""
+        journal = Journal(self._target)
         for cluster_id in sorted({mark.cluster_id for mark in copies.values()}):
             await journal.load(cluster_id)
-            own = {n: mark.topic_id for n, mark in copies.items() if mark.cluster_id == cluster_id}
-            with_state |= {name for name, id in own.items() if id in journal.section(ROOMS)}
+            names = {m.topic_id: name for name, m in copies.items() if m.cluster_id == cluster_id}
+            for topic_id, value in journal.section(ROOMS).items():
+                if topic_id in names:
+                    self._has_state[names[topic_id]] = STATELESS not in value
             if journal.exists:
-                await journal.record(
-                    PROMOTED, {id: [*map(str, self._ends[n])] for n, id in own.items()}
-                )
-        targets = {
-            n: topic for n, topic in (await _room_targets(self._target)).items() if n in copies
-        }
-        for room, topic in list(targets.items()):
-            if room not in with_state and not await self._has_progress(room):
-                await self._without_state(room, redelivers=redelivers, is_forced=is_forced)
-            elif is_forced:
+                ends = {id: [*map(str, self._ends[name])] for id, name in names.items()}
+                await journal.record(PROMOTED, ends)
+
+    async def _prepare(
+        self, room: str, topic: str, *, redelivers: bool, is_forced: bool
+    ) -> str | None:
+        """Settle which records a room will deliver, or return why it has to hold them all."""
+        has_state = self._has_state.get(room) if is_forced else room in self._exported
+        if has_state or (has_state is None and await self._has_progress(room)):
+            if is_forced:
                 self.differences.append(rooms.repeats_text(room, topic))
-            if topic not in copies or room in self._unbound:
-                del targets[room]
-                self.differences.append(
-                    rooms.unbound_text(room, topic, "its target is not promoted with it")
-                )
-        await groups.renew(self._target, copies)
-        self.differences += await rooms.open_topics(self._target, copies, targets)
+        elif has_state is None and not redelivers:
+            return "it is not known which of them have arrived already"
+        else:
+            await self._without_state(room, redelivers=redelivers, is_forced=is_forced)
+        return None
 
     def _places(self, room: str) -> list[TopicPartition]:
         return [TopicPartition(room, number) for number in range(len(self._ends[room]))]

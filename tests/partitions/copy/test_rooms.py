@@ -4,18 +4,19 @@ from __future__ import annotations
 
 import pytest
 
+from metadata.cluster.access_rules import Operation
 from metadata.settings.delays import DELAY_TARGET
 from partitions.client import ClientError, configs, delays
 from partitions.client.configs import ResourceType
 from partitions.copy.backup.restore import Options
 from partitions.copy.copier import Copier
 from partitions.copy.mirror.promotion import Promotion
-from partitions.copy.model import Selection
+from partitions.copy.model import JOURNAL, Selection
 from partitions.errors import ErrorCode
 from partitions.records import Record
 from tests.partitions.copy.kit import mutate, values
 from tests.partitions.copy.test_mirror import everything
-from tests.partitions.copy.test_standby import Standby
+from tests.partitions.copy.test_standby import SECURE, Standby
 
 WAIT_S = 20
 
@@ -23,8 +24,8 @@ WAIT_S = 20
 class Rooms(Standby):
     """Of the room's three records, one is delivered, one is cancelled, and one waits."""
 
-    def __init__(self):
-        super().__init__()
+    def __init__(self, settings=None):
+        super().__init__(settings)
         self.run(self.topic("mails"))
         self.run(self.topic("room", 1, {DELAY_TARGET: "mails"}))
         for value, seconds in (b"done", 0), (b"cancelled", WAIT_S), (b"waits", WAIT_S):
@@ -32,9 +33,9 @@ class Rooms(Standby):
         assert self.run(delays.cancel(self.old, "room", 0, [1])) == [1]
         self.wait(1)
 
-    def send(self, value, seconds, client=None):
+    def send(self, value, seconds, client=None, room="room"):
         record = Record(value=value, headers=(("deliver-after", b"%ds" % seconds),))
-        self.run(self.write("room", record, client=client))
+        self.run(self.write(room, record, client=client))
 
     def arrived(self, topic="mails"):
         self.wait(WAIT_S)
@@ -92,6 +93,22 @@ def test_a_mirrored_room_without_a_state_delivers_old_records_on_request(old_sou
     assert "does not say" in site.force(redelivers=redelivers).obstacles[-1]
     site.send(b"new", WAIT_S - 1, site.new)
     assert site.arrived() == [b"done", *[b"done", b"cancelled", b"waits"] * redelivers, b"new"]
+
+
+@pytest.mark.parametrize("is_forced", [False, True])
+def test_a_room_that_has_delivered_nothing_loses_nothing_without_a_journal(is_forced):
+    site = Rooms(SECURE | {"super.users": "User:other"})
+    site.deny_in_target(JOURNAL, Operation.ALL)
+    site.run(site.topic("fresh", 1, {DELAY_TARGET: "t"}))
+    site.send(b"first", WAIT_S, room="fresh")
+    site.round()
+    if is_forced:
+        assert any("fresh holds its records" in text for text in site.force().obstacles)
+        site.run(configs.alter(site.new, ResourceType.TOPIC, {"fresh": {DELAY_TARGET: "t"}}))
+    else:
+        assert site.promote().obstacles == []
+    assert site.arrived("t")[-1] == b"first"
+    assert site.run(values(site.new, "mails")) == [b"done", b"waits"]
 
 
 def test_a_restored_room_delivers_into_the_copy_of_its_target():

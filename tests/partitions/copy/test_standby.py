@@ -8,7 +8,8 @@ import pytest
 
 from metadata.cluster.access_rules import Operation
 from partitions import wire
-from partitions.client import CONTROLLER, imports, offsets, topics, users
+from partitions.client import CONTROLLER, configs, imports, offsets, topics, users
+from partitions.client.configs import ResourceType
 from partitions.copy import comparison, entries
 from partitions.copy.cluster import journal, survey
 from partitions.copy.cluster.state import StateWriter
@@ -216,6 +217,13 @@ def test_a_login_without_rights_on_the_journal_goes_on(denied):
     assert (done.is_open, done.obstacles, pair.allowed(), pair.offset()) == (True, [], own, 3)
     assert (journal.DENIED in done.notices) == (denied != "DESCRIBE_CONFIGS")
     assert pair.run(values(pair.new, "t"))[-1] == b"e"
+
+
+def test_a_forced_promotion_does_not_depend_on_the_journal():
+    pair = Standby()
+    pair.run(configs.alter(pair.new, ResourceType.TOPIC, {JOURNAL: {"max.message.bytes": "70"}}))
+    done = pair.run(Promotion(None, pair.new, everything).run(0, force=True))
+    assert pair.is_open() and f"not recorded in {JOURNAL}" in done.obstacles[-1]
 
 
 def test_what_the_target_has_lost_comes_back():
