@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
-from typing import Final
 
-from jepsen.simulated.swarm.copying import READ, Copying, Work
+from jepsen.simulated.swarm import copied_state
+from jepsen.simulated.swarm.copying import CLOCK_ERRORS_MS, READ, Copying, Work
 from partitions.client import imports
 from partitions.copy.backup import pruning, verification
 from partitions.copy.backup.plan import Choice
@@ -19,8 +19,6 @@ from partitions.copy.model import Exists, Kind
 from partitions.testing.command import SimCommand
 from partitions.testing.copies import Violation
 
-CLOCK_ERRORS_MS: Final = (0, 0, 86_400_000, -86_400_000)
-
 
 class Backups(Copying):
     """No recovery point may ever lack an object, and the last one must equal the source."""
@@ -32,7 +30,7 @@ class Backups(Copying):
                 await self._context.pause(self._random.uniform(0, pause_s_max))
 
         works = (self._copy, 1), (self._copy, 2), (self._prune, 1), (self._verify, 4)
-        await self._old.network.gather([repeat(*each) for each in works])
+        await self._old.network.gather([*[repeat(*each) for each in works], self._change_access()])
 
     async def _copy(self, command: SimCommand) -> bool:
         command.clock_error_ms = self._random.choice(CLOCK_ERRORS_MS)
@@ -71,6 +69,7 @@ class Backups(Copying):
             self._findings.add("false-success", f"a recovery point is not whole: {text}")
 
     async def finish(self, topics: Sequence[str]) -> None:
+        topics = await self._add_rooms(topics)
         is_whole = self._random.random() < 0.5
         choice = Choice() if is_whole else Choice(topics=dict.fromkeys([*topics, READ]))
 
@@ -91,7 +90,11 @@ class Backups(Copying):
                 raise Violation("refused-command", f"`backup {name}` never succeeds")
         if closed := await imports.sources(self._new, [*topics, READ]):
             self._findings.add("false-success", f"the restore has not opened {sorted(closed)}")
+        await self._context.pause(1)  # a room that repeats deliveries does so now
         for topic in (*topics, READ):
             await self._compare(topic)
         if is_whole:
             await self._compare_group(1)
+            await copied_state.compare_access(
+                self._old, self._new, self._findings, with_users=False
+            )

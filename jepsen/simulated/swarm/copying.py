@@ -11,13 +11,15 @@ from typing import Final
 
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.starts import any_call
+from jepsen.simulated.swarm import copied_state
 from jepsen.simulated.swarm.commands import attempt, newest_image
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.ledgers import read_whole
-from partitions.client import TopicPartition, offsets
+from partitions.client import TopicPartition, imports, offsets
 from partitions.client.groups import progress
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.promotion import Promotion
+from partitions.copy.model import Selection
 from partitions.records import Record, build_batch
 from partitions.testing.command import SimCommand
 from partitions.testing.copies import Violation
@@ -29,6 +31,7 @@ TARGET_SETTINGS: Final = {
     f"{topic}.replication.factor": "1"
     for topic in ("offsets.topic", "transaction.state.log", "share.coordinator.state.topic")
 }
+CLOCK_ERRORS_MS: Final = (0, 0, 86_400_000, -86_400_000)
 CALLS_MAX: Final = 400
 READ, TAKEN, GROUP = "read", "taken", "readers"
 """A topic that the group has read a part of, and one whose name the target may have already."""
@@ -41,7 +44,11 @@ class Copying:
     def __init__(self, context: SimulatedContext, random: Random, findings: Findings) -> None:
         self._context, self._random, self._findings = context, random, findings
         self._source = context.cluster
-        self._target = self._source.neighbour([TARGET_NODE], TARGET_SETTINGS)
+        self._target = self._source.neighbour(
+            [TARGET_NODE], TARGET_SETTINGS | copied_state.SETTINGS
+        )
+        for broker in self._source.brokers.values():
+            broker.settings |= copied_state.SETTINGS
         self._bucket = MemoryBucket(self._source.reactor)
         self._old, self._new = self._source.client(), self._target.client()
 
@@ -58,9 +65,22 @@ class Copying:
 
     async def follow(self) -> None:
         """Copy until the heal."""
+        raise NotImplementedError
+
+    async def _change_access(self) -> None:
+        client = self._source.client()
         while not self._context.healed:
-            await self._attempt(self._copy, may_be_killed=self._random.random() < 0.7)
+            await copied_state.change_access(client, self._random)
             await self._context.pause(self._random.uniform(0, 1))
+
+    async def _add_rooms(self, topics: Sequence[str]) -> list[str]:
+        """Return these topics, a new one, and the rooms that deliver into them."""
+        await copied_state.add_room(self._source)
+        topics = [*topics, copied_state.REMINDED]
+        return [
+            *topics,
+            *[r for r, t in copied_state.rooms_of(self._source).items() if t in topics],
+        ]
 
     async def finish(self, topics: Sequence[str]) -> None:
         """Complete the copy, and compare these topics, to which nobody writes any more."""
@@ -84,7 +104,10 @@ class Copying:
                 return True
         return False
 
-    async def _compare(self, name: str, anomaly: str = "false-success") -> None:
+    async def _compare(self, name: str) -> None:
+        if name in copied_state.rooms_of(self._source):
+            await copied_state.compare_room(self._source, self._target, name, self._findings)
+            return
         image = newest_image(self._source)
         topic, configs = image.topic(name), image.topic_config(name)
         assert topic is not None
@@ -97,16 +120,19 @@ class Copying:
             if latest(old) != latest(new) if is_compacted else old != new:
                 places = [[record.offset for record in each] for each in (old, new)]
                 detail = f"{name}-{number} has the offsets {places[0]}, and its copy {places[1]}"
-                self._findings.add(anomaly, detail)
+                self._findings.add("false-success", detail)
 
-    async def _compare_group(self, wanted: int, anomaly: str = "false-success") -> None:
+    async def _compare_group(self, wanted: int) -> None:
         found = [at.offset for at in (await progress.positions(self._new, GROUP)).values()]
         if found != [wanted]:
-            self._findings.add(anomaly, f"the copied group is at {found}, and not at {wanted}")
+            self._findings.add(
+                "false-success", f"the copied group is at {found}, and not at {wanted}"
+            )
 
 
 class Mirroring(Copying):
-    """A mirror and its promotion. With an odd seed, the target has a life of its own."""
+    """Two mirrors with wrong clocks, and a promotion. With an odd seed, the target has a topic and
+    a commit of its own."""
 
     async def prepare(self) -> None:
         await super().prepare()
@@ -116,7 +142,16 @@ class Mirroring(Copying):
         if self._is_in_use:
             await self._new.create_topic(TAKEN, 1, 1)
 
+    async def follow(self) -> None:
+        async def repeat() -> None:
+            while not self._context.healed:
+                await self._attempt(self._copy, may_be_killed=self._random.random() < 0.7)
+                await self._context.pause(self._random.uniform(0, 1.5))
+
+        await self._old.network.gather([repeat(), repeat(), self._change_access()])
+
     async def _copy(self, command: SimCommand) -> bool:
+        command.clock_error_ms = self._random.choice(CLOCK_ERRORS_MS)
         clients = command.client(self._source), command.client(self._target)
         done = await Mirror(*clients, replication_factor=1).round()
         command.world.note(command.address, "mirror", done.faults)
@@ -124,27 +159,38 @@ class Mirroring(Copying):
         return done.is_finished
 
     async def finish(self, topics: Sequence[str]) -> None:
-        if not await self._repeat(self._copy):
-            raise Violation("refused-command", "no round of the mirror succeeds")
-        going = [name for name in (*topics, READ) if name not in self._stopped]
-        if self._is_in_use:
-            await offsets.commit(self._new, GROUP, {TopicPartition(READ, 0): 2})
+        names = [*await self._add_rooms(topics), READ, TAKEN]
+        await self._mirror()
+        # As the manual says, a stopped topic begins again when its copy is deleted.
+        for name in sorted(self._stopped & {*names} - {TAKEN}):
+            await self._new.delete_topic(name)
+        await self._mirror()
+        rooms = copied_state.rooms_of(self._source).items()
+        stopped = self._stopped.union(*[pair for pair in rooms if self._stopped & {*pair}])
+        going, obstacles = [name for name in names if name not in stopped], list[str]()
+        await copied_state.change_access(self._old, self._random)
 
-        async def promote(command: SimCommand) -> bool:
+        async def promote(command: SimCommand, also: Sequence[str] = ()) -> bool:
+            if not await imports.sources(self._new, going):  # the last one was killed at its end
+                return True
+            command.clock_error_ms = self._random.choice(CLOCK_ERRORS_MS)
             clients = command.client(self._source), command.client(self._target)
-            outcome = await Promotion(*clients, [*going, TAKEN].__contains__).run(5)
-            command.world.note(command.address, "promote", outcome.obstacles)
+            outcome = await Promotion(*clients, Selection([*going, *also])).run(5)
+            obstacles[:] = outcome.obstacles
             return outcome.is_open
 
+        if self._is_in_use:
+            await offsets.commit(self._new, GROUP, {TopicPartition(READ, 0): 2})
+            if await self._attempt(lambda command: promote(command, [TAKEN]), may_be_killed=False):
+                self._findings.add("false-success", f"the promotion leaves out {TAKEN}")
         if not await self._repeat(promote):
-            if self._is_in_use:
-                return
-            raise Violation("refused-command", "`mirror promote` never succeeds")
+            raise Violation("refused-command", f"`mirror promote` never succeeds: {obstacles}")
+        await self._context.pause(1)  # a room that repeats deliveries does so now
         for topic in going:
             await self._compare(topic)
-        if self._is_in_use:
-            await self._compare(TAKEN, "promotion-leaves-out-topic")
-            await self._compare_group(2, "promotion-rewinds-group")
-        else:
-            await self._compare(TAKEN)
-            await self._compare_group(1)
+        await self._compare_group(2 if self._is_in_use else 1)
+        await copied_state.compare_access(self._old, self._new, self._findings)
+
+    async def _mirror(self) -> None:
+        if not await self._repeat(self._copy):
+            raise Violation("refused-command", "no round of the mirror succeeds")

@@ -172,7 +172,7 @@ SHOWN_BY = {
     "full-disks-are-healthy": Draw(lone_faults=("disks-small",)),
     "killed-refill-drops-replica": Draw(activities=("refill",)),
     "promotion-leaves-out-topic": Draw(activities=("mirror",)),
-    "promotion-rewinds-group": Draw(activities=("mirror",)),
+    "promotion-rewinds-group": Draw(activities=("mirror",), ledgers=(("room",),)),
 }
 STILL_THERE = pytest.mark.xfail(strict=True, raises=Violation, reason="see `findings.KNOWN`")
 

@@ -1,0 +1,116 @@
+"""What a copied cluster has besides records and offsets: users, access rules and waiting rooms.
+
+The checks ask the brokers, and use nothing of the comparison that is under test.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from random import Random
+from typing import Final
+
+from jepsen.simulated.swarm.commands import newest_image
+from jepsen.simulated.swarm.findings import Findings
+from metadata.cluster.access_rules import Operation, ResourceType
+from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
+from partitions import wire
+from partitions.client import CONTROLLER, Client, ClientError, delays, users
+from partitions.copy.cluster import survey
+from partitions.records import Record, build_batch
+from partitions.testing.cluster import SimCluster
+
+SETTINGS: Final = {
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "super.users": "User:ANONYMOUS",
+}
+ROOM, REMINDED = "reminders", "reminded"
+_NAMES: Final = ("first", "second", "third")
+_ANY, _LITERAL, _ALLOW, _SHA_256 = 1, 3, 3, 1
+
+
+async def change_access(client: Client, random: Random) -> None:
+    """Give a user a new password and a rule, or revoke both. Faults may leave that half done."""
+    name = random.choice(_NAMES)
+    with suppress(ClientError):
+        await (
+            _grant(client, name, random.randbytes(32))
+            if random.random() < 0.6
+            else _revoke(client, name)
+        )
+
+
+async def _grant(client: Client, name: str, key: bytes) -> None:
+    await users.import_credentials(client, [users.Credential(name, _SHA_256, 4096, key, key, key)])
+    rule = wire.create_acls.AclCreation(
+        resource_type=ResourceType.TOPIC,
+        resource_name=name,
+        resource_pattern_type=_LITERAL,
+        principal=f"User:{name}",
+        host="*",
+        operation=Operation.READ,
+        permission_type=_ALLOW,
+    )
+    await client.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[rule]))
+
+
+async def _revoke(client: Client, name: str) -> None:
+    rules = wire.delete_acls.DeleteAclsFilter(
+        resource_type_filter=_ANY,
+        resource_name_filter=name,
+        pattern_type_filter=_ANY,
+        principal_filter=None,
+        host_filter=None,
+        operation=_ANY,
+        permission_type=_ANY,
+    )
+    await client.request(CONTROLLER, wire.delete_acls.DeleteAclsRequest(filters=[rules]))
+    schema = wire.alter_user_scram_credentials
+    deletion = schema.ScramCredentialDeletion(name=name, mechanism=_SHA_256)
+    await client.request(CONTROLLER, schema.AlterUserScramCredentialsRequest(deletions=[deletion]))
+
+
+async def compare_access(
+    source: Client, target: Client, findings: Findings, *, with_users: bool = True
+) -> None:
+    """Both clusters must have the same users and rules."""
+    for read in (users.export_credentials, survey.rules) if with_users else (survey.rules,):
+        old, new = {*await read(source)}, {*await read(target)}
+        findings.checked["copied users and rules"] += len(old)
+        if old != new:
+            findings.add("false-success", f"the copy lacks {old - new}, and has {new - old}")
+
+
+async def add_room(cluster: SimCluster) -> None:
+    """Create a room with a delivered record, a cancelled one, and one that waits."""
+    client = cluster.client()
+    await client.create_topic(REMINDED, 1, 3)
+    await client.create_topic(ROOM, 1, 3, {DELAY_TARGET: REMINDED})
+    records = [Record(value=b"v", headers=(("deliver-after", d),)) for d in (b"0s", b"90d", b"90d")]
+    batch = build_batch(records, base_timestamp=client.network.wall_ms())
+    await delays.cancel(client, ROOM, 0, [await client.produce(ROOM, 0, bytes(batch)) + 1])
+    await client.network.sleep(1)
+
+
+def rooms_of(cluster: SimCluster) -> dict[str, str]:
+    """Return the target of each room, by the room's name."""
+    image = newest_image(cluster)
+    settings = {each.name: image.topic_config(each.name) for each in image.topics.values()}
+    return {name: own[DELAY_TARGET] for name, own in settings.items() if DELAY_TARGET in own}
+
+
+async def compare_room(
+    source: SimCluster, target: SimCluster, name: str, findings: Findings
+) -> None:
+    """The copy must be bound to its target, and the same records must wait or be kept in it.
+    Records that a wrong clock has put a little ahead are due at different times in each."""
+    if not newest_image(target).topic_config(name).get(DELAY_TARGET_ID):
+        findings.add("false-success", f"the copy of {name} does not deliver")
+        return
+    clients = source.client(), target.client()
+    states = [await delays.describe(each, name, 0, delays.PAGE_RECORDS) for each in clients]
+    later_ms = max([each.leader_time for each in states])
+    waiting = [[r.offset for r in each.records if r.due_time > later_ms] for each in states]
+    kept = [[row.offset for row in await delays.refused(each, name, 0)] for each in clients]
+    findings.checked["copied rooms"] += 1
+    if waiting[0] != waiting[1] or kept[0] != kept[1]:
+        findings.add("false-success", f"in {name} and its copy, {waiting} wait and {kept} are kept")
