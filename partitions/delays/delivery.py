@@ -243,19 +243,23 @@ class Delivery:
             self._marks = {group: await Call[int](ask)}
 
     def _take_due(self, target: Target, now_ms: int) -> Due | None:
-        due = self._index.due(now_ms, STEP_RECORDS_MAX, STEP_BYTES_MAX)
+        # One further record shows whether the last batch is whole.
+        due = self._index.due(now_ms, STEP_RECORDS_MAX + 1, STEP_BYTES_MAX)
         if due is None or not due.records:
             return None
         if self.state.has_new_formats:
             records = whole_batches(due.records, STEP_BATCHES_MAX, has_more=due.has_more)
         else:
             records = fitting(due.records, target.bytes_max)
+        del records[STEP_RECORDS_MAX:]
         is_behind = records[-1].due_ms < now_ms - GAP_US // 1000
         self._began_us = self._reactor.now_us()
         self._not_before_us = 0 if is_behind else self._began_us + GAP_US
         return due._replace(records=records)
 
     def _not_cancelled(self, records: list[Waiting]) -> list[Waiting]:
+        if not self.state.has_cancellations:
+            return records
         return [each for each in records if not self.state.is_cancelled(each.offset)]
 
     def _plan(self, target: Target, due: Due, now_ms: int, reasons: dict[int, str]) -> DeliveryStep:

@@ -103,6 +103,11 @@ class LeaderState:
 
     # --- cancelling
 
+    @property
+    def has_cancellations(self) -> bool:
+        """Is any record cancelled whose time has not come?"""
+        return bool(self._waiting.cancellations.due_by_offset or self._cancelling)
+
     def is_cancelled(self, offset: int) -> bool:
         """Must the next step leave this record out?"""
         return offset in self._waiting.cancellations.due_by_offset or offset in self._cancelling

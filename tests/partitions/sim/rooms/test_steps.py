@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections import Counter
+
 import pytest
 
 from metadata.cluster.feature_levels import LEVEL_FEATURE
@@ -10,7 +12,7 @@ from partitions.api.admin.delays import request
 from partitions.api.data.deliveries import Deliveries
 from partitions.api.share_groups import dead_letters
 from partitions.client import ClientError
-from partitions.delays import notes
+from partitions.delays import delivery, notes
 from partitions.delays.delivery import Delivery
 from partitions.delays.index import limits
 from partitions.records import Codec, Record, split_batches
@@ -40,6 +42,16 @@ def test_batches_stay_apart_with_their_codecs(monkeypatch, is_on_disk):
     assert forms(scene) == sent
     if not is_on_disk:  # A step ends where it would have to wait for the disk.
         assert len({each.timestamp for each in scene.records()}) == 1
+
+
+def test_a_step_takes_all_batches_that_fit_whole(monkeypatch):
+    monkeypatch.setattr(delivery, "STEP_RECORDS_MAX", 4)
+    scene = Scene()
+    due_ms = scene.client.network.wall_ms() + 1000
+    for count in (2, 2, 3, 2):
+        scene.send(*[at(due_ms, b"job")] * count)
+    scene.wait(2)
+    assert list(Counter(each.timestamp for each in scene.records()).values()) == [4, 3, 2]
 
 
 def test_the_rest_of_a_step_arrives_once_after_a_trim_and_a_new_leader(monkeypatch):
