@@ -33,7 +33,7 @@ LOST: Final = "lost-write unseen inconsistent-offsets shrunken-log"
 """The ways in which the loss of a committed record shows."""
 SIMULATED: Final = (
     Trial("ack-before-sync", "simulated", "power", LOST),
-    Trial("count-itself-before-sync", "simulated", "power", LOST),
+    Trial("count-itself-before-sync", "simulated", "hung-leader", "unreplicated-write"),
     Trial("never-sync", "simulated", "power", "CorruptLog"),
     Trial("ack-before-quorum", "simulated", "cut", LOST),
     Trial("sync-only-the-reference", "simulated", "power", "stuck unsettled offline-replica"),

@@ -127,6 +127,7 @@ SCRIPTED: Final = {
     "brief-leader": _SCRIPTED._replace(script=scripts.brief_leader),
     "rotten-leader": _SCRIPTED._replace(script=scripts.rotten_leader),
     "lone-voter": _SCRIPTED._replace(script=scripts.lone_voter, brokers=5),
+    "hung-leader": _SCRIPTED._replace(script=scripts.hung_leader, brokers=5),
     "empty-voter": _SCRIPTED._replace(script=scripts.empty_voter, brokers=5),
     "no-room": _SCRIPTED._replace(script=scripts.no_room),
     "moved-back": _SCRIPTED._replace(script=scripts.moved_back),

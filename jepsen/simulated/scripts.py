@@ -148,6 +148,23 @@ async def lone_voter(context: SimulatedContext) -> None:
     await settle(cluster, TOPIC, 1)
 
 
+async def hung_leader(context: SimulatedContext) -> None:
+    """The disk of the leader of two voters hangs. It must commit nothing meanwhile."""
+    cluster = context.cluster
+    partition = await _Partition.on(cluster, 4, 5)
+    await partition.write()
+    leader = partition.leader_first()[0]
+    broker, node = cluster.brokers[leader], partition.replicas[leader].group_handle.node
+    before = node.commit
+    broker.hang_disk()
+    cluster.spawn(partition.write())
+    await context.pause(0.2)
+    if node.commit > before:
+        raise Violation("unreplicated-write", f"leader {leader} has committed without its sync")
+    assert broker.process is not None
+    broker.process.release_disk()
+
+
 async def empty_voter(context: SimulatedContext) -> None:
     """Broker 4 misses a move and a record. It then only reaches broker 5, which it takes for a
     voter, but whose replica was deleted and is new."""
