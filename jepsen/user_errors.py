@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
+from dataclasses import fields
 from pathlib import Path
 from traceback import extract_tb, format_exception
 from typing import Any, Final
@@ -12,6 +13,7 @@ from typing import Any, Final
 import msgspec
 
 from jepsen.checkers.answers import shown
+from jepsen.checkers.expectations import Expects
 from jepsen.clients.client import Unsuitable
 from jepsen.workloads.results import Result
 from jepsen.workloads.workload import Workload
@@ -28,6 +30,8 @@ def check_system(name: str, system: type) -> None:
     ]:
         said = "An adapter is usually a subclass of jepsen.adapter.Processes"
         raise Unsuitable(f"{name} lacks {', '.join(lacking)}. {said}: see docs/jepsen/adapters.md")
+    if isinstance(getattr(system, "expects", None), Expects) and not hasattr(system, "judge"):
+        raise Unsuitable(f"{name} is a system, and its `expects` belongs to the workload")
 
 
 def new_workload(name: str, create: Callable[[], Workload]) -> Workload:
@@ -41,7 +45,21 @@ def new_workload(name: str, create: Callable[[], Workload]) -> Workload:
     needed = "client", "next", "last", "ended", "judge"
     if lacking := [each for each in needed if getattr(workload, each, None) is None]:
         raise Unsuitable(f"{name} lacks {', '.join(lacking)}: see docs/jepsen/own-service.md")
+    _check_expects(name, getattr(workload, "expects", None))
     return workload
+
+
+def _check_expects(name: str, declared: object) -> None:
+    """Workloads that are older than `Expects` may use the name for something else. So only what is
+    plainly meant as a declaration is refused."""
+    if declared is None or isinstance(declared, Expects):
+        return
+    said = f"the `expects` of {name} is {declared!r:.80}, not an `Expects(writes=[...], ...)`"
+    parts = declared if isinstance(declared, tuple | list) else [declared]
+    has_fields = isinstance(declared, dict) and any(f.name in declared for f in fields(Expects))
+    if has_fields or any(each is Expects or isinstance(each, Expects) for each in parts):
+        raise Unsuitable(f"{said}: see docs/jepsen/adapters.md")
+    sys.stderr.write(f"Warning: {said}. The run is judged without it.\n")
 
 
 def check_client(client: object) -> None:

@@ -13,7 +13,7 @@ from jepsen.clients.client import Unknown, Unsuitable
 from jepsen.live.runner import Plan
 from jepsen.systems import SYSTEMS
 from jepsen.systems.processes import Processes
-from jepsen.user_errors import TRACEBACK, check_result
+from jepsen.user_errors import TRACEBACK, check_result, check_system, new_workload
 from jepsen.workloads import WORKLOADS
 from jepsen.workloads.results import RESULTS, table
 from tests.jepsen.memory import MemorySystem
@@ -140,6 +140,9 @@ def test_a_file_is_not_taken_for_a_module(tmp_path, monkeypatch) -> None:
         ({"next": lambda *_: None}, r"next\(\) returned \w+, which is not a pair"),
         ({"last": lambda *_: []}, r"last\(\) returned \[\], which is not a pair"),
         ({"judge": lambda *_: True}, r"judge\(\) returned True, not a Verdict"),
+        ({"expects": {"writes": ["write"]}}, "`expects` of mine is {'writes'"),
+        ({"expects": Expects}, "`expects` of mine is <class"),
+        ({"expects": (Expects(),)}, r"`expects` of mine is \(Expects"),
         ({"last": None, "ended": None}, "mine lacks last, ended"),
         ({"__init__": lambda self, size: None}, "mine cannot be created: TypeError: .*size"),
     ],
@@ -165,3 +168,13 @@ def test_a_command_is_a_list_of_texts(command, tmp_path, monkeypatch) -> None:
     options = runs.RunOptions("mine", "set", Plan([], 1, 1), nodes=1)
     with pytest.raises(Unsuitable, match="not a list of strings"):
         runs.make(options, runs.new_directory(tmp_path, options), lambda progress: None)
+
+
+def test_another_use_of_the_name_expects_gets_a_warning(capsys) -> None:
+    new_workload("mine", type("Mine", (WORKLOADS["register"],), {"expects": 7}))
+    assert "the `expects` of mine is 7" in capsys.readouterr().err
+
+
+def test_a_system_has_no_expectations() -> None:
+    with pytest.raises(Unsuitable, match="belongs to the workload"):
+        check_system("mine", type("Mine", (MemorySystem,), {"expects": Expects()}))
