@@ -111,7 +111,7 @@ def measure_row(
 def _remove_partitions(directory: Path) -> None:
     """Many at a time: a file system that discards blocks waits for the disk at each file."""
     with ThreadPoolExecutor(REMOVERS) as threads:
-        threads.map(shutil.rmtree, list(directory.glob("*/partitions/*")))
+        threads.map(shutil.rmtree, list(directory.glob("*/partitions/*-*")))
 
 
 def bench_large() -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from jepsen.mutants.table import Patch, mutant
 from partitions.broker import directory
+from partitions.replicas import manager
 from raftlog.engine import opening
 from raftlog.wal.format import FLAG_LOST, RecordKind
 from raftlog.wal.kept_entries import KeptEntries
@@ -64,3 +65,9 @@ def keep_entries_again(patch: Patch) -> None:
     right = KeptEntries._with_payloads
     patch.setattr(KeptEntries, "_with_payloads", lambda self, records, _: right(self, records, []))
     skip_references_of_offline_groups(patch)
+
+
+@mutant()
+def take_a_mount_point_for_the_disk(patch: Patch) -> None:
+    """Replicas without a checkpoint are created again where a missing disk belongs."""
+    patch.setattr(manager, "mark_mounted", lambda fs: None)

@@ -18,6 +18,7 @@ from jepsen.faults.schedule import Fault
 from jepsen.simulated.system import Brokers, try_start
 from metadata.cluster.decisions.balance import has_majority
 from partitions.client import ClientError
+from partitions.replicas.directories import partition_directories
 from partitions.testing.broker import SimBroker
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import Violation
@@ -182,7 +183,7 @@ class FileModes(Mistake):
 
     def _choose(self) -> list[str]:
         disk, random = self._broker.disk, self.random
-        folders = [f"partitions/{name}" for name in disk.listdir("partitions")]
+        folders = [f"partitions/{name}" for name in partition_directories(disk)]
         files = [f"{folder}/{name}" for folder in folders for name in disk.listdir(folder)]
         among = random.choice((folders, files, files, disk.listdir(""))) or ["partitions"]
         return sorted(random.sample(among, random.randint(1, max(1, len(among) // 3))))

@@ -11,13 +11,9 @@ from typing import Final
 from jepsen.faults.evidence import Evidence
 from jepsen.faults.schedule import Fault
 from jepsen.simulated.mistakes import Mistake, kept_down
-from metadata.quorum.groups import STORE_GROUP
-from raftlog.disk.overlay import OverlayFileSystem
 from raftlog.errors import CorruptLog, DiskFailed
 from raftlog.testing.disk import PowerCut
 from raftlog.testing.disk_nodes import Directory, Inode
-from raftlog.types import METADATA_GROUP
-from raftlog.wal.wal import Wal
 
 CALLS_MAX: Final = 300
 """A start seldom makes more calls that change the disk."""
@@ -70,9 +66,7 @@ class LateMount(StartCrash):
             if name not in root.durable:
                 return
             mounted = root.entries[name]
-            # A link to a missing disk fails like a file. An empty mount point cannot be told from
-            # the disk of a broker that has never synced a partition.
-            is_link = self.random.random() < 0.5 or not self._has_synced_partitions()
+            is_link = self.random.random() < 0.5  # A link to a missing disk fails like a file.
             stand_in = Inode(broker.disk.page_bytes) if is_link else Directory()
             root.entries[name] = root.durable[name] = stand_in
             try:
@@ -85,12 +79,6 @@ class LateMount(StartCrash):
             await cluster.sleep(self._lasts_us)
             self._end()
             root.entries[name] = root.durable[name] = mounted
-
-    def _has_synced_partitions(self) -> bool:
-        wal, found = Wal.open(OverlayFileSystem(self._broker.disk), "wal", random=Random(0))
-        wal.close(clean=False)
-        partitions = found.groups.keys() - {METADATA_GROUP, STORE_GROUP}
-        return any(found.groups[group].checkpoint for group in partitions)
 
 
 class FolderModes(StartCrash):

@@ -14,6 +14,7 @@ from metadata.quorum.groups import STATE_DIRECTORIES
 from metadata.settings import BrokerSettings
 from partitions.replicas.creation import PARTITIONS_DIRECTORY
 from partitions.replicas.directories import partition_directories
+from partitions.replicas.mount import refuse_unmounted
 from partitions.storage.file_system import PartitionFileSystem
 from raftlog.addresses import InvalidAddress, join, normal
 from raftlog.disk.forced_recovery import precedes_recovery
@@ -146,6 +147,8 @@ def _check(fs: FileSystem, properties: Properties, known: Known, last_round: int
     partition_directories(PartitionFileSystem(fs))
     if not last_round:
         _refuse_lost_log(fs)
+    if known.keys() <= STATE_DIRECTORIES.keys():
+        refuse_unmounted(fs)
     for group, name in STATE_DIRECTORIES.items():
         if group in known and not known[group].offline:
             check_readable(fs, name)

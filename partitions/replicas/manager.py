@@ -40,6 +40,7 @@ from partitions.replicas.disk_usage import disk_usage, segments_bytes
 from partitions.replicas.full_disk import REPLICA_BYTES, DiskGuard, DiskSpace
 from partitions.replicas.interface import DiskUsage
 from partitions.replicas.min_insync import LAG_TIME_US, InsyncGate, with_reachable_minimum
+from partitions.replicas.mount import mark_mounted
 from partitions.replicas.offline import OfflineReplica, report
 from partitions.replicas.preferred_leaders import PreferredLeaders
 from partitions.replicas.reopening import PartitionReopener
@@ -148,8 +149,8 @@ class ReplicaManager:
         self._logged: Callable[[str], TopicConfig] | None = None
         self._starting_configs: dict[str, tuple[TopicConfig, TopicConfig, LogConfig]] = {}
         """By topic: the last result of `_starting_log_config`, after what it was made of."""
-        self._unmounted: frozenset[int] = frozenset()
-        """The replicas that the start knew, if it found the directory of none."""
+        self._unmounted: set[int] = set()
+        """The replicas that are offline because the disk of the partitions is missing."""
         self._were_offline: set[int] = set()
         self.replicas: dict[int, PartitionReplica] = {}
         self._by_partition: dict[tuple[bytes, int], PartitionReplica] = {}
@@ -244,7 +245,7 @@ class ReplicaManager:
     @property
     def is_unmounted(self) -> bool:
         """Are replicas offline because the start has found the directory of none?"""
-        return bool(self._unmounted) and not self._unmounted.isdisjoint(self.offline)
+        return bool(self._unmounted)
 
     @property
     def disk(self) -> DiskGuard:
@@ -313,7 +314,9 @@ class ReplicaManager:
     def open(self, engine: Engine, known: Known) -> dict[int, PartitionLog]:
         """Open the logs of all known groups, except postponed replicas."""
         image, directories = self._image(), self.reopener(known)
-        self._unmounted = frozenset(known if directories.is_unmounted else ())
+        self._unmounted = set(known if directories.is_unmounted else ())
+        if not directories.is_unmounted:
+            mark_mounted(self._fs)
         config_of = cache(partial(self._config, image))
         for group, each in sorted(known.items()):
             creation = Creation.decode(each.creation)
@@ -611,6 +614,9 @@ class ReplicaManager:
         if offline is not None:
             self._engine.remove_group(group)
             self._delete_later(group, offline.path)
+            if self._unmounted == {group}:  # Nothing on the missing disk is needed any more.
+                mark_mounted(self._fs)
+            self._unmounted.discard(group)
             return
         replica = self.replicas.pop(group)
         self._by_partition.pop((replica.topic_id, replica.partition), None)

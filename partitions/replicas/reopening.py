@@ -9,9 +9,8 @@ from contextlib import closing, suppress
 from functools import cached_property
 
 from partitions.replicas.creation import PARTITIONS_DIRECTORY, Creation
-from partitions.replicas.directories import partition_directories
+from partitions.replicas.mount import is_unmounted
 from partitions.storage import FileCache, LogConfig, PartitionLog
-from partitions.storage.file_system import PartitionFileSystem
 from partitions.storage.scrub import verify
 from raftlog.engine.returning import retired_by
 from raftlog.errors import CorruptLog, Inaccessible
@@ -35,8 +34,7 @@ class PartitionReopener:
         """`config(topic)` has the settings of a topic's logs."""
         self.fs = fs
         self._config = config
-        synced = any(each.checkpoint for each in known.values())
-        self.is_unmounted = synced and not partition_directories(PartitionFileSystem(fs))
+        self.is_unmounted = is_unmounted(fs, known)
 
     def check_mounted(self) -> None:
         """Raise Inaccessible if the directories of all partitions are missing. Logs without a

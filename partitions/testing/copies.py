@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from hashlib import sha256
 
 from partitions.records import split_batches
+from partitions.replicas.directories import partition_directories
 from partitions.replicas.replica import PartitionReplica
 from partitions.testing.cluster import SimCluster
 
@@ -155,7 +156,7 @@ async def check_directories(cluster: SimCluster) -> None:
                 for partition in topic.partitions
                 if broker.node in [replica.node for replica in partition.replicas]
             )
-            held = sorted(int(name.split("-")[0]) for name in broker.disk.listdir("partitions"))
+            held = sorted(int(name.split("-")[0]) for name in partition_directories(broker.disk))
             manager = broker.broker.manager
             served = sorted([*manager.replicas, *manager.offline])
             if wanted == held == served:

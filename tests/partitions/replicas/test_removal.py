@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.replicas.creation import PARTITIONS_DIRECTORY
+from partitions.replicas.directories import partition_directories
 from partitions.testing import SimCluster
 from tests.partitions.storage.kit import batch
 
@@ -29,7 +29,7 @@ def test_deleting_a_topic_during_a_background_sync_leaves_nothing_behind(after_u
         await client.produce("kept", 0, batch(-1, -1))
         await cluster.sleep(1_000_000)
         for broker in cluster.running():
-            names = broker.disk.listdir(PARTITIONS_DIRECTORY)
+            names = partition_directories(broker.disk)
             assert [name.split("-")[1] for name in names] == ["kept"]
 
     cluster.run(work())

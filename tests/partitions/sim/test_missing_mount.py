@@ -4,27 +4,33 @@ from __future__ import annotations
 
 import pytest
 
+from partitions.replicas.mount import OUTER_MARKER
 from partitions.testing import SimCluster
 from partitions.testing.network import US
+from raftlog.errors import Inaccessible
 from tests.partitions.kit import batch_of
+from tests.partitions.sim.stories import assert_catches, wait
 
 
 @pytest.mark.parametrize("disk_is", ["mounted later", "lost"])
-def test_new_replicas_wait_for_the_disk(disk_is):
-    cluster = SimCluster(1, 1)
+@pytest.mark.parametrize("has_checkpoint", [False, True])
+def test_new_replicas_wait_for_the_disk(disk_is, has_checkpoint):
+    cluster = SimCluster(1, 1, settings={"wal.reference.min.bytes": "0"})
     broker, client = cluster.brokers[1], cluster.client()
     cluster.start()
     cluster.run(client.create_topic("old", 1, 1))
     cluster.run(client.produce("old", 0, batch_of(b"v")))
-    broker.kill()
-    broker.start()  # A start is followed by checkpoints.
-    cluster.reactor.run_until(cluster.reactor.now_us() + 2 * US)
-    broker.kill()
+    if has_checkpoint:
+        broker.broker.manager.checkpoint(cluster.replicas("old", 0)[1])
+        wait(cluster, 1)
+        broker.disk.unlink(OUTER_MARKER)  # Earlier releases have none.
+    assert broker.broker.engine.wal.has_checkpoint(1) == has_checkpoint
+    broker.crash()
     broker.disk.rename("partitions", "away")
     broker.start()
     cluster.run(client.create_topic("new", 1, 1))
     cluster.reactor.run_until(cluster.reactor.now_us() + 2 * US)
-    assert broker.disk.listdir("partitions") == []
+    assert broker.disk.listdir("partitions") == [], "below the mount point"
     if disk_is == "lost":
         cluster.run(client.delete_topic("old"))
     else:
@@ -33,3 +39,27 @@ def test_new_replicas_wait_for_the_disk(disk_is):
         broker.start()
         assert cluster.run(client.list_offsets("old", 0)) == 1
     assert cluster.run(client.produce("new", 0, batch_of(b"v"))) == 0
+    broker.crash()
+    broker.start()
+    assert cluster.run(client.list_offsets("new", 0)) == 1
+
+
+def test_a_broker_without_replicas_refuses_until_the_operator_accepts_the_new_disk():
+    cluster = SimCluster(1, 1)
+    broker = cluster.brokers[1]
+    cluster.start()
+    broker.crash()
+    broker.disk.rename("partitions", "away")
+    calls = broker.disk.calls
+    with pytest.raises(Inaccessible, match=f"remove {OUTER_MARKER}"):
+        broker.start()
+    assert broker.disk.calls == calls
+    broker.kill()
+    broker.disk.unlink(OUTER_MARKER)
+    broker.start()
+    assert broker.disk.exists(OUTER_MARKER)
+
+
+def test_a_mutant_without_markers_is_caught():
+    story = test_new_replicas_wait_for_the_disk
+    assert_catches("take-a-mount-point-for-the-disk", "below the mount", story, "lost", False)

@@ -10,6 +10,7 @@ import structlog
 
 from partitions import recover, wire
 from partitions.errors import ErrorCode
+from partitions.replicas.directories import partition_directories
 from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
 from partitions.testing.client import SimClient
@@ -225,7 +226,7 @@ def test_it_stays_offline_after_a_restart_and_goes_with_its_topic() -> None:
     async def delete() -> None:
         assert segments(leader, 0)
         await client.delete_topic(TOPIC)
-        while leader.disk.listdir("partitions"):
+        while partition_directories(leader.disk):
             await cluster.sleep(50_000)
 
     cluster.run(delete())
