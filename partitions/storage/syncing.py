@@ -9,7 +9,6 @@ log's directory is missing after its files were synced) only takes its group off
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
 from functools import partial
 from struct import Struct
 from struct import error as StructError
@@ -65,6 +64,7 @@ class _Work(NamedTuple):
 
     files: tuple[File, ...]
     names: bool
+    created: int
     parent: int
     """The number that `FileCache.note_directory` gave the log; 0 if its name is durable."""
     producers: Callable[[], bytes] | None
@@ -74,30 +74,27 @@ class _Work(NamedTuple):
     catalog: Callable[[], None] | None
 
 
-@dataclass(slots=True)
-class _Name:
-    """The name of one file; another file at the same path has another one."""
-
-    path: str
-    is_durable: bool = False
-
-
 class PinnedSegment:
     """A segment that the write-ahead log refers to; a `raftlog.storage.PinnedFile`."""
 
-    __slots__ = ("_file", "_files", "_name", "path")
+    __slots__ = ("_created", "_file", "_files", "_state", "path")
 
-    def __init__(self, files: FileCache, file: File, name: _Name) -> None:
-        self.path = name.path
-        self._files = files
+    def __init__(self, state: SyncState, file: File, path: str) -> None:
+        self.path = path
+        self._state = state
+        self._files = state.files
         self._file = file
-        self._name = name
+        self._created = state.created
+
+    @property
+    def has_durable_name(self) -> bool:
+        """Was the directory synced since the file was created?"""
+        return self._created <= self._state.durably_created
 
     def sync(self) -> None:
         self._file.sync()
-        if not self._name.is_durable:
-            self._files.fs.sync_directory(parent_of(self.path))
-            self._name.is_durable = True
+        if not self.has_durable_name:
+            self._state.sync_directory(self._created)
 
     def release(self) -> None:
         self._files.release(self._file)
@@ -112,6 +109,8 @@ class SyncState:
     """Writes and syncs the files of one log."""
 
     __slots__ = (
+        "created",
+        "durably_created",
         "files",
         "path",
         "_catalog",
@@ -121,7 +120,6 @@ class SyncState:
         "_installs",
         "_names_dirty",
         "_parent_dirty",
-        "_referenced",
     )
 
     def __init__(self, files: FileCache, path: str) -> None:
@@ -134,14 +132,16 @@ class SyncState:
         self._installs = self._installed = 0
         """Snapshots that have replaced the log in memory, and on the disk."""
         self._catalog: Callable[[], None] | None = None
-        self._referenced: _Name | None = None
+        self.created, self.durably_created = 1, 0
+        """The number of files that were begun, and of those whose names are durable. The files that
+        the log was opened with count as one."""
 
     def write(self, path: str, buffers: Sequence[Buffer], position: int) -> None:
         """Write to a file and mark it as dirty."""
         file = self._dirty.get(path) or self.touch(path, 0)
         if not position:
             self._names_dirty = True
-            self._referenced = None
+            self.created += 1
         file.pwrite(buffers, position)
 
     def write_direct(self, path: str, buffers: Sequence[Buffer], position: int) -> None:
@@ -181,10 +181,13 @@ class SyncState:
         file = self._dirty.get(path)
         if file is None or isinstance(file, ClosedWrites):
             return None
-        if self._referenced is None or self._referenced.path != path:
-            self._referenced = _Name(path)
         self._cancel_early((path,))
-        return PinnedSegment(self.files, self.files.pin(path), self._referenced)
+        return PinnedSegment(self, self.files.pin(path), path)
+
+    def sync_directory(self, created: int) -> None:
+        """Make the names of the first `created` files durable; on any thread."""
+        self.files.fs.sync_directory(self.path)
+        self.durably_created = max(self.durably_created, created)
 
     def may_create(self) -> bool:
         """Whether another segment may be begun before the next job has closed files."""
@@ -250,6 +253,7 @@ class SyncState:
         work = _Work(
             tuple(self._dirty.values()),
             self._names_dirty or self._parent_dirty > 0,
+            self.created,
             self._parent_dirty,
             producers,
             manifest,
@@ -282,7 +286,7 @@ class SyncState:
                 self.files.fs.rename(recent, f"{self.path}/{FORMER_NAME}")
             self._write_new(RECENT_NAME, "new", work.producers())
         if work.names:
-            self.files.fs.sync_directory(self.path)
+            self.sync_directory(work.created)
         if work.parent:
             self.files.sync_parent(parent_of(self.path), work.parent)
         if work.catalog is not None and work.installs == self._installs:

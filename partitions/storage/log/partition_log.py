@@ -926,7 +926,11 @@ class PartitionLog:
         """See `raftlog.storage.ReferableLog`."""
         active = self._segments[-1]
         file = self.sync.pin(active.log_path)
-        return None if file is None else FileEnd(file, active.first_index, active.size)
+        if file is None:
+            return None
+        # The folder may go out of reach before the name is synced, while the round becomes durable.
+        first_index = active.first_index if file.has_durable_name else active.last_index + 1
+        return FileEnd(file, first_index, active.size)
 
     def close(self) -> None:
         """Release files; nothing is synced. The directory may be removed after running jobs."""

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from functools import partial
 
 import pytest
 
 from jepsen.mutants import MUTANTS
 from partitions.replicas.reopening import RECOVERY_LOG
+from partitions.storage import PartitionLog
 from partitions.testing import Violation
 from raftlog.errors import Cause, DiskFailed, Diverged, Reason
 from raftlog.wal import marks, recovered_groups, references
@@ -37,6 +39,23 @@ def test_a_power_loss_just_after_the_mark_does_not_strand_it():
         node.one.group.take_offline("test")
         node.wal.write_round()
         node.wal._contents.parts[-1].file.sync()  # the kernel writes back what it likes
+        node.restart()
+        require_whole(node)
+
+
+@pytest.mark.parametrize("recycled", [False, True])
+def test_a_folder_that_is_lost_before_a_new_segment_is_named_does_not_strand_it(recycled):
+    for seed in range(6):
+        node = Node(seed).warm_up()
+        while len(node.files()) < 2:
+            node.run()
+            node.one.append(LARGE * 3)
+            node.run(0)
+        with denied(PATH):
+            node.run()
+            assert "chown" in node.one.reason
+            if recycled:
+                node.recycle()
         node.restart()
         require_whole(node)
 
@@ -153,6 +172,13 @@ def return_with_the_files_as_they_seem(patch):
     patch.setattr(Tail, "continues", lambda self, trusted: False)
 
 
+def refer_to_a_file_without_a_durable_name(patch):
+    def pin_end(log, right=PartitionLog.pin_end):
+        return right(log)._replace(first_index=log.segments[-1].first_index)
+
+    patch.setattr(PartitionLog, "pin_end", pin_end)
+
+
 def decide_by_the_text(patch):
     patch.setattr(recovered_groups, "read_mark", lambda code, text: marks.read_mark(0, text))
 
@@ -169,6 +195,13 @@ def decide_by_the_text(patch):
             return_with_the_files_as_they_seem,
             test_the_page_cache_is_not_trusted_after_a_failed_sync,
             "not whole",
+        ),
+        (
+            refer_to_a_file_without_a_durable_name,
+            partial(
+                test_a_folder_that_is_lost_before_a_new_segment_is_named_does_not_strand_it, False
+            ),
+            "had been durable",
         ),
         (decide_by_the_text, test_the_cause_decides_and_not_the_text, "the text has decided"),
         (
