@@ -97,6 +97,7 @@ def open_groups(engine: Engine, recovered: Recovered, *keepers: GroupKeeper) -> 
             engine.wal.stage_reset(group, logs[group].snapshot())
     engine.wal.sync_now()  # a group may send messages only when its creation is durable
     engine.wal.kept.remove(engine.reachability.offline, others=True)
+    engine.wal.kept.forget_listing()
     for keeper, known in owned:
         keeper.start(engine, known)
 

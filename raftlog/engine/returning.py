@@ -23,8 +23,8 @@ allows for any length of time. So these are the rules:
    tells.
 5. **The fault is gone.** A start reads little, so a replica with rot would return, lead, and go
    offline again. Unless its files were only out of reach, all of them are read first.
-6. **Durable first.** The proof runs over an overlay, so files that fail it are not changed. Then
-   they are completed and synced, and only then one round lifts the mark, with a new checkpoint.
+6. **Durable first.** The proof runs over an overlay, and writes nothing. Then the entries are
+   saved, the files completed and synced, and one round lifts the mark, with a new checkpoint.
 """
 
 from __future__ import annotations
@@ -146,11 +146,13 @@ def bring_back(
 
 def _restore(wal: Wal, reopener: Reopener, group: int, known: RecoveredGroup) -> Checkpoint:
     fs, path = reopener.fs, reopener.path(group, known)
-    tail = wal.tail(group, known)
+    tail = wal.preview_tail(group, known)
     with _reading():
         check_readable(fs, path)
         _prove(reopener, group, known, tail)
         check_access(fs, path)
+    if wal.tail(group, known) != tail:
+        raise _unproven("its last entries have changed while they were read")
     whole = not tail.continues(known.trusted)
     with closing(reopener.reopen(fs, group, known, whole=whole)) as log:
         _complete(log, known, tail)

@@ -42,6 +42,16 @@ _CRC_BYTES: Final = 4
 _UNFINISHED: Final = "unfinished"
 
 _Record = tuple[Row, bytes]
+_Wanted = dict[int, tuple[str, range]]
+"""By group, the stem of its files' names and the indexes of its entries."""
+
+
+class _File(NamedTuple):
+    """The entries of one group in one part, and the files that they make needless."""
+
+    name: str
+    records: list[_Record]
+    replaced: list[str]
 
 
 class Tail(NamedTuple):
@@ -69,30 +79,22 @@ class KeptEntries:
         self._directory = directory
         self._folder = f"{directory}/{FOLDER}"
         self._listed: dict[str, list[str]] | None = None
-        """The names by their stem, from the first `tail` on: thousands of groups may ask."""
-
-    @property
-    def is_listed(self) -> bool:
+        """The names by their stem are listed once, because thousands of groups may ask."""
+        self._unsaved: list[tuple[Part, dict[int, list[Row]]]] | None = None
+        """The rows that `preview` has found in the parts, by group."""
+        self.is_saved = False
         """Was a `tail` read since the last group went offline? Then all jobs have run."""
-        return self._listed is not None
 
     def forget_listing(self) -> None:
-        """Another group has gone offline."""
-        self._listed = None
+        """Another group has gone offline, or the start is over."""
+        self._listed, self._unsaved, self.is_saved = None, None, False
 
     def job(self, part: Part, states: Iterable[GroupState]) -> Callable[[], None]:
         """A job that durably copies these groups' entries from a complete part. OSError."""
-        wanted = {
-            state.group: (
-                _stem(state.group, state.creation, state.hard_state or NO_HARD_STATE),
-                range(state.safe_trusted + 1, part.entries[state.group] + 1),
-            )
-            for state in states
-        }
-        return partial(self._copy, part, wanted)
+        return partial(self._copy, part, _wanted(part, states))
 
-    def _copy(self, part: Part, wanted: dict[int, tuple[str, range]]) -> None:
-        records: dict[int, list[_Record]] = {group: [] for group in wanted}
+    def _rows(self, part: Part, wanted: _Wanted) -> dict[int, list[Row]]:
+        rows: dict[int, list[Row]] = {group: [] for group in wanted}
         with closing(self._fs.open(f"{self._directory}/{part.name}")) as file:
             own = Part(part.name, file, part.sequence, part.epoch, part.first_round)
             position = PART_HEADER_BYTES
@@ -101,16 +103,27 @@ class KeptEntries:
                 for row in found.rows():
                     is_entry = row.kind in (RecordKind.ENTRY, RecordKind.REFERENCE)
                     if is_entry and row.group in wanted and row.index in wanted[row.group][1]:
-                        records[row.group].append((row, file.pread(row.length, row.position)))
+                        rows[row.group].append(row)
+        return rows
+
+    def _file_of(self, part: Part, rows: list[Row], stem: str, names: Iterable[str]) -> _File:
+        with closing(self._fs.open(f"{self._directory}/{part.name}")) as file:
+            records = [(row, file.pread(row.length, row.position)) for row in rows]
+        # A recovery joins parts, so an earlier process may have made several files of this one.
+        first, last = f"{stem}{part.first_round:020d}", f"{stem}{part.last_round:020d}"
+        earlier = [name for name in names if first <= name <= last]
+        replaced = [name for name in earlier if name != first]
+        return _File(first, self._with_payloads(records, earlier), replaced)
+
+    def _copy(self, part: Part, wanted: _Wanted) -> None:
+        rows, self._listed = self._rows(part, wanted), None
         self._fs.mkdir(self._folder)
         self._fs.sync_directory(self._directory)
         listed, replaced = self._by_stem(), []
         for group, (stem, _) in wanted.items():
-            # A recovery joins parts, so an earlier process may have made several files of this one.
-            first, last = f"{stem}{part.first_round:020d}", f"{stem}{part.last_round:020d}"
-            earlier = [name for name in listed.get(stem, ()) if first <= name <= last]
-            self._write(first, self._with_payloads(records.pop(group), earlier))
-            replaced += [name for name in earlier if name != first]
+            file = self._file_of(part, rows.pop(group), stem, listed.get(stem, ()))
+            self._write(file.name, file.records)
+            replaced += file.replaced
         self._fs.sync_directory(self._folder)
         for name in replaced:
             self._fs.unlink(f"{self._folder}/{name}")
@@ -161,13 +174,43 @@ class KeptEntries:
         """The entries of an offline group whose jobs have run. From then on they are durable
         without its own files, which may be cut at their checkpoint."""
         stem = _stem(group, known.creation, known.hard_state)
+        if not self.is_saved and self._listing():
+            self._fs.sync_directory(self._folder)  # a killed process may have renamed a file
+        self._unsaved, self.is_saved = [], True
+        return self._joined(known, map(self._load, self._listing().get(stem, ())))
+
+    def preview(
+        self,
+        group: int,
+        known: RecoveredGroup,
+        parts: Iterable[Part],
+        unkept: Callable[[Part], list[GroupState]],
+    ) -> Tail:
+        """What `tail` will return after the jobs for the `unkept` groups. It only reads."""
+        if self._unsaved is None:
+            self._unsaved = [
+                (part, self._rows(part, _wanted(part, states)))
+                for part in parts
+                if (states := unkept(part))
+            ]
+        stem = _stem(group, known.creation, known.hard_state)
+        names = self._listing().get(stem, [])
+        files = {name: [self._resolved(each) for each in self._read(name)] for name in names}
+        for part, rows in self._unsaved:
+            if group in rows:
+                file = self._file_of(part, rows[group], stem, names)
+                files |= {name: [] for name in file.replaced} | {file.name: file.records}
+        return self._joined(known, [files[name] for name in sorted(files)])
+
+    def _listing(self) -> dict[str, list[str]]:
         if self._listed is None:
             self._listed = self._by_stem()
-            if self._listed:
-                self._fs.sync_directory(self._folder)  # a killed process may have renamed a file
+        return self._listed
+
+    def _joined(self, known: RecoveredGroup, files: Iterable[Sequence[_Record]]) -> Tail:
         run: list[_Record] = []
-        for name in self._listed.get(stem, ()):
-            for record in self._load(name):
+        for records in files:
+            for record in records:
                 _extend(run, record)
         tail = Tail([], {}, known.last_index if known.has_end else None)
         for row, payload in run:
@@ -210,6 +253,16 @@ class KeptEntries:
         for name in self._names():
             listed.setdefault(name.rstrip(digits), []).append(name)
         return listed
+
+
+def _wanted(part: Part, states: Iterable[GroupState]) -> _Wanted:
+    return {
+        state.group: (
+            _stem(state.group, state.creation, state.hard_state or NO_HARD_STATE),
+            range(state.safe_trusted + 1, part.entries[state.group] + 1),
+        )
+        for state in states
+    }
 
 
 def _extend(run: list[_Record], record: _Record) -> None:

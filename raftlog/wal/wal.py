@@ -327,12 +327,16 @@ class Wal:
 
     def tail(self, group: int, known: RecoveredGroup) -> Tail:
         """Before the loop: the entries of a durably offline group. Blocks; OSError."""
-        if not self.kept.is_listed:
+        if not self.kept.is_saved:
             for part in list(self._contents.parts):
                 job = self.keep_job(part.sequence)
                 if job is not None:
                     job()
         return self.kept.tail(group, known)
+
+    def preview_tail(self, group: int, known: RecoveredGroup) -> Tail:
+        """Like `tail`, but it writes nothing, so the entries may still need the group's files."""
+        return self.kept.preview(group, known, self._contents.parts, self._unkept)
 
     def stage_return(self, group: int, checkpoint: Checkpoint, hard_state: HardState) -> None:
         """Put a durably offline group in service, whose whole log is durable in its own files.
@@ -768,14 +772,17 @@ class Wal:
         """A blocking job that saves the entries of offline groups which a complete part has, or
         None if there are no more. It raises OSError."""
         part = self._contents.part(sequence)
-        states = [
+        states = self._unkept(part)
+        return self.kept.job(part, states) if states else None
+
+    def _unkept(self, part: Part) -> list[GroupState]:
+        return [
             state
             for group, state in self._open.items()
             if state.offline
             and part.entries.get(group, 0) > state.safe_trusted
             and group not in part.kept
         ]
-        return self.kept.job(part, states) if states else None
 
     def recycle(self, sequence: int) -> bool:
         """Recycle the oldest part. Returns False, and does nothing, if it is still needed.

@@ -6,16 +6,21 @@ import subprocess
 import sys
 from contextlib import contextmanager, suppress
 from functools import partial
+from random import Random
 
 import pytest
 
 from jepsen.mutants import MUTANTS
 from partitions.recover import forcing
+from partitions.replicas.reopening import PartitionReopener
+from partitions.storage import LogConfig
 from partitions.testing import Violation
 from partitions.testing.logs import quiet_logs
+from raftlog.engine.returning import bring_back
 from raftlog.errors import Misconfigured, RaftError
 from raftlog.types import HardState
-from tests.partitions.recover.kit import content, force, plan_of, read_from
+from raftlog.wal import Wal
+from tests.partitions.recover.kit import PART_BYTES, content, force, plan_of, read_from
 from tests.partitions.recover.stopped import COUNT, PATH, served, start, stopped
 from tests.releases import released_code
 
@@ -120,6 +125,21 @@ def test_all_records_are_served_after_the_cure(fault, path, offline):
     require_all(disk)
 
 
+@pytest.mark.parametrize("recycled", [False, True])
+@pytest.mark.parametrize(("fault", "path"), [(forbidden, PATH), (missing, PATH), (missing, FIRST)])
+def test_a_return_that_is_refused_has_written_nothing(fault, path, recycled):
+    disk = stopped(offline=True, recycled=recycled)
+    disk.mkdir("partitions/9-another-0")
+    with fault(disk, path):
+        wal, found = Wal.open(disk, "wal", part_bytes=PART_BYTES, random=Random(1))
+        known = {1: found.groups[1]}
+        reopener = PartitionReopener(disk, known, lambda topic: LogConfig())
+        with unchanged(disk):
+            assert bring_back(wal, reopener, known)[1].offline
+    disk.kill()
+    require_all(disk)
+
+
 def test_a_forced_recovery_that_refuses_has_written_nothing():
     disk = stopped(nodes=2)
     plan = plan_of(disk)
@@ -191,6 +211,11 @@ def test_what_a_refused_start_of_level_8_has_flagged_as_lost_is_served(tmp_path,
             MUTANTS["cut-before-looking"].patch,
             partial(test_all_records_are_served_after_the_cure, missing, LAST, False),
             "have changed",
+        ),
+        (
+            lambda patch: patch.setattr(Wal, "preview_tail", Wal.tail),
+            partial(test_a_return_that_is_refused_has_written_nothing, forbidden, PATH, False),
+            "before the refusal",
         ),
         (
             lambda patch: patch.setattr(forcing, "OverlayFileSystem", lambda fs: fs),
