@@ -128,3 +128,11 @@ def end_the_broker_for_one_partition(patch: Patch) -> None:
     """A duty that meets a fault of one partition's files does not take the replica offline."""
     for module in compaction, sweep:
         patch.setattr(module, "offline_if_damaged", nullcontext)
+
+
+@mutant()
+def let_the_store_fill_the_disk(patch: Patch) -> None:
+    """The store's clients, its leader and its snapshots ignore the reserve."""
+    patch.setattr(DiskGuard, "refusal", lambda self, size: "")
+    patch.setattr(DiskGuard, "takes_command", lambda self, size: True)
+    patch.setattr(DiskGuard, "upkeep_floor", lambda self: 0)

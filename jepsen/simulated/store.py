@@ -11,7 +11,7 @@ from jepsen.simulated.background_tasks import change_voters
 from jepsen.simulated.context import SimulatedContext
 from jepsen.workloads.register import KEYS, Register
 from metadata.store import values
-from metadata.store.errors import StoreError
+from metadata.store.errors import NoSpace, StoreError
 from metadata.store.member import Member
 from metadata.store.operations import Txn
 from metadata.store.state.rows import VALUE
@@ -119,5 +119,8 @@ def _write(
 
     key, new = str(value[0]), value[1][1] if f == "cas" else value[1]
     when = (values.value(key) == str(value[1][0]),) if f == "cas" else ()
-    member.write(Txn(when, (values.put(key, str(new)),)), done)
+    try:
+        member.write(Txn(when, (values.put(key, str(new)),)), done)
+    except NoSpace:
+        ended.resolve((FAIL, value))
     return lambda: member.session.give_up(done)

@@ -69,7 +69,7 @@ class TooLarge(Refused):
 
 
 class NoSpace(Refused):
-    """The store's quota is used up. Reads, deletes and compaction still work."""
+    """The store's quota or a broker's disk is used up. Reads, deletes and compaction still work."""
 
 
 class Compacted(Refused):

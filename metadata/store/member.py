@@ -134,6 +134,8 @@ class Member:
         self.unapplied_users = UnappliedUsers(reactor, replica)
         self.open_port = ""
         """Why clients could act as members, if they could."""
+        self.disk_refusal: Callable[[int], str] | None = None
+        """Why the disk has no room for so many new bytes; empty if it has."""
         self.pending = PendingRequests(reactor)
         self._compaction = Duty(reactor, "store compaction", self._compact)
         self._compacting = 0
@@ -159,7 +161,7 @@ class Member:
         self.session.write(operation, on_result, actor)
 
     def check(self, operation: Operation) -> None:
-        """Raises NoSpace above the quota, and InvalidRequest for changes of fixed members."""
+        """Raises NoSpace without room, and InvalidRequest for changes of fixed members."""
         if self._fixed and type(operation) in (AddMember, RemoveMember, UpdateMember):
             raise InvalidRequest(self._fixed)
         if type(operation) is ChangeAuth and operation.action == ENABLE and self.open_port:
@@ -170,6 +172,9 @@ class Member:
                 f"{self.limits.quota_bytes}: delete keys, or keep less history",
                 self.limits.quota_bytes,
             )
+        if self.disk_refusal is not None and grows(operation):
+            if refusal := self.disk_refusal(_put_bytes(operation)):
+                raise NoSpace(refusal, self.limits.quota_bytes)
 
     @property
     def full(self) -> bool:
@@ -298,3 +303,9 @@ def grows(operation: Operation) -> bool:
     if type(operation) is Txn:
         return any(map(grows, (*operation.then, *operation.otherwise)))
     return type(operation) in (Put, Grant)
+
+
+def _put_bytes(operation: Operation) -> int:
+    if type(operation) is Txn:
+        return sum(map(_put_bytes, (*operation.then, *operation.otherwise)))
+    return len(operation.key) + len(operation.value) if type(operation) is Put else 0

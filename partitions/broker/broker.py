@@ -192,17 +192,6 @@ class Broker:
             fail=fail,
             capacity=host.capacity,
         )
-        self.store_copy = BrokerStore(
-            settings=settings,
-            properties=properties,
-            fs=fs,
-            engine=engine,
-            rpc=rpc,
-            metadata=metadata,
-            client=control.client,
-            address_of=peers.address_of,
-            is_current=control.has_caught_up,
-        )
         manager = self.manager = ReplicaManager(
             engine=engine,
             fs=fs,
@@ -221,6 +210,18 @@ class Broker:
             replicas=manager.replicas,
             notices=notices,
             lag_max_us=settings.integer("replica.lag.time.max.ms") * 1000,
+        )
+        self.store_copy = BrokerStore(
+            settings=settings,
+            properties=properties,
+            fs=fs,
+            disk=manager.disk,
+            engine=engine,
+            rpc=rpc,
+            metadata=metadata,
+            client=control.client,
+            address_of=peers.address_of,
+            is_current=control.has_caught_up,
         )
         self._reassignments = Reassignments(reactor, rpc, engine, manager, control.client)
         serve_disk_reports(rpc, engine, manager, control.client)

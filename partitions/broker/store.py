@@ -22,6 +22,7 @@ from metadata.rpc import Answer, OnAnswer, Rpc
 from metadata.settings import BrokerSettings
 from partitions.api.admin.store_quorum import StoreView
 from partitions.broker.store_members import INVITATION, INVITE, FollowedVoters, view_of
+from partitions.replicas.full_disk import DiskGuard
 from raftlog.core.membership import encode_configuration
 from raftlog.disk.properties import Properties
 from raftlog.engine import Engine, MachineReplica, StateMachines
@@ -63,6 +64,7 @@ class BrokerStore:
         settings: BrokerSettings,
         properties: Properties,
         fs: FileSystem,
+        disk: DiskGuard,
         engine: Engine,
         rpc: Rpc,
         metadata: MetadataReplica,
@@ -74,6 +76,7 @@ class BrokerStore:
         self._settings = settings
         self._properties = properties
         self._fs = fs
+        self._disk = disk
         self._engine = engine
         self._rpc = rpc
         self._metadata = metadata
@@ -133,6 +136,8 @@ class BrokerStore:
         )
         parts = self._engine, self._rpc, replica, self._properties, limits
         member = self.member = member_of(*parts, fixed=FIXED, survey=survey)
+        member.disk_refusal, replica.has_room = self._disk.refusal, self._disk.takes_command
+        replica.keep_free(self._disk.upkeep_floor)
         member.membership.address_of = self._address_of
         FollowedVoters(self._engine.reactor, self._rpc, replica, self._metadata, self._is_current)
         return member

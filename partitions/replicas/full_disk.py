@@ -3,9 +3,9 @@
 A failed write on a full disk ends the process, because it may be partly written. So each writer
 stops at its part of a minimum of free space:
 
-- at the minimum: clients, imports, and the copying of new replicas;
+- at the minimum: clients, also those of the store, imports, and the copying of new replicas;
 - at half of it: followers, and the creation of replicas. Their groups continue with the others;
-- at a quarter: compactions and short snapshots, which free more than they take.
+- at a quarter: compactions, short snapshots and the store's, which free more than they take.
 
 Votes, the metadata and trims are small, and are never refused.
 
@@ -122,11 +122,29 @@ class DiskGuard:
             text = f"the write-ahead log in {self._directory} has reached wal.max.bytes"
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, text)
         if self.low or not self._allows(size, self._free_bytes_min):
-            raise KafkaError(
-                ErrorCode.KAFKA_STORAGE_ERROR,
-                f"the disk of {self._directory} is nearly full: less than "
-                f"{self._free_bytes_min} bytes (log.dirs.free.bytes.min) would stay free",
-            )
+            raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, self._nearly_full())
+
+    def _nearly_full(self) -> str:
+        return (
+            f"the disk of {self._directory} is nearly full: less than "
+            f"{self._free_bytes_min} bytes (log.dirs.free.bytes.min) would stay free"
+        )
+
+    def refusal(self, size: int) -> str:
+        """Why a client may not add `size` bytes to the store; empty if it may."""
+        has_room = not self.low and self._allows(size, self._free_bytes_min)
+        return "" if has_room else self._nearly_full()
+
+    def takes_command(self, size: int) -> bool:
+        """Account for an entry of the store's leader; False if it must wait. Other brokers may have
+        admitted its writes. Small ones go on for longer, so that keys can still be deleted."""
+        if size <= _TRIM_BYTES_MAX:
+            return self._allows(size, self.upkeep_floor())
+        return not self._backlog.is_full and self.takes_replicated(size)
+
+    def upkeep_floor(self) -> int:
+        """The free bytes at which work stops that frees more than it takes."""
+        return self._free_bytes_min // 4
 
     def takes_message(self, message: Message, size: int, *, is_new: bool) -> bool:
         """Account for a leader's append or chunk; False if it must be dropped. `is_new`: it is for
@@ -157,7 +175,7 @@ class DiskGuard:
         """May a duty begin a new segment, so that the last one can be compacted or deleted?"""
         if self.low:
             self.check()
-        return self._free_bytes - self._taken_bytes >= self._free_bytes_min // 4 + REPLICA_BYTES
+        return self._free_bytes - self._taken_bytes >= self.upkeep_floor() + REPLICA_BYTES
 
     @property
     def is_tight(self) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from typing import Final
@@ -41,6 +42,8 @@ class SnapshotWriter:
         self.meta = meta
         self.data_bytes = 0
         """The application's bytes that are written."""
+        self.free_bytes_min = 0
+        """The disk counts as full if a write would leave less."""
         self._fs = fs
         self._directory = path
         self._path = f"{path}/{name}"
@@ -71,6 +74,9 @@ class SnapshotWriter:
             file.close()
 
     def _append(self, file: File, parts: Sequence[bytes], last: bool) -> None:
+        least = self.free_bytes_min
+        if least and self._fs.free_bytes() - sum(map(len, parts)) < least:
+            raise OSError(errno.ENOSPC, "the rest of the disk is reserved")
         config_bytes = len(self._configuration)
         end = SNAPSHOT_HEADER_BYTES + config_bytes + self.data_bytes
         for part in parts:

@@ -104,6 +104,7 @@ class Snapshots:
         self._log: SegmentLog
         self._engine: Engine
         self._group: Group
+        self.free_bytes_min: Callable[[], int] = lambda: 0
         self.failed = ""
         """Why the last one could not be written; "" when it could."""
 
@@ -210,6 +211,7 @@ class Snapshots:
 
     def _write(self, pending: _PendingSnapshot) -> None:
         last = pending.parts is None
+        pending.writer.free_bytes_min = self.free_bytes_min()
         job = partial(pending.writer.write, pending.batch, last=last)
         pending.batch, pending.batch_bytes = [], 0
         pending.writing, pending.stalled = True, False

@@ -22,7 +22,7 @@ from raftlog.engine.group import Group, Outcome, SnapshotSink
 from raftlog.engine.snapshot_transfer import SpooledSnapshot
 from raftlog.engine.snapshots import BufferedSnapshot, Snapshots
 from raftlog.engine.stepwise import Stepper, StepwiseMachine
-from raftlog.errors import GroupOffline
+from raftlog.errors import GroupOffline, Overloaded
 from raftlog.ready import SoftState
 from raftlog.types import Entry, EntryKind, HardState, LogPosition, Role, SnapshotMeta
 
@@ -97,6 +97,8 @@ class MachineReplica(AppliedLog, Generic[R]):
         """Called once after each batch of entries, and after a snapshot replaced the state."""
         self.before_proposal: Callable[[], None] = lambda: None
         """May refuse it, by raising Overloaded."""
+        self.has_room: Callable[[int], bool] | None = None
+        """May a command of so many bytes be proposed? If not, Overloaded is raised."""
         self.before_command: Callable[[bytes], None] | None = None
         """Gets each command before it is written to this node's log. Set it before the start."""
         self.before_snapshot: Callable[[bytes], None] = lambda beginning: None
@@ -198,6 +200,8 @@ class MachineReplica(AppliedLog, Generic[R]):
 
         group = self.group
         self.before_proposal()
+        if self.has_room is not None and not self.has_room(len(command)):
+            raise Overloaded("the leader's disk has no room for this command")
         index = group.propose(EntryKind.DATA, 1, command, done).index
         self._results[index] = None
 
@@ -303,6 +307,10 @@ class MachineReplica(AppliedLog, Generic[R]):
         self.offline(self.offline_reason or reason)
         if self._group is not None:
             self._group.abandon()
+
+    def keep_free(self, size: Callable[[], int]) -> None:
+        """Give up a snapshot that would leave less than `size()` bytes of the disk."""
+        self._snapshots.free_bytes_min = size
 
     def hasten_snapshot(self, index: int) -> bool:
         """Work towards a snapshot with this applied entry, which a restart then finds even without
