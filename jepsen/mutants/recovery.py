@@ -6,6 +6,7 @@ from jepsen.mutants.table import Patch, mutant
 from partitions.broker import directory
 from partitions.replicas import manager
 from raftlog.engine import opening
+from raftlog.engine.network import identities
 from raftlog.wal.format import FLAG_LOST, RecordKind
 from raftlog.wal.kept_entries import KeptEntries
 from raftlog.wal.recovered_groups import ScannedGroups
@@ -71,3 +72,9 @@ def keep_entries_again(patch: Patch) -> None:
 def take_a_mount_point_for_the_disk(patch: Patch) -> None:
     """Replicas without a checkpoint are created again where a missing disk belongs."""
     patch.setattr(manager, "mark_mounted", lambda fs: None)
+
+
+@mutant()
+def forget_peers_at_a_restart(patch: Patch) -> None:
+    """A restarted node accepts an old copy of a peer's directory."""
+    patch.setattr(identities, "read_rounds", lambda fs: {})

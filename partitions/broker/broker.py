@@ -511,4 +511,5 @@ class Broker:
 
     def close(self) -> None:
         """Make everything durable and mark the shutdown as clean. The loop has ended."""
+        self.identities.close()
         self.engine.close()

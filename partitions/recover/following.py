@@ -9,6 +9,7 @@ from metadata.quorum.groups import STATE_DIRECTORIES
 from partitions.recover import audit
 from partitions.recover.copies import Copy, Directory, opened
 from partitions.recover.report import Report
+from raftlog.disk.peer_rounds import forget_rounds
 from raftlog.disk.properties import Properties, replace_properties
 from raftlog.engine.returning import retired_by
 from raftlog.errors import Misconfigured
@@ -73,6 +74,7 @@ def follow(
         "retired": [copy.name for copy in wanted.retired],
     }
     audit.record(fs, wall_ms, "following a forced recovery begins", facts)
+    forget_rounds(fs)  # A survivor may be an old copy, and its loss has been accepted.
     replace_properties(fs, wanted.properties)
     # An interrupted run may have dropped the group, not yet durably, and left its files.
     metadata = STATE_DIRECTORIES[METADATA_GROUP]

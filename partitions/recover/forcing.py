@@ -24,6 +24,7 @@ from raftlog.disk.forced_recovery import (
 from raftlog.disk.fs import replace_file
 from raftlog.disk.overlay import OverlayFileSystem
 from raftlog.disk.peer_addresses import write_addresses
+from raftlog.disk.peer_rounds import forget_rounds
 from raftlog.disk.properties import (
     ABANDONED_MAX,
     FILE_NAME,
@@ -203,6 +204,7 @@ def force(
         raise
     me, facts = wanted.properties.replica, _facts(wanted)
     audit.record(fs, wall_ms, "forced recovery begins", facts)
+    forget_rounds(fs)  # A survivor may be an old copy, and its loss has been accepted.
     _save_founders(fs, found)
     if before != wanted.properties:
         replace_file(fs, FILE_NAME, encode_properties(wanted.properties))

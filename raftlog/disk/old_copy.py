@@ -1,7 +1,7 @@
 """The mark of a directory that was found to be an old copy of itself.
 
-Peers only remember that while they run (`raftlog.engine.network.identities`). The mark keeps the
-directory out after their restarts too. It is a text file with the reason.
+Not every peer may know that (`raftlog.engine.network.identities`), so the mark keeps the directory
+from starting again. It is a text file with the reason.
 """
 
 from __future__ import annotations

@@ -473,4 +473,6 @@ class RaftHost:
         engine.stop()
         for machine in self._machines.values():
             machine.end("this host has ended")
+        if clean and self.mesh is not None:
+            self.mesh.identities.close()
         engine.close(clean=clean)

@@ -10,7 +10,7 @@ because their numbers only rise, also across crashes:
   from another process, the directory is an old copy. The peer refuses it before any frame, and the
   copy marks itself and ends.
 
-A peer that has restarted remembers nothing, so an old copy is not always found.
+A node saves these numbers every second, and when it stops (`raftlog.disk.peer_rounds`).
 
 Of two processes with one node id, the connected one stays while it answers. Both are told.
 
@@ -23,10 +23,13 @@ Only authenticated hellos may be checked here, because one can end the process.
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from enum import Enum
+from functools import partial
 from typing import Final
 
 from raftlog.disk.old_copy import mark_old_copy
+from raftlog.disk.peer_rounds import PeerRound, read_rounds, write_rounds
 from raftlog.engine.engine import Engine
 from raftlog.engine.network import frames
 from raftlog.engine.network.handshake import Hello, Process
@@ -41,6 +44,7 @@ TWIN_SHOWN_US: Final = 60_000_000
 """A second process is reported for this long after its last attempt to connect."""
 LAST_HELLO_US: Final = 100_000
 """An old copy stops its engine at once, and ends this much later: the peer needs its hello."""
+SAVE_US: Final = 1_000_000
 _ADDRESS_BYTES_MAX: Final = 300
 
 
@@ -79,6 +83,8 @@ class Identities:
     def __init__(self, is_connected: Callable[[int], bool]) -> None:
         self._is_connected = is_connected
         self._accepted: dict[int, Hello] = {}
+        self._saved: dict[int, PeerRound] = {}
+        """By node, what this process or an earlier one has written to the disk."""
         self._engine: Engine | None = None
         self._first_round: int | None = None
         self._given_up = ""
@@ -96,6 +102,39 @@ class Identities:
         self._engine, self._fs, self._cure, self._end = engine, fs, cure, end
         self._first_round = engine.wal.first_round
         engine.links.on_twin = _log_twin
+        self._saved = read_rounds(fs)
+        self._save_later()
+
+    def close(self) -> None:
+        """Save what the peers have reported last. It blocks, so call it after the loop."""
+        if (rounds := self._rounds()) != self._saved:
+            self._write(rounds)
+
+    def _rounds(self) -> dict[int, PeerRound]:
+        return self._saved | {
+            node: PeerRound(known.directory, known.incarnation, known.round)
+            for node in self._accepted
+            if (known := self._known(node)) is not None
+        }
+
+    def _write(self, rounds: dict[int, PeerRound]) -> None:
+        with suppress(OSError):  # It is tried again, and no promise rests on it.
+            write_rounds(self._fs, rounds)
+            self._saved = rounds
+
+    def _save(self) -> None:
+        assert self._engine is not None
+        if (rounds := self._rounds()) == self._saved:
+            self._save_later()
+        else:
+            write = partial(self._write, rounds)
+            self._engine.reactor.offload(write, self._save_later, background=True)
+
+    def _save_later(self, error: BaseException | None = None) -> None:
+        if error is not None:
+            raise error
+        assert self._engine is not None
+        self._engine.reactor.call_at(self._engine.reactor.now_us() + SAVE_US, self._save)
 
     def complete(self, hello: Hello, node: int | None) -> Hello:
         """This node's hello, with what it knows about `node`."""
@@ -111,7 +150,7 @@ class Identities:
     def _check_peer(self, theirs: Hello, address: str, *, accuses: bool) -> None:
         node = theirs.replica.node
         known = self._known(node)
-        if known is not None and known.directory != theirs.replica.directory:
+        if known and node in self._accepted and known.directory != theirs.replica.directory:
             known = known._replace(answers=self._is_connected(node))  # no restart looks like this
         is_second, is_old = is_twin(theirs, known), is_old_copy(theirs, known)
         if is_second:
@@ -162,12 +201,17 @@ class Identities:
         return found
 
     def _known(self, node: int | None) -> Process | None:
-        if node is None or (hello := self._accepted.get(node)) is None:
+        if node is None:
             return None
+        hello, saved = self._accepted.get(node), self._saved.get(node)
+        if hello is None:
+            return None if saved is None else Process(*saved, answers=False)
         heard, answers = 0, False
         if self._engine is not None:
             heard = self._engine.links.heard_rounds.get(node, 0)
             answers = self._engine.reachability.answers(hello.replica)
+        if saved is not None and saved.directory == hello.replica.directory:
+            heard = heard or saved.round
         return Process(hello.replica.directory, hello.incarnation, heard, answers)
 
     def _check_own(self, mine: Hello, theirs: Hello) -> None:

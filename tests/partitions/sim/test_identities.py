@@ -10,10 +10,12 @@ from structlog.testing import capture_logs
 from jepsen.mutants import MUTANTS
 from jepsen.simulated.mistakes import until
 from partitions.testing import SimCluster
-from raftlog.disk import old_copy
+from raftlog.disk import old_copy, peer_rounds
 from raftlog.engine.network import identities
 from raftlog.engine.network.identities import Refusal
 from raftlog.errors import CorruptLog
+from raftlog.testing.disk import VirtualDisk
+from tests.partitions.sim.stories import assert_catches
 from tests.partitions.storage.kit import batch
 
 US = 1_000_000
@@ -98,6 +100,7 @@ def test_the_copy_stays_out_when_nobody_remembers_until_its_mark_is_removed():
     restart_on(cluster, broker, copy)
     for other in cluster.running():
         other.kill()
+        peer_rounds.forget_rounds(other.disk)
     with pytest.raises(CorruptLog, match="this directory is an old copy"):
         broker.start()
     broker.kill()
@@ -105,6 +108,41 @@ def test_the_copy_stays_out_when_nobody_remembers_until_its_mark_is_removed():
     cluster.start()
     wait(cluster, 5 * US)
     assert [each.high_watermark for each in cluster.replicas("t", 0).values()] == [2, 2, 2]
+
+
+@pytest.mark.parametrize("end", ["kill", "stop"])
+def test_restarted_brokers_still_recognize_an_old_copy(end):
+    cluster, client, broker = with_topic()
+    copy = broker.disk.copy(Random(1))
+    acknowledge_one_more(cluster, client, broker)
+    broker.kill()
+    for other in cluster.running() * 2:
+        if end == "stop":
+            cluster.run(other.stop())
+        else:
+            wait(cluster, 2 * identities.SAVE_US)
+            other.kill()
+        other.start()
+    broker.find_disk(copy)
+    broker.start()
+    wait(cluster, 3 * US)
+    assert not broker.running, "the copy runs"
+    assert_is_lost(cluster, broker)
+
+
+def test_a_mutant_that_forgets_at_a_restart_is_caught():
+    story = test_restarted_brokers_still_recognize_an_old_copy
+    assert_catches("forget-peers-at-a-restart", "the copy runs", story, "kill")
+
+
+def test_a_damaged_record_of_a_peer_accuses_nobody():
+    disk = VirtualDisk(Random(1))
+    rounds = {node: peer_rounds.PeerRound(bytes(16), 1, 7) for node in (1, 2)}
+    peer_rounds.write_rounds(disk, rounds)
+    for position in range(disk.size(peer_rounds.FILE_NAME) // 2):
+        disk.flip_bit(peer_rounds.FILE_NAME, position)
+        assert peer_rounds.read_rounds(disk) == {2: rounds[2]}
+        disk.flip_bit(peer_rounds.FILE_NAME, position)
 
 
 def test_a_new_directory_ends_the_refusal():

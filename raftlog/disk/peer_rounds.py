@@ -1,0 +1,62 @@
+"""The last durable round that each peer has reported, for the next start.
+
+With it, a node still recognizes an old copy of a peer's directory after its own restart
+(`raftlog.engine.network.identities`). Rounds only rise, so an outdated record is true too. The file
+is therefore overwritten in place without a sync, and a damaged record is left out. Earlier releases
+ignore it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import closing, suppress
+from struct import Struct
+from typing import Final, NamedTuple
+
+from crc32c import crc32c
+
+from raftlog.disk.known_peers import ENTRIES_MAX
+from raftlog.seams import FileSystem
+
+FILE_NAME: Final = "peer-rounds"
+_FIELDS: Final = Struct("<Q16sqQ")
+_CRC_BYTES: Final = 4
+_RECORD_BYTES: Final = _FIELDS.size + _CRC_BYTES
+
+
+class PeerRound(NamedTuple):
+    """How far one process of a peer has come."""
+
+    directory: bytes
+    incarnation: int
+    round: int
+
+
+def read_rounds(fs: FileSystem) -> dict[int, PeerRound]:
+    """The records that can be read, by node."""
+    rounds: dict[int, PeerRound] = {}
+    with suppress(OSError), closing(fs.open(FILE_NAME)) as file:
+        data = file.pread(min(file.size(), ENTRIES_MAX * _RECORD_BYTES), 0)
+        for position in range(0, len(data) - _RECORD_BYTES + 1, _RECORD_BYTES):
+            node, *fields = _FIELDS.unpack_from(data, position)
+            if data.startswith(_encode(node, found := PeerRound(*fields)), position):
+                rounds.setdefault(node, found)
+    return rounds
+
+
+def write_rounds(fs: FileSystem, rounds: Mapping[int, PeerRound]) -> None:
+    """Overwrite the records. It blocks, and raises OSError."""
+    with closing(fs.open(FILE_NAME, create=True)) as file:
+        file.pwrite([b"".join([_encode(*each) for each in rounds.items()])], 0)
+
+
+def forget_rounds(fs: FileSystem) -> None:
+    """Accept the peers' directories as they are, durably."""
+    if fs.exists(FILE_NAME):
+        fs.unlink(FILE_NAME)
+        fs.sync_directory("")
+
+
+def _encode(node: int, known: PeerRound) -> bytes:
+    fields = _FIELDS.pack(node, *known)
+    return fields + crc32c(fields).to_bytes(_CRC_BYTES, "little")
