@@ -114,6 +114,8 @@ class SimBroker:
         """The places at which the event loop has read a cold page or freed committed batches,
         after a start had ended."""
         self._slows_loop = self.is_copy = False
+        self.loop_hang_us = 0
+        """The next sync on the event loop takes so long."""
         self._truncated: set[str] = set()
         self.process: VirtualProcess | None = None
         self.process_kind: type[VirtualProcess] = VirtualProcess
@@ -271,7 +273,12 @@ class SimBroker:
 
     def _synced(self, _path: str) -> None:
         process = self.process
-        if process is not None and not process.in_job and self._slows_loop:
+        if process is None or process.in_job:
+            return
+        if self.loop_hang_us:
+            process.block(self.loop_hang_us)
+            self.loop_hang_us = 0
+        elif self._slows_loop:
             process.block(self.latency(process.random, False))
 
     def _waited(self, path: str) -> None:
@@ -345,7 +352,7 @@ class SimBroker:
 
     def hang_disk(self) -> None:
         """No sync ends before `process.release_disk`. The first one is on the storage thread, and
-        the others queue behind it. One that hangs on the loop is like `process.pause`."""
+        the others queue behind it. See also `loop_hang_us`."""
         assert self.process is not None
         self.process.hang_disk()
         self.broker.engine.probe_disk()

@@ -15,12 +15,14 @@ from tests.interruptions import twin
 from tests.partitions.kit import batch_of
 from tests.partitions.recover.kit import PART_BYTES
 from tests.partitions.recover.stopped import COUNT, SIZE, served, start, stopped
+from tests.partitions.sim.stories import TOPIC, wait, with_partition, within
+
+SETTINGS = {"wal.reference.min.bytes": "1024", "log.dirs.free.bytes.min": str(4 * PART_BYTES)}
 
 
 def killed_while_recycling_lags():
     """A small disk at the moment when writers are stopped, and the number of its records."""
-    settings = {"wal.reference.min.bytes": "1024", "log.dirs.free.bytes.min": str(4 * PART_BYTES)}
-    cluster = SimCluster(1, 1, settings=settings, whole_trace=False)
+    cluster = SimCluster(1, 1, settings=SETTINGS, whole_trace=False)
     cluster.start()
     client, node = cluster.client(), cluster.brokers[1]
     node.disk.capacity_bytes = 20 * PART_BYTES
@@ -61,6 +63,37 @@ def test_writers_that_only_heed_the_reserve_are_caught(monkeypatch):
     disk, _ = killed_while_recycling_lags()
     with pytest.raises(DiskFailed, match="No space left"):
         start(disk)
+
+
+def test_a_follower_leaves_room_for_its_start_and_catches_up_after_it():
+    cluster, client = with_partition(3, [1, 2, 3], SETTINGS)
+    cluster.run(client.produce(TOPIC, 0, batch_of(b"x")))
+    node = cluster.brokers[cluster.leader(TOPIC, 0).node % 3 + 1]
+    node.disk.capacity_bytes = 20 * PART_BYTES
+    node.broker.engine.wal.recycle = lambda sequence: False
+    node.broker.engine.wal.dirty_through = lambda sequence: []
+
+    def end():
+        return cluster.replicas(TOPIC, 0)[node.node].end_offset
+
+    for _ in range(120):
+        last = cluster.run(client.produce(TOPIC, 0, batch_of(bytes(100_000))))
+        wait(cluster, 0.03)
+    stopped_at = end()
+    node.crash()
+    Wal.open(node.disk, "wal", part_bytes=PART_BYTES, random=Random(1))
+    node.disk.kill()
+    node.start()
+    assert 20 < stopped_at < last
+    wait(cluster, 2)
+    assert within(cluster, 30, lambda: end() == last + 1)
+    assert not cluster.world.endings
+
+
+def test_followers_that_only_heed_the_reserve_are_caught(monkeypatch):
+    monkeypatch.setattr(Wal, "bytes_beside_copy", lambda self: self.bound_bytes)
+    with pytest.raises(DiskFailed, match="No space left"):
+        test_a_follower_leaves_room_for_its_start_and_catches_up_after_it()
 
 
 def test_a_copy_that_does_not_fit_gives_its_space_back():

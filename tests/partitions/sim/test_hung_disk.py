@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 import pytest
 
 from partitions.broker.operations import facts_of
+from partitions.client import ClientError
 from partitions.ops.health import readiness
 from partitions.ops.warnings import Cause
 from tests.partitions.kit import batch_of
@@ -70,6 +73,59 @@ def test_slow_disks_on_all_brokers_cause_no_election(sync_s):
     cluster.brokers[1].broker.engine.probe_disk()  # the others are idle
     wait(cluster, 50)
     assert [each.broker.engine.links.elections for each in cluster.running()] == before, "elections"
+
+
+def hang_loops(cluster, brokers, seconds):
+    """Write small records until each of these brokers is in a sync on its event loop."""
+    client = cluster.client()
+    for _ in range(30):
+        cluster.run(client.produce("t", 0, batch_of(b"x")))
+    for each in brokers:
+        each.loop_hang_us = seconds * US
+    cluster.spawn(suppressing(client.produce("t", 0, batch_of(b"x"))))
+    assert within(cluster, 0.3, lambda: all(each.process.paused for each in brokers))
+
+
+async def suppressing(request):
+    with suppress(ClientError):
+        await request
+
+
+def test_a_sync_that_hangs_on_the_loop_moves_the_leaderships_and_the_broker_returns():
+    cluster = started(1, leader_imbalance_check_interval_seconds="1")
+    sick, client = cluster.leader("t", 0), cluster.client()
+    other = cluster.brokers[sick.node % 3 + 1].broker
+    hang_loops(cluster, [sick], 40)
+    assert within(cluster, 5, lambda: sick.node not in leaders(cluster))
+    assert within(cluster, 5, lambda: other.metadata.image.brokers[sick.node].fenced)
+    offset = cluster.run(client.produce("t", 0, batch_of(b"meanwhile")), limit_us=20 * US)
+    assert sick.process.paused
+    assert within(cluster, 40, lambda: not sick.process.paused)
+    assert within(cluster, 30, lambda: is_ready(sick) and cluster.leader("t", 0) is sick)
+    assert b"meanwhile" in cluster.run(client.fetch("t", 0, offset)).records
+    assert not sick.broker.warnings() and not cluster.world.endings
+
+
+def test_a_disk_that_has_blocked_the_loop_is_left_to_the_thread():
+    cluster = started(1)
+    sick = cluster.leader("t", 0)
+    hang_loops(cluster, [sick], 15)
+    sick.slow(lambda random, background: 60 * US, on_loop=True)
+    wait(cluster, 15)
+    assert not within(cluster, 15, lambda: sick.process.paused)
+    assert not is_ready(sick) and not leads(cluster, sick.node)
+
+
+def test_syncs_that_hang_on_all_loops_cause_no_storm_of_elections():
+    cluster = started(1)
+    links = [each.broker.engine.links for each in cluster.running()]
+    hang_loops(cluster, cluster.running(), 15)
+    before = sum(each.leaderships for each in links)
+    wait(cluster, 40)
+    groups = cluster.brokers[1].broker.engine.groups
+    assert sum(each.leaderships for each in links) - before <= len(groups)
+    assert all(map(is_ready, cluster.running()))
+    cluster.run(cluster.client().produce("t", 0, batch_of(b"x")), limit_us=US)
 
 
 def test_mutants_are_caught():
