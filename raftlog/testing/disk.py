@@ -100,9 +100,7 @@ class VirtualFile:
             self._write_within_capacity(data, offset)
         self._inode.modified_ms = disk.wall_ms()
         disk.written_bytes += len(data)
-        disk.calls += 1
-        if disk.calls == disk.cut_at_call:
-            disk.cut("write")
+        disk.count("write")
 
     def pwrite_direct(self, buffers: Sequence[Buffer], offset: int) -> None:
         """Write, and make the whole pages cold. They are at risk like others: a disk has a cache
@@ -239,6 +237,8 @@ class VirtualDisk:
         self.on_last_close: Callable[[str], object] = len
         """Called with the path when a file loses its name, and when such a file is closed for the
         last time. The later of the two frees its space, which takes long."""
+        self.on_call: Callable[[], object] | None = None
+        """Called wherever the power could fail."""
         self.cut_at_call: int | None = None
         """Raise PowerCut in this call (counted in `calls`); the test then calls `crash()`."""
 
@@ -312,6 +312,8 @@ class VirtualDisk:
         self.calls += 1
         if kind == "sync":
             self.syncs += 1
+        if self.on_call is not None:
+            self.on_call()
         if self.calls == self.cut_at_call:
             self.cut(kind)
 
