@@ -86,7 +86,7 @@ LETTER_TOPICS: Final[Mapping[str, dict[str, str]]] = {
 """The settings that the dead-letter topic of a queue can have."""
 LONE_FAULTS: Final = (
     *("kill", "power", "pause", "cut", "deaf", "unheard"),
-    *("disk-hang", "disk-small", "disks-small", "flood", "drill"),
+    *("disk-hang", "disk-small", "disks-small", "flood", "drill", "loop-hang", "index-rot"),
 )
 STORM_FAULTS: Final = (*FAULTS, "file-modes")
 SETTINGS: Final[Mapping[str, Sequence[str]]] = {

@@ -90,7 +90,8 @@ CONSENSUS: tuple[ConfigDef, ...] = (
         Scope.BROKER,
         Whole(0, INT64),
         "Bound of the write-ahead log's files, never less than four times `wal.part.bytes`. "
-        "Producers and other leaders are slowed before it.",
+        "Producers and other leaders are slowed before it; only writes that are "
+        "already under way can pass it.",
         kafka=False,
     ),
     ConfigDef(

@@ -15,6 +15,7 @@ from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.draw import UNSYNCED_BYTES
 from jepsen.simulated.swarm.commands import complaints
 from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.swarm.indexes import rot_indexes
 from partitions.client import ClientError
 from partitions.records import Record, build_batch
 from partitions.testing.broker import SimBroker
@@ -32,7 +33,6 @@ HANG_US: Final = 15 * US
 """A disk that hangs takes this much longer to be noticed."""
 RESERVE_BYTES: Final = 512 * 1024
 LARGE_BYTES: Final = 20_000
-ROUND_BYTES_MAX: Final = 512 * 1024
 FLOOD_PARTS: Final = 40
 """A flood has enough bytes for so many parts of the write-ahead log, if these are small."""
 FLOOD_BYTES_MAX: Final = 3 * 1024 * 1024
@@ -78,6 +78,8 @@ class LoneFault:
         self._cures.close()
         cluster.heal()
         cluster.start()
+        while victim.process is not None and victim.process.paused:
+            await cluster.sleep(US)
         await cluster.sleep(RETURN_US)
         await settle(cluster, TOPIC, PARTITIONS)
 
@@ -125,6 +127,14 @@ class LoneFault:
         # The followers commit without their leader's disk, until too much waits for it.
         await self._pour(2 * PARTITIONS * UNSYNCED_BYTES)
 
+    async def _loop_hang(self, victim: SimBroker) -> None:
+        """A small sync hangs on the event loop. The broker has to return by itself."""
+        victim.loop_hang_us = FAILOVER_US + US
+        self._cures.callback(setattr, victim, "loop_hang_us", 0)
+
+    async def _index_rot(self, victim: SimBroker) -> None:
+        await rot_indexes(self._cluster, victim, self._random, self._findings)
+
     async def _disk_small(self, victim: SimBroker) -> None:
         """Only the broker fills its disk, so it has to stop at its reserve."""
         reserve = await self._shrink([victim], 100_000)
@@ -150,15 +160,16 @@ class LoneFault:
         part_bytes = victim.unchecked_settings["wal.part.bytes"]
         disk, wal = victim.disk, victim.broker.engine.wal
 
-        def size() -> int:
-            return sum(disk.size(f"wal/{n}") for n in disk.listdir("wal") if n.endswith(".wal"))
+        def sizes() -> list[int]:
+            return [disk.size(f"wal/{n}") for n in disk.listdir("wal") if n.endswith(".wal")]
 
-        # Parts are so small here that one round may be larger, and pass the bound.
-        most = max(size(), wal.bound_bytes) + ROUND_BYTES_MAX
+        before = sum(sizes())
 
         def look() -> None:
-            if size() > most:
-                detail = f"broker {victim.node} has {size()} bytes of at most {wal.bound_bytes}"
+            # Parts are so small here that the round which reaches the bound may not fit into the
+            # reserve. It is written whole, to one more file.
+            if sum(found := sizes()) > max(before, wal.bound_bytes + max(found)):
+                detail = f"broker {victim.node} has files of {found} bytes for {wal.bound_bytes}"
                 raise Violation("unbounded-wal", detail)
 
         await self._pour(min(FLOOD_PARTS * part_bytes, FLOOD_BYTES_MAX), look)

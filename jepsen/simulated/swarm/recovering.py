@@ -16,6 +16,7 @@ from typing import Final
 
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.draw import STORM_S
+from jepsen.simulated.mistakes import until
 from jepsen.simulated.starts import any_call
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.rooms import check_recovered_rooms
@@ -29,12 +30,16 @@ from raftlog.testing.disk import PowerCut
 from raftlog.types import METADATA_GROUP
 
 CALLS_MAX: Final = 150
+COMPACTION_US: Final = 3_000_000
+"""A snapshot may wait so long for the first compactions."""
 
 
 async def rehearse(context: SimulatedContext, random: Random, findings: Findings) -> None:
     """Take the snapshot at some moment of the storm, and recover it."""
     await context.pause(random.uniform(1, STORM_S + 1))
     cluster = context.cluster
+    if random.random() < 0.5:
+        await until(cluster, lambda: all(map(_compacted, cluster.running())), COMPACTION_US)
     candidates = [each for each in cluster.brokers.values() if not each.kept_down]
     if not candidates:
         return
@@ -49,12 +54,26 @@ async def rehearse(context: SimulatedContext, random: Random, findings: Findings
     for rotten in [each for each in held if not each.config.remote_storage_enable]:
         for _ in range(random.choice((0, 0, 1, 3))):
             alone.damage(broker.node, rotten.topic, rotten.partition, random)
+    compacted = _compacted(original)
+    for paths in compacted.values():
+        if random.random() < 0.7 and broker.disk.exists(path := random.choice(paths)):
+            broker.disk.flip_bit(path, random.randrange(broker.disk.size(path)))
     try:
         first = _plan(broker, survivors, random)
     except Misconfigured as refusal:
         cluster.world.note(broker.node, "recovery refused", str(refusal))
         return
     _recover(alone, broker, survivors, first, random, findings)
+    findings.checked["compacted salvages"] += sum(x.copy.group in compacted for x in first.salvages)
+
+
+def _compacted(broker: SimBroker) -> dict[int, list[str]]:
+    """The paths of the compacted files and their indexes, by group."""
+    paths = {
+        group: [path for file in each.log.compacted.files if file.size for path in file.all_paths()]
+        for group, each in broker.broker.manager.replicas.items()
+    }
+    return {group: found for group, found in paths.items() if found}
 
 
 def _recover(

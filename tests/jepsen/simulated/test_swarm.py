@@ -120,13 +120,16 @@ def test_fixed_seeds(seeds):
 
 @pytest.mark.sim
 @pytest.mark.guard
-def test_recoveries_salvage_and_follow():
+def test_recoveries_salvage_and_follow_and_indexes_are_repaired():
     checked = Counter()
+    wanted = "compacted salvages", "survivors", "repaired sidecars", "repaired compacted indexes"
+    ledgers = ("compaction", "transactions"), ("rolling",)
+    given = Draw(ledgers=ledgers, activities=("recovery",), lone_faults=("index-rot",))
     for seed in range(20):
-        verdict = simulate(plan_of(seed, Draw(activities=("recovery",)))).verdict
+        verdict = simulate(plan_of(seed, given)).verdict
         assert verdict.valid, verdict.anomalies
         checked.update(verdict.figures[CHECKED])
-        if min(checked["salvages"], checked["survivors"]) >= 2:
+        if min(checked[name] for name in wanted) >= 2:
             return
     pytest.fail(f"only this was reached: {checked}")
 

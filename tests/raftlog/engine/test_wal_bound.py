@@ -123,6 +123,14 @@ def test_a_full_log_has_room_for_elections_and_commands():
     assert group.commit == entry.index
 
 
+def test_a_round_that_is_larger_than_the_reserve_passes_the_bound_by_its_own_file_only():
+    load = Load(4).run(2)
+    load.node.group(1).propose(EntryKind.DATA, 1, bytes(3 * PART))
+    load.run(5)
+    assert 4 * PART < max(load.sizes) < (4 + 3) * PART + 4096
+    assert load.sizes[-1] <= 4 * PART
+
+
 def test_an_offline_group_pins_nothing_once_there_is_room_for_its_entries():
     def full(*_):
         raise OSError(errno.ENOSPC, "No space left on device")
