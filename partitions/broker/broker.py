@@ -161,6 +161,8 @@ class Broker:
         protect_state(engine.boundary)
         self.identities = host.transport.identities
         self.identities.attach(engine, fs, cure=OLD_COPY_CURE.format(node=me.node), end=fail)
+        if not settings.switch("unsafe.no.fsync"):
+            self.identities.remember()
         self.watchdog = Watchdog(
             host.reactor, lambda: engine.turns, engine.timing.heartbeat_us, fail
         )

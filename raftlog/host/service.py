@@ -459,6 +459,7 @@ class RaftHost:
             mesh.identities.attach(
                 engine, self._fs, cure=_OLD_COPY_CURE, end=lambda text: self._fail(CorruptLog(text))
             )
+            mesh.identities.remember()
             self.on_engine(engine)
             open_groups(engine, recovered, machines)
         except (RaftError, OSError) as error:

@@ -46,6 +46,11 @@ LAST_HELLO_US: Final = 100_000
 """An old copy stops its engine at once, and ends this much later: the peer needs its hello."""
 SAVE_US: Final = 1_000_000
 _ADDRESS_BYTES_MAX: Final = 300
+_ALL_RESTORED: Final = (
+    "But keep it if nothing better is left, as when all nodes were restored from snapshots. To "
+    "accept the loss of what came later, stop all nodes, and delete the files `old-copy` and "
+    "`peer-rounds` in all their directories"
+)
 
 
 class Refusal(Enum):
@@ -85,6 +90,7 @@ class Identities:
         self._accepted: dict[int, Hello] = {}
         self._saved: dict[int, PeerRound] = {}
         """By node, what this process or an earlier one has written to the disk."""
+        self._remembers = False
         self._engine: Engine | None = None
         self._first_round: int | None = None
         self._given_up = ""
@@ -102,12 +108,16 @@ class Identities:
         self._engine, self._fs, self._cure, self._end = engine, fs, cure, end
         self._first_round = engine.wal.first_round
         engine.links.on_twin = _log_twin
-        self._saved = read_rounds(fs)
+
+    def remember(self) -> None:
+        """Keep the peers' rounds across restarts; call it after `attach`. Nodes that never sync
+        must not: after a power loss, each would take the others for old copies."""
+        self._saved, self._remembers = read_rounds(self._fs), True
         self._save_later()
 
     def close(self) -> None:
         """Save what the peers have reported last. It blocks, so call it after the loop."""
-        if (rounds := self._rounds()) != self._saved:
+        if self._remembers and (rounds := self._rounds()) != self._saved:
             self._write(rounds)
 
     def _rounds(self) -> dict[int, PeerRound]:
@@ -224,7 +234,7 @@ class Identities:
             reason = (
                 f"this directory is an old copy: node {node} has seen it in a later state, so it "
                 "lacks what it has acknowledged or voted for since. It counts as a lost disk. "
-                f"{self._cure}"
+                f"{self._cure}. {_ALL_RESTORED}"
             )
             if is_twin(mine, known):
                 reason = (

@@ -21,9 +21,9 @@ from tests.partitions.storage.kit import batch
 US = 1_000_000
 
 
-def with_topic(seed: int = 1):
+def with_topic(seed: int = 1, settings=None):
     """A cluster with a record in t, its client, and a broker that leads nothing."""
-    cluster = SimCluster(seed)
+    cluster = SimCluster(seed, settings=settings or {})
     cluster.start()
     client = cluster.client()
     cluster.run(client.create_topic("t", 1, 3))
@@ -133,6 +133,66 @@ def test_restarted_brokers_still_recognize_an_old_copy(end):
 def test_a_mutant_that_forgets_at_a_restart_is_caught():
     story = test_restarted_brokers_still_recognize_an_old_copy
     assert_catches("forget-peers-at-a-restart", "the copy runs", story, "kill")
+
+
+def restored_from_snapshots_of_different_times(settings=None):
+    cluster, client, _ = with_topic(settings=settings)
+    copies = {}
+    for broker in cluster.running():
+        cluster.run(client.produce("t", 0, batch(-1, -1)))
+        wait(cluster, 2 * identities.SAVE_US)
+        copies[broker] = broker.disk.copy(Random(1))
+    for broker, copy in copies.items():
+        broker.kill()
+        broker.find_disk(copy)
+    cluster.start()
+    wait(cluster, 5 * US)
+    return cluster
+
+
+def test_a_cluster_that_was_restored_whole_is_told_a_way_that_keeps_its_directories():
+    cluster = restored_from_snapshots_of_different_times()
+    advice = cluster.brokers[1].failure
+    for broker in cluster.running():
+        broker.kill()
+    for broker in cluster.brokers.values():
+        for name in broker.disk.listdir(""):
+            if f"`{name}`" in advice:
+                broker.disk.unlink(name)
+    cluster.start()
+    assert cluster.run(cluster.client().produce("t", 0, batch(-1, -1))) >= 3
+    wait(cluster, 3 * US)
+    assert len(cluster.running()) == 3
+
+
+def test_brokers_that_never_sync_may_all_go_back_in_time():
+    cluster = restored_from_snapshots_of_different_times({"unsafe.no.fsync": "true"})
+    assert len(cluster.running()) == 3
+
+
+def test_a_power_loss_just_after_the_rounds_were_saved_condemns_nobody():
+    cluster, client, _ = with_topic()
+    for delay_us in range(0, 4000, 400):
+        cluster.spawn(client.produce("t", 0, batch(-1, -1)))
+        cluster.reactor.run_until(cluster.reactor.now_us() + delay_us)
+        for broker in cluster.running():
+            broker.mesh.identities.close()
+            broker.disk.open(peer_rounds.FILE_NAME).sync()
+            broker.disk.sync_directory("")
+            broker.crash()
+        cluster.start()
+        cluster.run(client.produce("t", 0, batch(-1, -1)))
+        wait(cluster, US)
+        assert len(cluster.running()) == 3
+
+
+def test_idle_brokers_save_no_rounds(monkeypatch):
+    cluster, _, _ = with_topic()
+    wait(cluster, 20 * US)
+    saved = []
+    monkeypatch.setattr(identities, "write_rounds", lambda fs, rounds: saved.append(rounds))
+    wait(cluster, 20 * US)
+    assert saved == []
 
 
 def test_a_damaged_record_of_a_peer_accuses_nobody():
