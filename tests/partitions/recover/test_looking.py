@@ -37,7 +37,7 @@ def quiet():
 def missing(disk, path):
     disk.rename(path, "away")
     yield
-    if disk.exists(path):
+    if disk.exists(path) and not path.endswith(".log"):
         disk.rmtree(path)
     disk.rename("away", path)
 

@@ -17,6 +17,7 @@ from raftlog.wal.kept_entries import Tail
 from tests.interruptions import Recovery, interrupt_everywhere
 from tests.partitions.replicas.test_returning import (
     PATH,
+    THREE_BATCHES,
     Node,
     cut,
     denied,
@@ -33,7 +34,7 @@ def require_whole(node):
 
 def test_a_power_loss_just_after_the_mark_does_not_strand_it():
     for seed in range(40):
-        node = Node(seed).warm_up()
+        node = Node(seed, segment_bytes=THREE_BATCHES).warm_up()
         node.one.append(LARGE * 3)
         node.run(0)
         node.one.group.take_offline("test")
@@ -61,11 +62,13 @@ def test_a_folder_that_is_lost_before_a_new_segment_is_named_does_not_strand_it(
 
 
 def test_a_torn_batch_does_not_retire_the_successor_of_a_retired_replica():
-    node = Node().warm_up()
+    node = Node(segment_bytes=THREE_BATCHES).warm_up()
     node.disk.open(RECOVERY_LOG, create=True).pwrite([b'{"retired": ["words:0"]}'], 0)
+    size = node.disk.size(path := node.files()[-1])
     node.one.append(LARGE * 3)
     node.run(0)
-    cut(node, node.files()[-1], 0)
+    assert node.wal.has_references(1)
+    cut(node, path, size)
     node.restart("kill")
     require_whole(node)
 
@@ -86,7 +89,7 @@ def test_an_unproven_batch_that_is_out_of_reach_is_not_taken_for_torn():
 
 def test_the_page_cache_is_not_trusted_after_a_failed_sync():
     for seed in range(6):
-        node = Node(seed).warm_up()
+        node = Node(seed, segment_bytes=THREE_BATCHES).warm_up()
         node.one.append(LARGE * 3)
         node.disk.fail_sync(1 + seed % 2)
         with pytest.raises(DiskFailed):
@@ -101,7 +104,7 @@ def test_the_page_cache_is_not_trusted_after_a_failed_sync():
 
 @pytest.mark.guard
 def test_entries_of_several_parts_survive_the_recovery_that_joins_these():
-    node = Node(part_bytes=4000).warm_up()
+    node = Node(part_bytes=4000, segment_bytes=THREE_BATCHES).warm_up()
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(type(node.wal), "surplus_parts", lambda wal: [])
         node.write(LARGE * 3, LARGE * 3, LARGE * 3)

@@ -31,6 +31,8 @@ from tests.partitions.storage.references.follower import (
 from tests.soak import first
 
 PATH = CREATION.path(1)
+THREE_BATCHES = 10 * LARGE
+"""A size of segments that have references, which their first batch never gets."""
 
 
 class BrokersKeeper(Keeper):
@@ -105,7 +107,8 @@ class Node(Follower):
 
 def written(seed=1, size=300):
     """Half of the entries are after the checkpoint, in several segments."""
-    node = Node(seed, part_bytes=20_000).warm_up()
+    segment_bytes = THREE_BATCHES if size > LARGE else 2500
+    node = Node(seed, part_bytes=20_000, segment_bytes=segment_bytes).warm_up()
     node.write(*[size] * 8)
     node.checkpoint()
     node.write(*[size] * 8)

@@ -109,7 +109,7 @@ def test_a_torn_reference_ends_the_log_of_its_partition_only() -> None:
 
 
 def test_a_partition_without_its_directory_does_not_acknowledge() -> None:
-    follower = Follower(**ROOMY).warm_up()
+    follower = Follower(segment_bytes=4 * LARGE).warm_up()  # The next batch needs a new name.
     for partition in follower.partitions.values():
         partition.append(LARGE)
     follower.run(0)

@@ -41,7 +41,7 @@ def test_one_sync_of_each_written_log_frees_many_parts(monkeypatch):
 
 
 def crash_around_a_pause(patch, stride, ways=WAYS):
-    follower, moments, reads = Follower(part_bytes=4000).warm_up(), [], []
+    follower, moments, reads = Follower(part_bytes=4000, segment_bytes=4000).warm_up(), [], []
     paused, other = follower.partitions.values()
 
     def hang(log, first):
