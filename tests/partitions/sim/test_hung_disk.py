@@ -78,11 +78,13 @@ def test_slow_disks_on_all_brokers_cause_no_election(sync_s):
 def hang_loops(cluster, brokers, seconds):
     """Write small records until each of these brokers is in a sync on its event loop."""
     client = cluster.client()
-    for _ in range(30):
-        cluster.run(client.produce("t", 0, batch_of(b"x")))
-    for each in brokers:
+    led = [leaders(cluster).index(each.node) for each in brokers]
+    for partition in led * 30:
+        cluster.run(client.produce("t", partition, batch_of(b"x")))
+    wait(cluster, 0.05)  # A sync that meets another one is left to the thread.
+    for each, partition in zip(brokers, led, strict=True):
         each.loop_hang_us = seconds * US
-    cluster.spawn(suppressing(client.produce("t", 0, batch_of(b"x"))))
+        cluster.spawn(suppressing(client.produce("t", partition, batch_of(b"x"))))
     assert within(cluster, 0.3, lambda: all(each.process.paused for each in brokers))
 
 
@@ -92,7 +94,7 @@ async def suppressing(request):
 
 
 def test_a_sync_that_hangs_on_the_loop_moves_the_leaderships_and_the_broker_returns():
-    cluster = started(1, leader_imbalance_check_interval_seconds="1")
+    cluster = started(1, wal_reference_min_bytes="0", leader_imbalance_check_interval_seconds="1")
     sick, client = cluster.leader("t", 0), cluster.client()
     other = cluster.brokers[sick.node % 3 + 1].broker
     hang_loops(cluster, [sick], 40)
@@ -107,7 +109,7 @@ def test_a_sync_that_hangs_on_the_loop_moves_the_leaderships_and_the_broker_retu
 
 
 def test_a_disk_that_has_blocked_the_loop_is_left_to_the_thread():
-    cluster = started(1)
+    cluster = started(1, wal_reference_min_bytes="0")
     sick = cluster.leader("t", 0)
     hang_loops(cluster, [sick], 15)
     sick.slow(lambda random, background: 60 * US, on_loop=True)
@@ -117,7 +119,7 @@ def test_a_disk_that_has_blocked_the_loop_is_left_to_the_thread():
 
 
 def test_syncs_that_hang_on_all_loops_cause_no_storm_of_elections():
-    cluster = started(1)
+    cluster = started(1, wal_reference_min_bytes="0")
     links = [each.broker.engine.links for each in cluster.running()]
     hang_loops(cluster, cluster.running(), 15)
     before = sum(each.leaderships for each in links)
