@@ -279,6 +279,10 @@ class VirtualDisk:
         """Length of a file in bytes."""
         return len(self._inode(path).content)
 
+    def is_synced(self, path: str) -> bool:
+        """Is all that was written to this file durable?"""
+        return not self._inode(path).at_risk
+
     def flip_bit(self, path: str, position: int, bit: int = 0) -> None:
         """Corrupt a file by changing one durable bit."""
         inode = self._inode(path)

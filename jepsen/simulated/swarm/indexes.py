@@ -21,6 +21,7 @@ from raftlog.seams import FileSystem
 
 FILES_MAX: Final = 2
 """So many indexes of each kind are damaged, one after the other."""
+CHECKPOINT_US: Final = 100_000
 
 
 class _Index(NamedTuple):
@@ -40,12 +41,16 @@ async def rot_indexes(
     kinds = {"repaired sidecars": _of_segments, "repaired compacted indexes": _of_compacted_files}
     manager = broker.broker.manager
     for name, indexes_of in [*kinds.items()] * FILES_MAX:
+        for replica in manager.running():
+            manager.checkpoint(replica)
+        await cluster.sleep(CHECKPOINT_US)
         broker.disk.evict(share=0)
         indexes = [
             index
             for each in manager.running()
             if (broker.node, each.topic, each.partition) not in cluster.damaged
             for index in indexes_of(broker.disk, each)
+            if broker.disk.is_synced(index.path)  # Otherwise its sync fails, and ends the broker.
         ]
         if indexes:
             index, before = random.choice(indexes), manager.files.tables.rebuilt
