@@ -32,8 +32,14 @@ def story(follower: Follower, seed: int) -> None:
         early.append(LARGE, LARGE)
         follower.run(500)
     early.append(trim=early.last.offset - 1)
-    follower.partitions[2].append(LARGE)
-    follower.run()
+    for _ in range(2):
+        follower.partitions[2].append(LARGE)
+        follower.run()
+    for _ in range(3):  # Each cuts a batch that a durable round refers to.
+        follower.partitions[2].overwrite(1, SMALL)
+        follower.run(5000)
+        follower.partitions[2].append(LARGE)
+        follower.run(5000)
     for _ in range(STEPS):
         partition = follower.partitions[random.choice((1, 2))]
         sizes = random.choices((SMALL, LARGE, 2 * LARGE), k=random.randint(1, 2))
@@ -135,7 +141,7 @@ def leaves_the_segment_unsynced(patch) -> None:
 
 
 def leaves_the_name_unsynced(patch) -> None:
-    patch.setattr(PinnedSegment, "sync", lambda self: self._file.sync())
+    patch.setattr(PinnedSegment, "has_durable_name", True)
 
 
 def cuts_before_the_truncation_is_durable(patch) -> None:
