@@ -54,7 +54,7 @@ READS_MAX = 10
 """Reads for one delivery, if they find nothing but markers and aborted transactions."""
 WHOLE_RANGES_MAX = threshold(32, tiny=(0, 2))
 """A window with more ranges is written as updates, until these are as large as it is."""
-UPDATES_MAX = threshold(500, tiny=(1, 3))
+UPDATES_MAX = threshold(1000, tiny=(1, 3))
 """The most updates that follow one snapshot."""
 NOT_READY = (
     ErrorCode.COORDINATOR_NOT_AVAILABLE,
