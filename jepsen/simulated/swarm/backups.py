@@ -9,6 +9,7 @@ from jepsen.simulated.swarm import copied_state
 from jepsen.simulated.swarm.copying import CLOCK_ERRORS_MS, READ, Copying, Work
 from partitions.client import imports
 from partitions.copy.backup import pruning, verification
+from partitions.copy.backup.encryption import Passphrase
 from partitions.copy.backup.plan import Choice
 from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.restore import Options, Restore
@@ -23,6 +24,11 @@ from partitions.testing.copies import Violation
 class Backups(Copying):
     """No recovery point may ever lack an object, and the last one must equal the source."""
 
+    async def prepare(self) -> None:
+        await super().prepare()
+        # All commands share it, because deriving its key is slow on purpose.
+        self._passphrase = Passphrase("of the swarm", self._random.randbytes)
+
     async def follow(self) -> None:
         async def repeat(work: Work, pause_s_max: float) -> None:
             while not self._context.healed:
@@ -35,9 +41,13 @@ class Backups(Copying):
     async def _copy(self, command: SimCommand) -> bool:
         command.clock_error_ms = self._random.choice(CLOCK_ERRORS_MS)
         client = command.client(self._source)
-        target = BackupTarget(Repository(command, command), is_full=self._random.random() < 0.1)
+        target = BackupTarget(
+            Repository(command, command),
+            passphrase=self._passphrase,
+            is_full=self._random.random() < 0.1,
+        )
         writer = BackupWriter(
-            ClusterSource(client),
+            ClusterSource(client, users=True),
             target,
             cluster_id=partial(cluster_id_of, client),
             network=command,
@@ -57,7 +67,9 @@ class Backups(Copying):
         return True
 
     async def _verify(self, command: SimCommand) -> bool:
-        verified = await verification.verify(Repository(command, command))
+        verified = await verification.verify(
+            Repository(command, command), passphrase=self._passphrase
+        )
         command.world.note(command.address, "verify", verified.faults, verified.differences)
         self._report(
             [*verified.damage, *[str(f) for f in verified.faults if f.kind is Kind.DAMAGED]]
@@ -72,10 +84,11 @@ class Backups(Copying):
         topics = await self._add_rooms(topics)
         is_whole = self._random.random() < 0.5
         choice = Choice() if is_whole else Choice(topics=dict.fromkeys([*topics, READ]))
+        options = Options(replication_factor=1, passphrase=self._passphrase)
 
         async def restore(command: SimCommand) -> bool:
             repository, client = Repository(command, command), command.client(self._target)
-            restoring = Restore(repository, client, choice, Options(replication_factor=1))
+            restoring = Restore(repository, client, choice, options)
             try:
                 await restoring.prepare()
             except Exists:  # The last one was killed after it had opened the topics.
@@ -95,6 +108,4 @@ class Backups(Copying):
             await self._compare(topic)
         if is_whole:
             await self._compare_group(1)
-            await copied_state.compare_access(
-                self._old, self._new, self._findings, with_users=False
-            )
+            await copied_state.compare_access(self._old, self._new, self._findings)

@@ -69,11 +69,9 @@ async def _revoke(client: Client, name: str) -> None:
     await client.request(CONTROLLER, schema.AlterUserScramCredentialsRequest(deletions=[deletion]))
 
 
-async def compare_access(
-    source: Client, target: Client, findings: Findings, *, with_users: bool = True
-) -> None:
+async def compare_access(source: Client, target: Client, findings: Findings) -> None:
     """Both clusters must have the same users and rules."""
-    for read in (users.export_credentials, survey.rules) if with_users else (survey.rules,):
+    for read in (users.export_credentials, survey.rules):
         old, new = {*await read(source)}, {*await read(target)}
         findings.checked["copied users and rules"] += len(old)
         if old != new:
