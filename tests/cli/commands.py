@@ -19,7 +19,7 @@ ARGUMENTS = {
     "meta auth disable": (),
     "meta auth status": (),
     "meta status": (),
-    "mirror promote": ("--force",),
+    "mirror promote": ("--force", "--redeliver"),
     "mirror run": (),
     "mirror status": (),
     "registry serve": ("--listen=0", "--timeout=0.3"),

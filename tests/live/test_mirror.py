@@ -14,6 +14,7 @@ from tests.live.waiting import wait_for
 from tests.releases import released_code
 
 TOPIC = "mirrored"
+REMINDED = "mirrored-later"
 
 
 @pytest.mark.guard
@@ -23,15 +24,20 @@ def test_a_mirror_of_the_last_release_goes_on_and_a_group_continues_after_the_pr
     source = "--from", common_cluster.bootstrap
     consume = "consume", TOPIC, "--group", TOPIC, "--until-end"
     run = [sys.executable, "-m", "cli.main", "mirror", "run", *source, "-b", cluster.bootstrap]
-    run += ["--topic", "mirror*", "--exclude", "_schemas"]
+    run += ["--topic", "*mirrored*", "--exclude", "_schemas"]
 
     def copied():
         rows = json.loads(quorate("mirror", "status", *source, "-o", "json").out)
-        return [(row["end"], row["lag"]) for row in rows]
+        return [(row["end"], row["lag"]) for row in rows if row["topic"] == TOPIC]
 
     common_quorate.succeeds("topic", "create", TOPIC, "-p", "1", "-r", "3")
     common_quorate.succeeds("produce", TOPIC, stdin=b"a\nb\n")
     assert common_quorate.succeeds(*consume) == "a\nb\n"
+    common_quorate.succeeds("topic", "create", REMINDED, "-p", "1", "-r", "3")
+    common_quorate.succeeds("delay", "create", REMINDED)
+    for value, delay in (b"arrived", "1ms"), (b"waits", "12h"):
+        common_quorate.succeeds("produce", REMINDED, "--delay", delay, stdin=value)
+    assert common_quorate.succeeds("consume", REMINDED, "--max-messages", "1") == "arrived\n"
     for end, code in (3, released_code("857b1237", tmp_path / "release")), (4, ROOT):
         with subprocess.Popen(run, cwd=code, stdout=subprocess.DEVNULL) as mirror:
             try:
@@ -40,9 +46,13 @@ def test_a_mirror_of_the_last_release_goes_on_and_a_group_continues_after_the_pr
                 if end == 4:
                     assert quorate("produce", TOPIC, stdin=b"early\n").code == ExitCode.FAILED
                     assert quorate("mirror", "promote").code == ExitCode.USAGE
-                    assert "open" in quorate.succeeds("mirror", "promote", *source)
+                    assert "open" in quorate.succeeds("mirror", "promote", "--redeliver", *source)
                     assert mirror.wait(COMMAND_S) == ExitCode.OK
             finally:
                 mirror.kill()
     quorate.succeeds("produce", TOPIC, stdin=b"new\n")
     assert quorate.succeeds(*consume) == "3\n4\nnew\n"
+    # The release made an ordinary topic of the room. With a state, --redeliver repeats nothing.
+    quorate.succeeds("produce", REMINDED, "--delay", "1ms", stdin=b"new")
+    assert quorate.succeeds("consume", REMINDED, "--max-messages", "2") == "arrived\nnew\n"
+    assert "waits" in quorate.succeeds("delay", "list", REMINDED)
