@@ -164,6 +164,8 @@ def table(
 
 def call_and_test(only: str, java: bool, go: bool) -> Iterator[tuple[str, list[Result]]]:
     """What calls and tests share: one cluster of each system."""
+    if not go and not any(only in call.name for call in CALLS):
+        return
     with tempfile.TemporaryDirectory(prefix="quorate-interop-") as name, ExitStack() as stack:
         directory = Path(name)
         variables = {environment_name(setting): value for setting, value in RULES.items()}
@@ -206,7 +208,8 @@ def main() -> int:
 def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
     """Run what is wanted; the exit code."""
     java = is_installed("Kafka's tools and brokers", jars.install)
-    go = is_installed("the tests of franz-go", franz.install)
+    wants_go = any(given.only in tests for tests in franz.TESTS)
+    go = wants_go and is_installed("the tests of franz-go", franz.install)
     wanted = [each for each in PROGRAMS if given.only in each.name]
     programs = [each for each in wanted if is_installed(each.name, each.install)]
     all_moves = moving, moving_streams

@@ -38,6 +38,18 @@ class PurgingStreams(Streams):
         return {**super().settings(node), **quick}
 
 
+class EmptyBroker(Quorate):
+    """One broker without the topics of Jepsen's workloads, which come from the source."""
+
+    def settings(self, node: int) -> dict[str, str | int]:
+        internal = "offsets.topic", "transaction.state.log"
+        return super().settings(node) | {f"{each}.replication.factor": 1 for each in internal}
+
+    def start(self) -> None:
+        self.begin()
+        self.wait_until(self.listens)
+
+
 def install() -> None:
     kafka_jars.install()
     PurgingStreams.install()
@@ -56,7 +68,7 @@ def run() -> Iterator[tuple[str, list[Result]]]:
 
 def move(directory: Path, stack: ExitStack) -> None:
     clusters = []
-    for system in (Kafka, Quorate):
+    for system in (Kafka, EmptyBroker):
         (directory / system.__name__).mkdir()
         clusters.append(system(directory / system.__name__, nodes=(1,)))
         stack.callback(clusters[-1].stop)
@@ -89,6 +101,7 @@ def move(directory: Path, stack: ExitStack) -> None:
             promote, capture_output=True, text=True, timeout=CAUGHT_UP_S, check=False
         )
     assert done.returncode == 0 and "purged" in done.stderr, done.stderr
+    program.outputs[0].close()
     clusters[0].stop()
     shutil.rmtree(program.state(1))
     program.bootstraps = [new]
