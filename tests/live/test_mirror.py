@@ -9,9 +9,11 @@ import sys
 import pytest
 
 from cli.exits import ExitCode
-from tests.live.conftest import COMMAND_S, ROOT
+from tests.live.conftest import COMMAND_S, ROOT, command
 from tests.live.waiting import wait_for
 from tests.releases import released_code
+from tests.releases.broker import Broker
+from tests.releases.write_directories import format_directory
 
 TOPIC = "mirrored"
 REMINDED = "mirrored-later"
@@ -56,3 +58,37 @@ def test_a_mirror_of_the_last_release_goes_on_and_a_group_continues_after_the_pr
     quorate.succeeds("produce", REMINDED, "--delay", "1ms", stdin=b"new")
     assert quorate.succeeds("consume", REMINDED, "--max-messages", "2") == "arrived\nnew\n"
     assert "waits" in quorate.succeeds("delay", "list", REMINDED)
+
+
+@pytest.mark.guard
+def test_a_room_in_a_source_of_the_last_release_is_redelivered_on_request(tmp_path):
+    old = Broker(tmp_path / "old", 8, released_code("857b1237", tmp_path / "release"))
+    new = Broker(tmp_path / "new", 9)
+    source = f"--from {old.address}"
+
+    def ask(broker, line, stdin=b"", code=ExitCode.OK):
+        result = command(str(broker.address), *line.split(), stdin=stdin)
+        assert result.code == code, result
+        return result
+
+    for broker in (old, new):
+        format_directory(broker, broker)
+    with old.running(), new.running():
+        ask(old, "topic create t -p 1")
+        ask(old, "delay create t")
+        ask(old, "produce t --delay 0s", b"arrived")
+        ask(old, "produce t --delay 12h", b"waits")
+        ask(old, "consume t --max-messages 1")
+        run = [sys.executable, "-m", "cli.main", *f"mirror run {source} -b {new.address}".split()]
+        log = tmp_path / "mirror.log"
+        with log.open("w") as out, subprocess.Popen(run, cwd=ROOT, stdout=out) as mirror:
+            try:
+                wait_for(log.read_text, COMMAND_S, "the first round")
+            finally:
+                mirror.kill()
+        refused = ask(new, f"mirror promote {source} --dry-run", code=ExitCode.FAILED)
+        assert "1 record(s) wait" in refused.err
+        done = ask(new, f"mirror promote {source} --redeliver", code=ExitCode.DIFFERS)
+        assert "twice" in done.err
+        assert ask(new, "consume t --max-messages 2").out == "arrived\narrived\n"
+        assert "waits" in ask(new, "delay list t").out
