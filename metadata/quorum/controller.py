@@ -15,10 +15,11 @@ from typing import Any, NamedTuple, TypeVar
 from metadata.cluster import decisions as decide
 from metadata.cluster.decisions import Capacity, Sessions, TopicDefaults
 from metadata.cluster.decisions.lost_partitions import recreate_lost
+from metadata.cluster.decisions.space import Sizes
 from metadata.cluster.decisions.tiering import is_tiered, store_url
 from metadata.cluster.decisions.topics import CreatedTopic
 from metadata.cluster.errors import MetadataError
-from metadata.cluster.feature_levels import FORMER_FEATURES, LEVEL_MAX
+from metadata.cluster.feature_levels import FORMER_FEATURES, LEVEL_MAX, WISHES
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.records import Acl, ConfigResource, FirstUser
 from metadata.quorum.client import NOT_CONTROLLER
@@ -48,6 +49,7 @@ from metadata.quorum.controller_operations import (
     SETTLE,
     UPDATE_FEATURES,
 )
+from metadata.quorum.disk_reports import KnownDisks
 from metadata.quorum.feature_updates import FeatureUpdate
 from metadata.quorum.members import QuorumMembers
 from metadata.quorum.object_store_proofs import ObjectStoreProofs
@@ -72,6 +74,7 @@ Result = TypeVar("Result")
 
 STARTING_US = 2_000_000
 """How long a new topic waits for a broker that is starting."""
+_NOT_ACTIVE = Answer(error=NOT_CONTROLLER, message="this broker is not the controller")
 MOVES_PER_ENTRY = threshold(1_000, tiny=(1, 3))
 """Reassignments in one entry, which has a limited size."""
 ITEMS_AT_ONCE = threshold(20, tiny=(1,))
@@ -114,8 +117,8 @@ class Controller:
         self._deciding = Proposals(reactor, app)
         self._members = QuorumMembers(reactor, app, self._deciding, hears)
         self.wishes = Wishes(reactor, rpc, app, self._deciding)
-        self.full_disks = frozenset[int]()
-        """The brokers that get no new replicas. The reconciler keeps this up to date."""
+        self.disks = KnownDisks(rpc)
+        """The reconciler keeps these up to date."""
         self._proofs = ObjectStoreProofs(reactor, rpc, lambda: app.image, hears)
         self._sessions = Sessions(settings.session_timeout_us)
         self._active = False
@@ -224,7 +227,7 @@ class Controller:
     ) -> Callable[[ReplicaId, Any, OnAnswer], None]:
         def serve(sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
             if not self._active:
-                on_answer(Answer(error=NOT_CONTROLLER, message="this broker is not the controller"))
+                on_answer(_NOT_ACTIVE)
                 return
             handler(arguments, on_answer)
 
@@ -281,7 +284,7 @@ class Controller:
                     topic_id,
                     self._settings.defaults(),
                     capacity=self._settings.capacity,
-                    full=self.full_disks,
+                    full=self.disks.full,
                     broker=self._settings.layers(),
                 )
 
@@ -357,7 +360,7 @@ class Controller:
                     request,
                     validate_only=validate_only,
                     capacity=self._settings.capacity,
-                    full=self.full_disks,
+                    full=self.disks.full,
                 ),
                 lambda total: gather.done({} if topic is None else {"topic_id": topic.topic_id}),
                 gather.failed,
@@ -372,13 +375,24 @@ class Controller:
             for each in arguments["items"]
         ]
         outcomes = _Outcomes(len(items), self._app, on_answer)
-        for start in range(0, len(items), MOVES_PER_ENTRY):
-            some = items[start : start + MOVES_PER_ENTRY]
-            self.wishes.decide(
-                partial(decide.reassign_all, moves=some, full=self.full_disks),
-                partial(_tell_errors, outcomes, start),
-                partial(_fail_all, outcomes, start, len(some)),
-            )
+
+        def measured(sizes: Sizes | None) -> None:
+            if not self._active:
+                on_answer(_NOT_ACTIVE)
+                return
+            for start in range(0, len(items), MOVES_PER_ENTRY):
+                some = items[start : start + MOVES_PER_ENTRY]
+                self.wishes.decide(
+                    partial(decide.reassign_all, moves=some, full=self.disks.full, sizes=sizes),
+                    partial(_tell_errors, outcomes, start),
+                    partial(_fail_all, outcomes, start, len(some)),
+                )
+
+        if self._app.image.feature_level < WISHES:
+            measured(None)  # A refill without wishes must get its replica back during the deletion.
+        else:
+            destinations = {node for _, _, nodes in items for node in nodes or ()}
+            self.disks.measure(destinations, self._app.applied, measured)
 
     def _remove_broker(self, arguments: Any, on_answer: OnAnswer) -> None:
         def remove(item: Mapping[str, Any], gather: _ItemOutcome) -> None:

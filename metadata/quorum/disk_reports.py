@@ -7,10 +7,11 @@ With an index, a broker lists its replicas, once its image has that entry.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import Final
 
+from metadata.cluster.decisions.space import Sizes
 from metadata.cluster.reconciling.situation import Disk, LedPartition, Report
 from metadata.rpc import UNSUPPORTED, Answer, Rpc
 from raftlog.cbor_schema import BOOL, Int, Items, Maybe, Struct, tuple_of
@@ -60,3 +61,43 @@ def collect(
         done({}, frozenset())
     for node in nodes:
         rpc.call(node, DISK_REPORT, index, partial(answered, node), TIMEOUT_US, REPORT)
+
+
+class KnownDisks:
+    """The disks as their brokers have last reported them to this controller."""
+
+    def __init__(self, rpc: Rpc) -> None:
+        self._rpc = rpc
+        self._answering: Mapping[int, Disk] = {}
+        self.full = frozenset[int]()
+        """These get no new replicas. One that falls silent stays among them."""
+
+    def update(self, disks: Mapping[int, Disk]) -> None:
+        """These brokers have answered the latest question."""
+        self._answering = disks
+        self.full = self.full.difference(disks) | {node for node in disks if disks[node].is_full}
+
+    def forget(self) -> None:
+        """The controller has changed."""
+        self._answering, self.full = {}, frozenset()
+
+    def measure(
+        self, destinations: Collection[int], index: int, done: Callable[[Sizes | None], None]
+    ) -> None:
+        """Ask for the partitions' sizes, unless each destination could hold all disks' contents."""
+
+        def reported(reports: Mapping[int, Report], earlier: frozenset[int]) -> None:
+            rooms = {
+                node: report.disk.room() + sum(size for _, size in report.arriving)
+                for node, report in reports.items()
+                if not report.disk.is_deleting
+            }
+            led = [each for report in reports.values() for each in report.led]
+            done(Sizes(rooms, {each.group: each.size_bytes for each in led}))
+
+        disks = self._answering
+        used = sum(disk.total - disk.free for disk in disks.values())
+        if any(disks[node].room() < used for node in disks.keys() & destinations):
+            collect(self._rpc, list(disks), index, reported)
+        else:
+            done(None)

@@ -122,7 +122,7 @@ class Reconciler:
         self._is_active = self._controller.active
         self._history, self._problems = History(), Durations()
         self._plan, self._turn, self._has_news = None, None, False
-        self._controller.full_disks = frozenset()
+        self._controller.disks.forget()
         self._looks.cancel()
         self._turns.cancel()
         if self._is_active:
@@ -153,11 +153,10 @@ class Reconciler:
 
     def _looked(self, reports: Mapping[int, Report], earlier: frozenset[int]) -> None:
         disks = {node: report.disk for node, report in reports.items()}
-        full = {node for node, disk in disks.items() if disk.is_full}
-        self._controller.full_disks = self._controller.full_disks.difference(disks) | full
+        self._controller.disks.update(disks)
         limit = self._settings().disk_percent_max
         states = {node: (x.room(limit) < 0, x.offline_replicas) for node, x in disks.items()}
-        signs = (states, full, self._lost())
+        signs = (states, self._controller.disks.full, self._lost())
         if signs != self._signs:
             self._signs = signs
             self._wake()

@@ -14,6 +14,7 @@ from partitions.client import ClientError, wishes
 from partitions.testing import SimCluster
 from partitions.testing.copies import settle
 from tests.cli.conftest import send_commands_to
+from tests.partitions.kit import batch_of
 from tests.partitions.storage.kit import batch
 
 US = 1_000_000
@@ -202,6 +203,19 @@ def test_nothing_is_placed_on_a_full_disk(scene):
     assert "the disk of broker 4 is full" in scene.ask("topic create wide -p 1 -r 5", 1).err
     manager = scene.brokers[4].broker.manager
     assert not manager.replicas and not manager.postponed
+
+
+def test_kafkas_request_moves_no_more_than_fits(scene):
+    scene.create("u", "1,2,3")
+    for topic in "tu":
+        scene.cluster.run(scene.client.produce(topic, 0, batch_of(bytes(600_000))))
+    scene.ask("config set --cluster leader.replication.throttled.rate=1000")
+    scene.leave_room(1, 2**30)
+    scene.leave_room(4, 1_000_000)
+    scene.cluster.run(scene.client.reassign("t", 0, [1, 2, 4]))
+    with pytest.raises(ClientError, match="bytes, and broker 4 has room for"):
+        scene.cluster.run(scene.client.reassign("u", 0, [1, 2, 4]))
+    scene.cluster.run(scene.client.reassign("t", 0, [4, 2, 1]))
 
 
 def test_a_vote_that_the_majority_needs_is_not_taken_now_or_later(scene):

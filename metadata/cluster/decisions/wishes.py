@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterator, Sequence
 from metadata.cluster.decisions.balance import Nodes
 from metadata.cluster.decisions.decision import Decision
 from metadata.cluster.decisions.partitions import reassign, require_partition
+from metadata.cluster.decisions.space import Sizes, Space
 from metadata.cluster.decisions.topics import DRAIN, is_draining, require_topic
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.feature_levels import REASSIGNMENTS, require_level
@@ -96,32 +97,23 @@ def reassign_all(
     image: MetadataImage,
     moves: Sequence[tuple[str, int, Nodes | None]],
     full: Collection[int] = (),
+    sizes: Sizes | None = None,
 ) -> Decision[list[MetadataError | None]]:
     """An operator's reassignments, with one entry; the error of each. `full` are the brokers
     whose disks take nothing."""
     records: list[Record] = []
     errors: list[MetadataError | None] = []
+    space = Space(image, full, sizes)
     for topic, number, nodes in moves:
         try:
             assigned = reassign(image, topic, number, nodes).records
             partition = require_topic(image, topic).partitions[number]
-            _require_room(partition, nodes or (), full)
+            space.take(partition, nodes or ())
             records += [*assigned, *_replaced(image, partition, nodes)]
             errors.append(None)
         except MetadataError as error:
             errors.append(error.with_traceback(None))  # it would hold the request
     return Decision(tuple(records), errors)
-
-
-def _require_room(partition: Partition, nodes: Nodes, full: Collection[int]) -> None:
-    for node in nodes:
-        if node in full and all(
-            each.node != node for each in partition.replicas + partition.former
-        ):
-            raise MetadataError(
-                ErrorCode.INVALID_REPLICA_ASSIGNMENT,
-                f"the disk of broker {node} is full (log.dirs.free.bytes.min)",
-            )
 
 
 def _replaced(image: MetadataImage, partition: Partition, nodes: Nodes | None) -> Iterator[WishSet]:

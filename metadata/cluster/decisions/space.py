@@ -1,0 +1,49 @@
+"""Refuses the reassignments for which a disk has no room."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from typing import NamedTuple
+
+from metadata.cluster.errors import ErrorCode, MetadataError
+from metadata.cluster.image import MetadataImage, Partition
+
+
+class Sizes(NamedTuple):
+    """What the brokers have reported, in bytes."""
+
+    rooms: Mapping[int, int]
+    """What each broker's disk can take, with what it has of the replicas that are arriving."""
+    partitions: Mapping[int, int]
+    """The size of each group."""
+
+
+class Space:
+    """Counts what is left of each disk when all moves have ended."""
+
+    def __init__(self, image: MetadataImage, full: Collection[int], sizes: Sizes | None) -> None:
+        """Without `sizes`, only the brokers that are `full` lack room."""
+        self._full = full
+        self._rooms = dict(sizes.rooms) if sizes else {}
+        self._sizes = sizes.partitions if sizes else {}
+        for topic in image.topics.values() if sizes else ():
+            for partition in topic.partitions:
+                if partition.former:
+                    self._subtract(partition, [each.node for each in partition.adding])
+
+    def take(self, partition: Partition, nodes: Iterable[int]) -> None:
+        """Count the partition's new replicas, or raise INVALID_REPLICA_ASSIGNMENT."""
+        held = {each.node for each in partition.replicas + partition.former}
+        new, size = sorted(set(nodes) - held), self._sizes.get(partition.group, 0)
+        for node in new:
+            if node in self._full:
+                text = f"the disk of broker {node} is full (log.dirs.free.bytes.min)"
+                raise MetadataError(ErrorCode.INVALID_REPLICA_ASSIGNMENT, text)
+            if size > (room := max(0, self._rooms.get(node, size))):
+                text = f"it has {size} bytes, and broker {node} has room for {room}"
+                raise MetadataError(ErrorCode.INVALID_REPLICA_ASSIGNMENT, text)
+        self._subtract(partition, new)
+
+    def _subtract(self, partition: Partition, nodes: Iterable[int]) -> None:
+        for node in self._rooms.keys() & nodes:
+            self._rooms[node] -= self._sizes.get(partition.group, 0)
