@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import shutil
 import time
 
 import pytest
@@ -98,15 +97,19 @@ def test_brokers_are_refilled_and_leave_under_a_controller_without_wishes(tmp_pa
             (row,) = json.loads(quorate.succeeds("topic", "describe", "t", "-o", "json"))
             return set(row["replicas"])
 
-        quorate.succeeds("topic", "create", "t", "-p", "1", "-r", "3")
-        quorate.succeeds("topic", "reassign", "t", "--brokers", "1,2,3")
-        quorate.succeeds("produce", "t", stdin=b"kept\n")
         cluster.terminate(3)
-        (folder,) = cluster.root.glob("data/broker-3/data/partitions/*-t-0")
-        shutil.rmtree(folder)
-        cluster.start(3)  # It runs today's code from now on.
+        cluster.start(3, {"QUORATE_LOG_SCRUB_INTERVAL_MS": "1000"})  # It runs today's code now.
         cluster.wait_ready()
-        assert quorate("log", "dirs").code == ExitCode.FAILED
+        quorate.succeeds("topic", "create", "t", "-p", "1", "-r", "3", "-c", "segment.bytes=1024")
+        quorate.succeeds("topic", "reassign", "t", "--brokers", "1,2,3")
+        for _ in range(2):
+            quorate.succeeds("produce", "t", stdin=b"x" * 800)
+        (folder,) = cluster.root.glob("data/broker-3/data/partitions/*-t-0")
+        wait_for(lambda: len([*folder.glob("*.log")]) > 1, PATIENCE_S, "a closed segment")
+        with min(folder.glob("*.log")).open("r+b") as file:
+            file.seek(62)
+            file.write(b"rot")
+        wait_for(lambda: quorate("log", "dirs").code, PATIENCE_S, "the scrub")
         assert replicas_after("broker refill 3") == {1, 2, 3}
         quorate.succeeds("log", "dirs")
 
