@@ -9,7 +9,7 @@ from partitions.ops.health import readiness
 from partitions.records import Record, build_batch
 from tests.partitions.kit import batch_of
 from tests.partitions.sim.stories import assert_catches, wait, with_partition, within
-from tests.partitions.sim.test_full_disk import MIB, SETTINGS, leave
+from tests.partitions.sim.test_full_disk import MIB, SETTINGS, leave, unknown_disks
 from tests.partitions.sim.test_reassignment import TOPIC
 
 BATCH = batch_of(bytes(250_000))
@@ -76,6 +76,7 @@ def test_the_least_reserve_suffices_for_a_start_although_the_log_has_grown(free,
     assert within(cluster, 5, lambda: small.running and small.broker.registered)
 
 
+@unknown_disks
 def test_new_replicas_wait_at_half_of_the_minimum_also_after_a_start():
     cluster, client = with_partition(1, [1], SETTINGS)
     broker = cluster.brokers[1]

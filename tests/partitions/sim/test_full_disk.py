@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import errno
 from collections.abc import Callable
+from unittest.mock import patch
 
 import pytest
 
-from metadata.quorum.reconciler import Reconciler
+from metadata.quorum.disk_reports import KnownDisks
 from partitions.broker.operations import facts_of
 from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
@@ -18,6 +19,8 @@ from tests.soak import first
 MIB = 1024 * 1024
 SECOND_US = 1_000_000
 SETTINGS = {"log.dirs.free.bytes.min": str(4 * MIB)}
+unknown_disks = patch.object(KnownDisks, "update", lambda self, disks: None)
+"""The controller has not heard of a full disk yet, so it still places partitions there."""
 
 
 def started(seed: int, nodes: int = 3) -> tuple[SimCluster, SimClient]:
@@ -81,9 +84,8 @@ def test_a_topic_made_while_disks_are_full_serves_when_there_is_room(full: int, 
     cluster.run(story())
 
 
-def test_a_broker_without_room_for_partitions_says_so_and_lives(monkeypatch) -> None:
-    """The controller has not heard of the full disk yet, or it would refuse the topics."""
-    monkeypatch.setattr(Reconciler, "_looked", lambda *arguments: None)
+@unknown_disks
+def test_a_broker_without_room_for_partitions_says_so_and_lives() -> None:
     cluster, client = started(1, nodes=1)
     (broker,) = cluster.running()
 
