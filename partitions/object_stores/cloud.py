@@ -88,7 +88,8 @@ class Cloud:
         self._connect = partial(_connect, url, given, endpoint)
         self._store = self._connect(timeout, timeout / 3)
         self._downloader = self._connect(_NEVER, timeout / 3)
-        self._copier = self._connect(*[max(timeout, COPY_TIMEOUT)] * 2)
+        copy_timeout = max(timeout, COPY_TIMEOUT)
+        self._copier = self._connect(copy_timeout, copy_timeout)
         self._connect_writers("")
 
     def _connect_writers(self, checksum: str) -> None:

@@ -81,7 +81,7 @@ class Accidents:
 
     async def of_topics(self, ids: set[str], *, all_records: bool) -> list[Sign]:
         """Name those of these topics that were made anew, emptied or truncated."""
-        point, signs = self._point, []
+        point, signs = self._point, list[Sign]()
         by_id = {topic.id: topic for topic in point.survey.topics if topic.id in ids}
         by_name = {topic.name: topic for topic in by_id.values()}
         for gone in self._deleted:
