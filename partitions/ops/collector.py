@@ -10,6 +10,7 @@ from heapq import nlargest
 from metadata.cluster.racks import has_majority_in_one_rack
 from metadata.store.metrics.table import SECTIONS as STORE_SECTIONS
 from partitions.errors import ErrorCode
+from partitions.health_causes import Cause
 from partitions.ops import (
     compaction,
     delays,
@@ -23,7 +24,6 @@ from partitions.ops import (
 from partitions.ops.exported_metrics import KAFKA_QUOTAS, SECTIONS, THROTTLES_MAX
 from partitions.ops.health import readiness
 from partitions.ops.sources import ReplicaStatistics, Sources, Survey, survey
-from partitions.ops.warnings import Cause
 from partitions.security.quotas import Throttle
 from raftlog.metrics import process
 from raftlog.metrics.exposition import Row, Rows, Table, one, pieces

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 
 from metadata.cluster.image import MetadataImage
+from partitions.health_causes import Cause
 from partitions.internal_topics import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
-from partitions.ops.warnings import Cause, HealthWarning
+from partitions.ops.warnings import HealthWarning
 from partitions.replicas.min_insync import above_majority
 from partitions.replicas.replica import PartitionReplica
 from partitions.stop_risks import some_of

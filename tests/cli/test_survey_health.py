@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from cli.kafka import survey
-from partitions.ops.warnings import Cause, HealthWarning
+from partitions.health_causes import Cause
+from partitions.ops.warnings import HealthWarning
 from raftlog.boundary import watching
 from tests.partitions.sim.test_imports import started
 

@@ -8,7 +8,7 @@ from metadata.settings.table import CONTAINED_EXCEPTIONS, HEALTH_WARNINGS
 from metadata.settings.tiering import REMOTE_STATE
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import RequestContext
-from partitions.ops.warnings import DEGRADATIONS, OUTAGES, Cause
+from partitions.health_causes import DEGRADATIONS, OUTAGES, Cause
 from partitions.security import CLUSTER, Operation
 from partitions.wire import describe_health as schema
 from raftlog.boundary import boundary_of

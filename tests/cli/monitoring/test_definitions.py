@@ -12,8 +12,8 @@ from cli.monitoring import alerts, chart
 from cli.monitoring.dashboards import DASHBOARDS, for_grafana
 from cli.monitoring.queries import of_job
 from partitions.copy.metrics import SECTION
+from partitions.health_causes import OUTAGES, Cause
 from partitions.ops.collector import TABLE
-from partitions.ops.warnings import OUTAGES, Cause
 from raftlog.metrics.metric import Kind
 from tests.pages.test_references import ROOT, anchors
 

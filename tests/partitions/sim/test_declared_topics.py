@@ -9,7 +9,7 @@ from metadata.settings.delays import DELAY_TARGET
 from partitions import wire
 from partitions.client import CONTROLLER, TopicPartition, configs, records, topics
 from partitions.errors import ErrorCode
-from partitions.ops.warnings import Cause
+from partitions.health_causes import Cause
 from partitions.records import Codec, Record, build_batch
 from partitions.testing import SimCluster
 from partitions.testing.command import SimCommand

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from partitions.ops.warnings import Cause
+from partitions.health_causes import Cause
 from tests.partitions.kit import batch_of
 from tests.partitions.sim.stories import US, within
 from tests.partitions.sim.test_draining import leaders, started

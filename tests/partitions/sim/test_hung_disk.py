@@ -8,8 +8,8 @@ import pytest
 
 from partitions.broker.operations import facts_of
 from partitions.client import ClientError
+from partitions.health_causes import Cause
 from partitions.ops.health import readiness
-from partitions.ops.warnings import Cause
 from tests.partitions.kit import batch_of
 from tests.partitions.sim.stories import US, assert_catches, wait, with_partition, within
 from tests.partitions.sim.test_draining import leaders, leads, started
