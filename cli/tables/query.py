@@ -109,6 +109,8 @@ class _Query:
         def collect(node: dict[str, Any]) -> dict[str, Any]:
             if node.get("type") == "BASE_TABLE":
                 names.add(node["table_name"])
+            elif node.get("type") == "SHOW_REF" and not node.get("query"):
+                raise Invalid("each topic is a table, and `quorate topic list` shows them")
             return node
 
         [(tree,)] = self._database.execute("select json_serialize_sql(?)", [text]).fetchall()
@@ -128,7 +130,9 @@ class _Query:
         options = self._options
         if columns := self._schemas.get(topic):
             empty = self._database.sql(f"select unnest(null::struct({columns}))")
-            options = replace(options, schema=empty.to_arrow_table().schema)
+            fields = zip(empty.to_arrow_table().schema, map(str, empty.types), strict=True)
+            schema = {x.name: pa.json_() if kind == "JSON" else x.type for x, kind in fields}
+            options = replace(options, schema=schema)
         table = _Table(self._target, topic, options, self._on_poll)
         if alike := _alike(table.schema.names):
             note(

@@ -11,7 +11,7 @@ import pyarrow as pa
 from cli.errors import Invalid
 from cli.tables.columns import Column
 from cli.tables.fetching import Gap, Records
-from cli.tables.formats.arrow_types import fields_of, with_leaves
+from cli.tables.formats.arrow_types import JSON_TEXT, fields_of, with_leaves
 from cli.tables.options import Options, UnreadableRecord
 from cli.tables.schemas import Schemas
 from cli.tables.snapshot import Snapshot
@@ -120,14 +120,20 @@ def _given_type(schema: Any) -> pa.DataType:
         kind = pa.struct(list(pa.schema(schema)))
     except (TypeError, ValueError) as error:
         raise Invalid(f"the schema is not Arrow's, nor its types by name: {error}") from None
-    texts = (pa.large_string(), pa.string_view())
-    return with_leaves(kind, lambda leaf: pa.string() if leaf in texts else leaf)
+    return with_leaves(kind, _own_text_type)
+
+
+def _own_text_type(given: pa.DataType) -> pa.DataType:
+    if isinstance(given, pa.JsonType):
+        return JSON_TEXT
+    return pa.string() if given in (pa.large_string(), pa.string_view()) else given
 
 
 def _headers(headers: list[Any]) -> pa.Array:
     """Bytes of a name that are not UTF-8 are given as escapes."""
     if not any(headers):
-        return pa.repeat(pa.scalar([], _HEADERS), len(headers))
+        offsets = np.zeros(len(headers) + 1, np.int32)
+        return pa.ListArray.from_arrays(offsets, pa.array([], _HEADERS.value_type))
     try:
         return pa.array(headers, _HEADERS)
     except UnicodeError:

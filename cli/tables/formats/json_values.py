@@ -6,7 +6,8 @@ import math
 from collections import defaultdict
 from collections.abc import Callable
 from decimal import Decimal
-from functools import lru_cache, reduce
+from functools import lru_cache, partial, reduce
+from struct import Struct
 from typing import Any, Final
 
 import msgspec
@@ -36,6 +37,7 @@ _EXACT_MAX: Final = 2**53
 """A double holds every integer up to this one."""
 _SCALARS: Final = {bool: pa.bool_(), str: pa.string(), Decimal: pa.float64(), type(None): pa.null()}
 _NATIVE: Final = (*_SCALARS.values(), pa.int32(), pa.int64())
+_REALS: Final = {16: Struct("<e"), 32: Struct("<f"), 64: Struct("<d")}
 _load: Final = msgspec.json.Decoder(float_hook=Decimal).decode
 
 
@@ -71,7 +73,8 @@ def _inferred(values: list[Any], depth: int) -> pa.DataType:
         # Arrow's interface to other libraries ends a name at a zero byte.
         if len(fields) > FIELDS_MAX or any("\0" in name for name in fields):
             return JSON_TEXT
-        if depth and len(set(map(str.lower, fields))) < len(fields):  # DuckDB refuses such structs.
+        # The names in a struct of DuckDB are not empty, and differ in more than their case.
+        if depth and len(set(map(str.lower, fields)) - {""}) < len(fields):
             return JSON_TEXT
         return pa.struct({name: _inferred(some, depth + 1) for name, some in fields.items()})
     if classes == {list} and depth < DEPTH_MAX:
@@ -170,14 +173,25 @@ def _scalar_ways(kind: pa.DataType) -> Ways:
     if types.is_integer(kind):
         return {int: int, Decimal: lambda x: int(x) if abs(x) < 2**64 and x == int(x) else None}
     if types.is_floating(kind):
-        return {
-            int: lambda number: float(number) if float(number) == number else None,
-            Decimal: lambda number: float(number) if math.isfinite(number) else None,
-        }
+        return dict.fromkeys((int, Decimal), partial(_real, _REALS[kind.bit_width]))
     if types.is_decimal(kind):
         return dict.fromkeys((int, Decimal, str), decimal)
     if types.is_timestamp(kind) or types.is_date(kind):  # A number counts the column's unit.
         return {str: str, int: lambda number: pa.scalar(number, kind).cast(pa.string()).as_py()}
+    if types.is_time(kind):
+        return {str: partial(_time_of_day, kind)}
     if types.is_boolean(kind):
         return {bool: bool}
     return {} if types.is_null(kind) else {str: str}
+
+
+def _real(layout: Struct, number: int | Decimal) -> float | None:
+    """A fraction is rounded to the column's precision, but an integer has to stay exact."""
+    nearest: float = layout.unpack(layout.pack(float(number)))[0]
+    fits = nearest == number if isinstance(number, int) else math.isfinite(nearest)
+    return nearest if fits else None
+
+
+def _time_of_day(kind: pa.DataType, text: str) -> Any:
+    """Arrow parses a time only as part of a timestamp."""
+    return pa.scalar(f"1970-01-01T{text}").cast(pa.timestamp(kind.unit)).value

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import json
 import math
-from datetime import UTC, date, datetime
+from datetime import UTC, date, datetime, time
 from decimal import Decimal
 from random import Random
 
@@ -110,6 +110,7 @@ def test_what_does_not_fit_shifts_no_row(bad):
         (["9007199254740993", "0.10"], ["9007199254740993", "0.10"]),
         (["18446744073709551615", "-1"], [Decimal(2**64 - 1), Decimal(-1)]),
         (['"1"', "1", "true", "[{}]"], ['"1"', "1", "true", "[{}]"]),
+        (['{"":1,"a":2}'], ['{"":1,"a":2}']),
         (['"2026-01-31"', "null"], ["2026-01-31", None]),
     ],
 )
@@ -132,6 +133,21 @@ def test_a_given_schema_is_exact_and_drops_no_field():
         "more": 1,
     }
     assert rows(values, given=given) == [row, row, REFUSED, REFUSED, REFUSED]
+
+
+@pytest.mark.parametrize(
+    "kind, written, expected",
+    [
+        (pa.float32(), b"0.5", {"x": 0.5}),
+        (pa.float32(), b"1e39", REFUSED),
+        (pa.float32(), b"16777217", REFUSED),
+        (pa.time32("ms"), b'"12:30:01.5"', {"x": time(12, 30, 1, 500_000)}),
+        (pa.time32("ms"), b'"12:30:01.0005"', REFUSED),
+        (pa.time64("us"), b'"12:30:01+01:00"', REFUSED),
+    ],
+)
+def test_a_narrow_type_refuses_what_it_would_change(kind, written, expected):
+    assert rows([b'{"x":%b}' % written], given={"x": kind}) == [expected]
 
 
 def test_a_json_schema_gives_types_and_the_sample_adds_the_rest(registry):

@@ -153,6 +153,12 @@ def test_names_and_values_stay_text(sql):
     assert row['a"; --\x1b'] == "\x1b[2J"
 
 
+def test_a_column_of_json_takes_any_value(sql, topic):
+    topic.send({"x": {"a": 1}}, {"x": 2})
+    result = sql(f"select x from {topic.name}", "-ojson", f"--schema={topic.name}=x json")
+    assert json.loads(result.out) == [{"x": '{"a":1}'}, {"x": "2"}]
+
+
 def test_json_is_valid_and_has_all_digits(sql):
     query = "select max(total) t, 'nan'::double n, 'a NaN' s from orders"
     shown = sql(query, "-o", "json", "--schema", "orders=total decimal(30,2)").out
@@ -168,6 +174,7 @@ def test_json_is_valid_and_has_all_digits(sql):
         ("from eu.cities", 2, "double quotes"),
         ("from eu-cities", 2, "double quotes"),
         ("select town from orders", 2, "town"),
+        ("show tables", 2, "quorate topic list"),
         ("delete from orders", 2, "only read"),
         ("select n from long", 1, "offset 40000 of long partition 0"),
     ],
