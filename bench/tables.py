@@ -101,11 +101,11 @@ def _fill(bootstrap: str, topic: str, values: list[bytes], count: int) -> None:
 
 def _deserializer(kind: str, registry: str) -> Callable[[Any], Any]:
     from confluent_kafka.schema_registry import SchemaRegistryClient, avro, protobuf
-    from confluent_kafka.serialization import SerializationContext
+    from confluent_kafka.serialization import MessageField, SerializationContext
     from google.protobuf.json_format import MessageToDict
     from google.protobuf.message_factory import GetMessageClass
 
-    context = SerializationContext(kind, "value")
+    context = SerializationContext(kind, MessageField.VALUE)
     if kind == "JSON":
         return json.loads
     if kind == "AVRO":
@@ -175,33 +175,37 @@ def _in_new_process(work: Callable[..., float], *arguments: object) -> float:
         return process.submit(work, *arguments).result()
 
 
+def _compare_rates(bootstrap: str, registry: str) -> None:
+    for kind in (*SCHEMAS, "JSON"):
+        values = _values(kind, registry)
+        _fill(bootstrap, kind, values, RECORDS)
+        _fill(bootstrap, f"{kind}-short", values, LOOP_RECORDS)
+        rounds = [
+            [_in_new_process(way, kind, bootstrap, registry) for way in (_loop_rate, _table_rate)]
+            for _ in range(ROUNDS)
+        ]
+        loop, table = map(median, zip(*rounds, strict=True))
+        ratios = [round(ours / theirs, 1) for theirs, ours in rounds]
+        say(
+            f"tables, {kind}",
+            loop_per_cpu_s=loop,
+            per_cpu_s=table,
+            ratio=table / loop,
+            rounds=ratios,
+        )
+
+
+def _compare_memory(bootstrap: str) -> None:
+    value = _order(0, "x" * (1000 - len(_order(0, ""))))
+    _fill(bootstrap, "large", [value], 1000 * max(MEGABYTES))
+    for way in ("read_table", "sql"):
+        for size in MEGABYTES:
+            peak_mib = _in_new_process(_peak_mib, way, bootstrap, 1000 * size // PARTITIONS)
+            say(f"tables, {way}", megabytes=size, peak_mib=peak_mib)
+
+
 def bench_tables() -> None:
     """One broker is enough, because only the readers are measured."""
     with kafka_broker() as kafka:
-        bootstrap, registry = kafka.bootstrap, kafka.schema_registry
-        for kind in (*SCHEMAS, "JSON"):
-            values = _values(kind, registry)
-            _fill(bootstrap, kind, values, RECORDS)
-            _fill(bootstrap, f"{kind}-short", values, LOOP_RECORDS)
-            rounds = [
-                [
-                    _in_new_process(way, kind, bootstrap, registry)
-                    for way in (_loop_rate, _table_rate)
-                ]
-                for _ in range(ROUNDS)
-            ]
-            loop, table = map(median, zip(*rounds, strict=True))
-            ratios = [round(ours / theirs, 1) for theirs, ours in rounds]
-            say(
-                f"tables, {kind}",
-                loop_per_cpu_s=loop,
-                per_cpu_s=table,
-                ratio=table / loop,
-                rounds=ratios,
-            )
-        value = _order(0, "x" * (1000 - len(_order(0, ""))))
-        _fill(bootstrap, "large", [value], 1000 * max(MEGABYTES))
-        for way in ("read_table", "sql"):
-            for size in MEGABYTES:
-                peak_mib = _in_new_process(_peak_mib, way, bootstrap, 1000 * size // PARTITIONS)
-                say(f"tables, {way}", megabytes=size, peak_mib=peak_mib)
+        _compare_memory(kafka.bootstrap)
+        _compare_rates(kafka.bootstrap, kafka.schema_registry)
