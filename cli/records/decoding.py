@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from functools import cache, partial
+from functools import cache
 from typing import TYPE_CHECKING, Any, Final
 
 from cli.errors import Failed
@@ -29,7 +29,7 @@ class Decoding:
 
     def __init__(self, target: Target, headers: HeaderReader) -> None:
         self._decoder = Decoder(RegistryClient(registry_of(target)))
-        self._final_topic = cache(partial(run, target, final_topic))
+        self._final_topic = cache(lambda topic: run(target, final_topic, topic))
         self._headers = headers
         self._warned: set[tuple[str, str, object]] = set()
         self._failed = 0
