@@ -168,7 +168,7 @@ class Delivery:
             self.state.keep([], retried)
         self._sent(plan, sum([len(batch.offsets) for batch in self._batches.values()]))
         self._end_retries(dict.fromkeys(retried, ""))
-        if plan.refused and self._unsent is None:  # Their rows count from this note on.
+        if plan.refused:  # Their rows count from this note on.
             await self._commit(DeliveryStep(number, plan.after))
 
     # --- failures

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
@@ -71,7 +72,7 @@ async def _kept(visit: Visit, places: list[tuple[str, int]], may_read: bool) -> 
         visit.client, places, REFUSED_LISTED, with_contents=may_read
     )
     return [
-        await _row(visit, record) | {"reason": reason, "stored_at": stored_at}
+        {**await _row(visit, record), "reason": reason, "stored_at": stored_at}
         for record, reason, stored_at in found
     ]
 
@@ -124,7 +125,7 @@ async def retry_all(visit: Visit, topic: str) -> Done:
     return _retried(rows, topic)
 
 
-def _retried(rows: list[Data], topic: str) -> Done:
+def _retried(rows: Sequence[Data], topic: str) -> Done:
     delivered = sum(row["outcome"] == refused_records.DELIVERED for row in rows)
     said = f"Delivered {delivered} of {counted(len(rows), 'record')}."
     if reasons := [row["reason"] for row in rows if row["reason"]]:
