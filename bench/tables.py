@@ -27,7 +27,7 @@ from cli.read_table import read_table
 from partitions.registry import formats
 from partitions.testbroker import kafka_broker
 
-RECORDS = int(os.environ.get("RECORDS", "1000000"))
+RECORDS = int(os.environ.get("RECORDS", "500000"))
 MEGABYTES = [int(each) for each in os.environ.get("MEGABYTES", "300 3000").split()]
 LOOP_RECORDS = RECORDS // 20
 DISTINCT = 5000
