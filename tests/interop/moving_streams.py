@@ -6,7 +6,6 @@ Its counts have to go on without a gap or a repetition.
 
 from __future__ import annotations
 
-import shutil
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping
@@ -103,7 +102,6 @@ def move(directory: Path, stack: ExitStack) -> None:
     assert done.returncode == 0 and "purged" in done.stderr, done.stderr
     program.outputs[0].close()
     clusters[0].stop()
-    shutil.rmtree(program.state(1))
     program.bootstraps = [new]
     program.outputs = [
         stack.enter_context(closing(Topic(new, program.output, PARTITIONS, program.decode)))
