@@ -75,12 +75,12 @@ def test_one_sample_above_a_limit_fails_and_none_below_it():
     assert growth.judge(store, sampled(lambda at: 100 * (at == 0)), 900).fails
 
 
-def test_an_expected_failure_is_shown_and_fails_nothing(monkeypatch):
+def test_growth_with_a_cause_is_shown_and_fails_nothing(monkeypatch):
     result = report.Result(PLAN, {LASTING: sampled(float)})
     assert len(result.failures()) == 1
-    monkeypatch.setitem(growth.EXPECTED_FAILURES, "heap*: broker 1", "a <known> fault")
+    monkeypatch.setitem(growth.CAUSES, "heap*: broker 1", "a <known> cause")
     assert not result.failures()
-    assert b"; a &lt;known&gt; fault</pre>" in report.html(result)
+    assert b"a &lt;known&gt; cause" in report.html(result)
 
 
 @pytest.mark.parametrize(

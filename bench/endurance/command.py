@@ -64,14 +64,13 @@ def main(
         result = endure(plan, folder.resolve())
     except (Unsuitable, OSError) as error:
         raise click.ClickException(str(error)) from error
-    page, failures, expected = folder / "report.html", result.failures(), result.expected_failures()
+    page, failures = folder / "report.html", result.failures()
     page.write_bytes(report.html(result))
     document = msgspec.json.encode(
         {
             "plan": plan._asdict(),
             "page": str(page),
             "failures": failures,
-            "expected_failures": expected,
             "duties": result.duties,
             "verdicts": result.verdicts,
             "series": {str(name): points for name, points in result.series.items()},
@@ -80,7 +79,6 @@ def main(
     (folder / "results.json").write_bytes(document)
     lines = [
         ", ".join(f"{count:,} {duty}" for duty, count in result.duties.items()),
-        *(f"expected failure: {each}" for each in expected),
         *(f"failure: {each}" for each in failures),
         f"{'failed' if failures else 'passed'}: {page}",
     ]

@@ -13,7 +13,7 @@ from typing import Literal, NamedTuple
 
 Points = list[tuple[float, float]]
 """Seconds since the start of the load, and values."""
-Status = Literal["steady", "has a cause", "expected failure", "grows", "too few samples"]
+Status = Literal["steady", "has a cause", "grows", "too few samples"]
 
 WINDOWS, SAMPLES_MIN = 3, 3
 STEP_FACTOR = 1.5
@@ -45,8 +45,6 @@ CAUSES = {
     "*, room with records for the next hour": "retention stops at a record that waits",
 }
 """Growth that is as it should be, by patterns of names."""
-EXPECTED_FAILURES: dict[str, str] = {}
-"""Known faults, which are reported and do not fail a run. Remove a row with its fault."""
 
 
 class Series(NamedTuple):
@@ -99,12 +97,7 @@ def judge(series: Series, points: Points, seconds: float) -> Trend:
     peak = max((value for at, value in points if at < half), default=0)
     if not rises and last <= STEP_FACTOR * peak + amount:
         return Trend("steady", medians)
-    if cause := _reason(CAUSES, series):
-        return Trend("has a cause", medians, cause)
-    if fault := _reason(EXPECTED_FAILURES, series):
-        return Trend("expected failure", medians, fault)
+    for names, cause in CAUSES.items():
+        if fnmatchcase(str(series), names):
+            return Trend("has a cause", medians, cause)
     return Trend("grows", medians)
-
-
-def _reason(reasons: dict[str, str], series: Series) -> str:
-    return next((why for names, why in reasons.items() if fnmatchcase(str(series), names)), "")

@@ -51,12 +51,6 @@ class Result:
             found.append(f"{len(unknown)} series have too few samples, such as {unknown[0]}")
         return found
 
-    def expected_failures(self) -> list[str]:
-        known = [
-            (name, it) for name, it in self.trends().items() if it.status == "expected failure"
-        ]
-        return [f"{name} grows: {it}" for name, it in known]
-
 
 def html(result: Result) -> bytes:
     """The verdict, the plots, and then the figures behind the verdict."""
@@ -76,7 +70,6 @@ def html(result: Result) -> bytes:
         element("h1", "Endurance ", element("span", word, class_=f"word {style}")),
         element("p", about, f" Planted leak: {plan.leak}." if plan.leak else ""),
         *(element("pre", each) for each in failures),
-        *(element("pre", f"expected failure: {each}") for each in result.expected_failures()),
         *_plots(result),
         element("h2", "Workloads"),
         table(("Workload", "Valid", "Operations that succeeded"), verdicts),

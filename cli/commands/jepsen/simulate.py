@@ -6,7 +6,6 @@ import itertools
 import os
 import random
 import time
-from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -146,7 +145,6 @@ def simulate(
     else:
         note(f"seconds: {time_limit_s:g}, first seed: {seed}")
         found = list(_watched(sweep_for(plans, processes, time_limit_s), None, store))
-    _tell_known(found)
     emit_rows(output, _rows(found), COLUMNS)
     click.get_current_context().exit(CODES[worst(outcome.verdict for outcome in found)])
 
@@ -165,14 +163,6 @@ def _watched(outcomes: Iterable[Outcome], count: int | None, store: Path) -> Ite
             said = time.monotonic()
             note(f"  {number}{f' of {count}' if count else ''} runs, {failed} failed")
         yield replace(outcome, history=(), trace="")
-
-
-def _tell_known(found: Sequence[Outcome]) -> None:
-    from jepsen.simulated.swarm.findings import EXPECTED, KNOWN
-
-    runs = Counter(name for each in found for name in each.verdict.figures.get(EXPECTED, ()))
-    for name, count in sorted(runs.items()):
-        note(f"  a known fault, in {count} of the runs: {KNOWN[name]}")
 
 
 def _keep(outcome: Outcome, store: Path) -> None:

@@ -7,5 +7,5 @@ A run has a storm of overlapping faults, then single faults on the healed cluste
 and then rest. Start reading at `jepsen.simulated.draw`, then `run`.
 
 `ledgers` are topics with drawn features. `copying`, `commands` and `recovering` run what operators
-run. `watches` has the checks that look into the brokers, and `findings` the faults that are known.
+run. `watches` has the checks that look into the brokers, and `findings` what they found.
 """

@@ -1,4 +1,4 @@
-"""Anomalies after which a run can go on, and those among them that are known."""
+"""Anomalies after which a run can go on."""
 
 from __future__ import annotations
 
@@ -7,10 +7,6 @@ from typing import Final
 
 from jepsen.checkers.verdict import Verdict
 
-KNOWN: Final[dict[str, str]] = {}
-"""These are counted, and leave a run valid. For each, a test of its own is expected to
-fail. Once it passes, the row has to go."""
-EXPECTED: Final = "expected failures"
 CHECKED: Final = "checks of the swarm"
 
 
@@ -27,7 +23,5 @@ class Findings:
         self._found.setdefault(name, []).append(detail)
 
     def verdict(self) -> Verdict:
-        """It is invalid if anything was found that is not known."""
-        new = {name: found for name, found in self._found.items() if name not in KNOWN}
-        known = {name: found[0] for name, found in self._found.items() if name in KNOWN}
-        return Verdict(not new, new, {EXPECTED: known, CHECKED: dict(self.checked)})
+        """It is invalid if anything was found."""
+        return Verdict(not self._found, dict(self._found), {CHECKED: dict(self.checked)})
