@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -16,6 +15,7 @@ from duckdb import Error, SQLExpression
 from cli.errors import Failed, Invalid
 from cli.terminal.output import emit_bytes, emit_rows
 from metadata.input.text import printable_json
+from raftlog import system
 
 PAGE_ROWS: Final = 10_000
 _NOT_FINITE: Final = re.compile(r'"(?:[^"\\]|\\.)*+"|(NaN|-?Infinity)')
@@ -51,7 +51,7 @@ def when_whole(path: Path) -> Iterator[Path]:
             draft = Path(folder, "draft")
             yield draft
             with draft.open("rb") as written:
-                os.fsync(written.fileno())
+                system.sync(written.fileno())
             if final.exists():
                 draft.chmod(final.stat().st_mode)
             draft.replace(final)

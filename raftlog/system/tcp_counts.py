@@ -1,0 +1,45 @@
+"""The bytes that this process's TCP connections have moved, also those that a library hides."""
+
+from __future__ import annotations
+
+import os
+import socket
+import struct
+from contextlib import suppress
+from typing import Final, NamedTuple
+
+_DESCRIPTORS: Final = "/proc/self/fd"
+_TCP_INFO: Final = struct.Struct("=120xQQ")
+"""Picks `tcpi_bytes_acked` and `tcpi_bytes_received` out of Linux's `tcp_info`."""
+
+
+class TcpCounts(NamedTuple):
+    """The port is the peer's, and sent bytes count when the peer has acknowledged them."""
+
+    port: int
+    sent: int
+    received: int
+
+
+def has_tcp_counts() -> bool:
+    """Does this system tell them?"""
+    return hasattr(socket, "TCP_INFO") and os.access(_DESCRIPTORS, os.R_OK)
+
+
+def tcp_counts() -> dict[str, TcpCounts]:
+    """Return the counts by the kernel's name of each socket, or none if it does not tell."""
+    found = {}
+    for number in os.listdir(_DESCRIPTORS) if has_tcp_counts() else ():
+        with suppress(OSError, struct.error):  # It is closed, or is not TCP.
+            if (name := os.readlink(f"{_DESCRIPTORS}/{number}")).startswith("socket:"):
+                found[name] = _counts_of(int(number))
+    return found
+
+
+def _counts_of(descriptor: int) -> TcpCounts:
+    borrowed = socket.socket(fileno=descriptor)
+    try:
+        info = borrowed.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size)
+        return TcpCounts(borrowed.getpeername()[1], *_TCP_INFO.unpack(info))
+    finally:
+        borrowed.detach()
