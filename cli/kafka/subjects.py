@@ -7,6 +7,7 @@ from contextlib import suppress
 from metadata.settings.delays import DELAY_TARGET
 from partitions.client import Client, ClientError, configs, delays
 from partitions.client.client import ALL_ERRORS
+from partitions.errors import ErrorCode
 
 
 async def final_topic(client: Client, topic: str) -> str:
@@ -19,7 +20,12 @@ async def final_topic(client: Client, topic: str) -> str:
 
 async def _target_of(client: Client, topic: str) -> str:
     kind = configs.ResourceType.TOPIC
-    found = await configs.describe(client, kind, [topic], [DELAY_TARGET], accept=ALL_ERRORS)
+    try:
+        found = await configs.describe(client, kind, [topic], [DELAY_TARGET], accept=ALL_ERRORS)
+    except ClientError as error:
+        if error.code != ErrorCode.UNSUPPORTED_VERSION:
+            raise
+        return ""  # A broker without settings has no waiting rooms.
     if entry := found.get(topic, {}).get(DELAY_TARGET):
         return entry.value or ""
     with suppress(ClientError):  # A room's leader also tells those who may not read its settings.
