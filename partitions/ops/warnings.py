@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from datetime import UTC, datetime
 from typing import NamedTuple
 
+from metadata.input.text import shell_word
 from partitions.health_causes import Cause
 from partitions.ops.health import CertificateExpiry
 from raftlog.engine.network.certificates import EXPIRES_SOON
@@ -83,7 +84,7 @@ def of_room_contents(keeping: Iterable[str], narrow: Iterable[str]) -> Iterator[
         yield HealthWarning(
             Cause.ROOM_KEEPS,
             f"{topic} keeps records that its target has refused; see them with `quorate delay list "
-            f"{topic} --refused`, and retry or drop them",
+            f"{shell_word(topic)} --refused`, and retry or drop them",
         )
     for topic in sorted(narrow)[:ROOMS_MAX]:
         yield HealthWarning(

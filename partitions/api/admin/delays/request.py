@@ -66,7 +66,7 @@ class RoomRequest:
         except MetadataError as error:
             raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, error.message) from None
 
-    def answer(self, body: R, work: Coroutine[Any, Any, None]) -> Answer[R]:
+    def answer(self, body: R, work: Coroutine[object, None, None]) -> Answer[R]:
         """Respond when `work` has filled the body or raised an error, or at the time limit."""
 
         def ended(error: Exception | None) -> None:
