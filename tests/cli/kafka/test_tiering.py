@@ -265,8 +265,9 @@ def test_a_restore_keeps_retention_and_replicas_and_its_settings_stay_with_it(qu
     client = simulated.client()
     entries = simulated.run(configs.describe(client, ResourceType.TOPIC, ["t"]))["t"]
     assert (entries["retention.ms"].value, len(simulated.replicas("t", 0))) == ("-1", 3)
-    own = {name: entry for name, entry in entries.items() if entry.config_source == 1}
-    assert [name for name in own if "restore" in name] == [n for n in own if own[n].read_only] != []
+    state = {name: entry for name, entry in entries.items() if "restore" in name and entry.value}
+    assert state and all(entry.read_only and entry.config_source != 1 for entry in state.values())
+    own = {name: entry for name, entry in entries.items() if entry.config_source == 1} | state
     with pytest.raises(ClientError, match="belong to the restore of t"):
         simulated.run(client.create_topic("copy", 2, 1, {n: e.value for n, e in own.items()}))
     assert not simulated.replicas("_schemas", 0), "these records have no schema"

@@ -28,6 +28,7 @@ class Rig:
 
     def __init__(self, nodes: int = 1, **more: str) -> None:
         settings = {
+            "offsets.topic.replication.factor": str(min(nodes, 3)),
             "remote.log.storage.url": "s3://bucket",
             "remote.log.manager.task.interval.ms": "100",
             "remote.log.storage.request.timeout.ms": "100",
