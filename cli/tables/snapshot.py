@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
+from typing import Final
 
-import numpy as np
-
-from cli.errors import Failed
+from cli.errors import Denied, Failed
+from cli.kafka import configs
 from cli.kafka.connecting import run
 from cli.kafka.topic_partitions import PartitionSelection, existing, positions
 from cli.tables.fetching import Gap, Records, fetch
+from cli.tables.latest import LatestValues
 from cli.tables.options import Offsets, Options
 from cli.target import Target
-from partitions.client import Client
+from partitions.client import Client, TopicPartition
 from partitions.client.offsets import EARLIEST, LATEST
+
+_ROUNDS_MAX: Final = 5
+"""So often, `latest` reads on. Transactions leave unused offsets too, so there has to be an end."""
 
 
 class Snapshot:
@@ -68,8 +73,7 @@ class Snapshot:
             tails = {n: x[each:][-each:] for n, x in self._without_late.items()}
             yield from _records(self._within(tails))
         newest = {partition: offsets[-100:] for partition, offsets in self._whole.items()}
-        outside = fetch(self._target, self._topic, newest, self._on_poll)
-        for further in (_records(self._within(ranges)), _records(outside)):
+        for further in (_records(self._within(ranges)), _records(self._fetch(newest))):
             while not is_enough() and (records := next(further, None)):
                 yield records
 
@@ -80,43 +84,68 @@ class Snapshot:
             raise Failed(f"topic {self._topic} was deleted and created again while it was read")
 
     def _within(self, ranges: dict[int, range]) -> Iterator[Records | Gap]:
-        since_ms, until_ms = self._options.since_ms, self._options.until_ms
-        for found in fetch(self._target, self._topic, ranges, self._on_poll):
-            if isinstance(found, Records) and since_ms is not None:
-                found = found.where(found.timestamps >= since_ms)
-            if isinstance(found, Records) and until_ms is not None:
-                found = found.where(found.timestamps < until_ms)
-            yield found
+        for found in self._fetch(ranges):
+            yield self._in_time(found) if isinstance(found, Records) else found
+
+    def _fetch(self, ranges: dict[int, range]) -> Iterator[Records | Gap]:
+        return fetch(self._target, self._topic, ranges, self._on_poll)
+
+    def _in_time(self, records: Records) -> Records:
+        if self._options.since_ms is not None:
+            records = records.where(records.timestamps >= self._options.since_ms)
+        if self._options.until_ms is not None:
+            records = records.where(records.timestamps < self._options.until_ms)
+        return records
 
     def _latest(self) -> Iterator[Records | Gap]:
-        """Two passes keep only the keys in memory. Nothing replaces a record without a key."""
-        wanted = self._latest_places()
-        for found in self._within(self.ranges):
-            if isinstance(found, Records):
-                places = list(zip(found.partitions.tolist(), found.offsets.tolist(), strict=True))
-                is_latest = np.array([place in wanted for place in places], bool)
-                wanted.difference_update(places)
-                found = found.where(is_latest | np.array(found.keys.is_null(), bool))
-            yield found
-        for partition, offset in sorted(wanted):
-            yield Gap(partition, offset, "the latest value of a key was deleted before it was read")
+        """Compaction can remove a value for a newer one past the end, and leaves only an unused
+        offset. So such partitions are read on, for the keys that have no row yet."""
+        latest, ranges = LatestValues(), self.ranges
+        for number in range(1 + _ROUNDS_MAX):
+            latest.choose(_records(self._within(ranges)))
+            counts: Counter[int] = Counter()
+            for found in self._fetch(ranges):
+                if isinstance(found, Records):
+                    counts.update(found.partitions.tolist())
+                    found = latest.select(self._in_time(found), keyless=number == 0)
+                yield found
+            ends = {n: x.stop for n, x in ranges.items() if counts[n] < len(x)}
+            if not ends or not self._may_be_compacted():
+                break
+            ranges = self._from(ends)
+            for partition in [*filter(self._has_given_end, ranges)]:
+                yield from self._unknown_key(latest, partition, ranges.pop(partition).stop)
+        yield from latest.missing()
 
-    def _latest_places(self) -> set[tuple[int, int]]:
-        """Offsets decide within a partition, and timestamps between partitions."""
-        last: dict[int, dict[bytes | None, tuple[int, int, int, bool]]] = {
-            n: {} for n in self.ranges
-        }
-        for found in _records(self._within(self.ranges)):
-            columns = found.timestamps, found.partitions, found.offsets, found.values.is_valid()
-            rows = zip(*(each.tolist() for each in columns), strict=True)
-            for key, row in zip(found.keys.to_pylist(), rows, strict=True):
-                last[row[1]][key] = row
-        _, newest = last.popitem()
-        while last:
-            for key, row in last.popitem()[1].items():
-                newest[key] = max(row, newest.get(key, row))
-        newest.pop(None, None)
-        return {(partition, offset) for _, partition, offset, exists in newest.values() if exists}
+    def _may_be_compacted(self) -> bool:
+        try:
+            rows = run(self._target, configs.describe, configs.Owner(configs.TOPIC, self._topic))
+        except Denied:
+            return True
+        return not any(row["name"] == "cleanup.policy" and row["value"] == "delete" for row in rows)
+
+    def _from(self, starts: dict[int, int]) -> dict[int, range]:
+        """The offsets from these to the present ends of their partitions."""
+        places = {TopicPartition(self._topic, partition): LATEST for partition in starts}
+        ends = run(self._target, positions, places, committed=True).required()
+        return {partition: range(starts[partition], end) for (_, partition), end in ends.items()}
+
+    def _has_given_end(self, partition: int) -> bool:
+        options = self._options
+        return options.until_ms is not None or _bound(options.end_offset, partition, -1) >= 0
+
+    def _unknown_key(self, latest: LatestValues, partition: int, end: int) -> Iterator[Gap]:
+        """No newer value can stand for the one at an end that the user has given."""
+        cause = (
+            "its key has no record before the given end, where compaction may have removed one; "
+            "without that end, the latest values are complete"
+        )
+        later = {partition: range(self._without_late[partition].stop, end)}
+        for records in _records(self._fetch(later)):
+            for key, offset in zip(records.keys.to_pylist(), records.offsets.tolist(), strict=True):
+                if key is not None and not latest.knows(key):
+                    yield Gap(partition, offset, cause)
+                    return
 
 
 def _bound(given: Offsets, partition: int, default: int) -> int:

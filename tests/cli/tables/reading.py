@@ -22,11 +22,11 @@ START_MS, HOUR_MS = 1_700_000_000_000, 3_600_000
 class Topic:
     """A new topic with two partitions."""
 
-    def __init__(self, bootstrap, name=None):
+    def __init__(self, bootstrap, name=None, policy="delete"):
         self.name = name or f"t{uuid4().hex}"
         self.settings = {"bootstrap.servers": bootstrap, "logger": silent}
         self.admin = AdminClient(self.settings)
-        new = NewTopic(self.name, 2, config={"retention.ms": "-1"})
+        new = NewTopic(self.name, 2, config={"retention.ms": "-1", "cleanup.policy": policy})
         self.admin.create_topics([new])[self.name].result(PATIENCE_S)
         self.table = partial(
             quorate.read_table, self.name, bootstrap, profile="none", timeout=PATIENCE_S

@@ -11,10 +11,12 @@ from decimal import Decimal
 import duckdb
 import pyarrow.parquet
 import pytest
+from confluent_kafka import Producer
 from quorate import UnreadableRecord, kafka_broker, read_table
 
 from cli.errors import Failed, Invalid
 from cli.servers.web import extras
+from cli.tables.latest import LatestValues
 from cli.tables.options import Options
 from cli.tables.snapshot import Snapshot
 from cli.target import Target
@@ -95,6 +97,58 @@ def test_times_limit_what_is_fetched(topic, bootstrap):
         since_ms=START_MS + 2 * HOUR_MS, until_ms=START_MS + 4 * HOUR_MS, lateness_ms=HOUR_MS
     )
     assert Snapshot(target, topic.name, options, print).ranges[0] == range(2, 5)
+
+
+@pytest.fixture
+def compacted(quorate, bootstrap):
+    """A topic with three keys, and a function that removes the values of two by compaction."""
+    topic = Topic(bootstrap, policy="compact")
+    for key in ("replaced", "kept", "deleted"):
+        topic.send(key, key=key, timestamp=START_MS)
+
+    def replace(value):
+        topic.send(value, key="replaced").send(None, key="deleted")
+        assert quorate("topic", "compact", topic.name, "--now", "-b", bootstrap).code == 0
+
+    return topic, replace
+
+
+def test_latest_lacks_no_key_that_is_compacted_before_the_first_pass(compacted):
+    topic, replace = compacted
+    table = topic.table(latest=True)
+    replace("newer")
+    topic.send("past the end", key="kept")
+    assert table.read_all()["_value"].to_pylist() == ["kept", "newer"]
+    for end in ({"end_offset": 3}, {"until": START_MS + 1}):
+        with pytest.raises(UnreadableRecord, match=r"offset 3 .*compaction may have removed"):
+            topic.values(latest=True, **end)
+    assert topic.values(latest=True, end_offset=5) == ["kept", "newer"]
+
+
+def test_latest_follows_a_key_that_is_compacted_between_the_passes(compacted, monkeypatch):
+    topic, replace = compacted
+    choose, values = LatestValues.choose, ["newest", "newer"]
+
+    def choose_and_replace(*arguments):
+        choose(*arguments)
+        if values:
+            replace(values.pop())
+
+    monkeypatch.setattr(LatestValues, "choose", choose_and_replace)
+    assert topic.values(latest=True) == ["kept", "newest"]
+
+
+def test_latest_keeps_its_end_where_nothing_was_compacted(compacted, topic):
+    plain, topic.producer = topic.producer, Producer(topic.settings | {"transactional.id": "x"})
+    topic.producer.init_transactions(PATIENCE_S)
+    topic.producer.begin_transaction()
+    topic.send("committed", key="k").producer.commit_transaction(PATIENCE_S)
+    wait_for(topic.values, PATIENCE_S, "the commit to show")
+    topic.producer = plain
+    for each, count in ((topic, 1), (compacted[0], 3)):
+        table = each.table(latest=True)
+        each.send("past the end", key="new")
+        assert len(table.read_all()) == count
 
 
 def test_another_topic_of_the_same_name_is_an_error(topic, bootstrap):
