@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from cli.copying import running
 from cli.copying.objects import Location, open_objects
+from cli.copying.scratch import ScratchFile
 from cli.copying.store import BrokersStore, StoreAccess
 from cli.target import Target
 from metadata.input.dates import iso
@@ -43,7 +44,9 @@ def passphrase_of(text: str | None) -> Passphrase | None:
 
 
 def _repository(location: Location, *, creates: bool = False) -> Repository:
-    return Repository(open_objects(location, creates=creates), TrioSockets(running.CLIENT_ID))
+    return Repository(
+        open_objects(location, creates=creates), TrioSockets(running.CLIENT_ID), ScratchFile
+    )
 
 
 def _faults(faults: list[Fault]) -> list[Document]:

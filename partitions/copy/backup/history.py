@@ -26,7 +26,7 @@ async def point_keys(repository: Repository, limit: int = 0) -> Packed[str]:
         keys = await repository.newest_points(limit)
     else:
         keys = (each.key for each in await repository.points())
-    if found := Packed(str, (key for key in keys if key >= oldest)):
+    if found := repository.packed(str, (key for key in keys if key >= oldest)):
         return found
     raise await repository.why_empty()
 

@@ -1,4 +1,4 @@
-"""A list for the keys of a long history, which takes a few bytes for each."""
+"""A list for the keys of a long history, which needs little memory."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import zlib
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from itertools import chain, islice
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final, Generic, Protocol, TypeVar
 
 from msgspec import msgpack
 
@@ -15,22 +15,39 @@ T = TypeVar("T")
 BLOCK_ITEMS: Final = 128
 
 
+class Scratch(Protocol):
+    """Holds blocks outside the memory, for as long as anything refers to it."""
+
+    def put(self, block: bytes) -> int | None:
+        """Return the block's position, or None if the caller has to keep it."""
+
+    def get(self, position: int) -> bytes:
+        """Read a block back. Raises CopyError."""
+
+
 class Packed(Generic[T]):
     """Keeps its items in compressed blocks. Reading them in order is cheap."""
 
-    def __init__(self, kind: type[T], items: Iterable[T] = ()) -> None:
+    def __init__(
+        self, kind: type[T], items: Iterable[T] = (), scratch: Scratch | None = None
+    ) -> None:
         self._kind: Any = kind
-        self._blocks: list[bytes] = []
+        self._blocks: list[bytes | int] = []
+        """Each is a block, or its position in the scratch space."""
+        self._scratch = scratch
         self._count = 0
         self.extend(items)
 
     def extend(self, items: Iterable[T]) -> None:
         """Add these items at the end."""
-        begun = _unpacked(self._blocks.pop(), self._kind) if self._count % BLOCK_ITEMS else []
+        begun = self._items(self._blocks.pop()) if self._count % BLOCK_ITEMS else []
         self._count -= len(begun)
         waiting = chain(begun, items)
         while block := list(islice(waiting, BLOCK_ITEMS)):
-            self._blocks.append(zlib.compress(msgpack.encode(block), 1))
+            data = zlib.compress(msgpack.encode(block), 1)
+            is_full = len(block) == BLOCK_ITEMS
+            position = self._scratch.put(data) if self._scratch and is_full else None
+            self._blocks.append(data if position is None else position)
             self._count += len(block)
 
     def __len__(self) -> int:
@@ -38,12 +55,17 @@ class Packed(Generic[T]):
 
     def __getitem__(self, index: int) -> T:
         block, inside = divmod(range(self._count)[index], BLOCK_ITEMS)
-        item: T = _unpacked(self._blocks[block], self._kind)[inside]
-        return item
+        return self._items(self._blocks[block])[inside]
 
     def __iter__(self) -> Iterator[T]:
         for block in self._blocks:
-            yield from _unpacked(block, self._kind)
+            yield from self._items(block)
+
+    def _items(self, block: bytes | int) -> list[T]:
+        if isinstance(block, int):
+            assert self._scratch is not None
+            block = self._scratch.get(block)
+        return _unpacked(block, self._kind)
 
 
 @lru_cache(maxsize=32)

@@ -239,7 +239,7 @@ async def _named(
     for deleted in reversed(plan.point.deleted):
         if wanted in (deleted.name, deleted.id) and deleted.last_point >= keys[0]:
             last = sum(key <= deleted.last_point for key in keys) - 1
-            earlier = Packed(str, islice(keys, last + 1))
+            earlier = repository.packed(str, islice(keys, last + 1))
             _, point, _ = await _points(
                 repository, earlier, Choice(skips_damage=skips_damage), plan.differences
             )
@@ -303,13 +303,13 @@ async def _partition(
         after = None
         plan.differences.append(f"{where} was copied anew later, so it ends at the recovery point")
     if (earliest := before or after) is None:
-        plan.segments[place] = Packed(Segment)
+        plan.segments[place] = repository.packed(Segment)
         plan.differences.append(f"{where} is empty: the backup has never reached its leader")
         return Span(0, 0)
     copy, span = earliest
     segments = await repository.segments(layout.folder_of(place, copy.generation))
     start, end = span.start, span.end
-    extra = Packed(Segment)
+    extra = repository.packed(Segment)
     if choice.all_records:
         extra = await _deleted_records(repository, plan, place, segments, earliest)
         if lacking := [each for each in extra if not each.key]:
@@ -326,7 +326,9 @@ async def _partition(
             if not choice.skips_damage:
                 raise Damaged(f"{where}: {damage.text}")
             plan.differences.append(f"{where} may end too early: {damage.text}")
-    chosen = plan.segments[place] = Packed(Segment, chain(extra, cover(segments, start, end)))
+    chosen = plan.segments[place] = repository.packed(
+        Segment, chain(extra, cover(segments, start, end))
+    )
     missing = next((each for each in chosen if not each.key and not each.is_extra), None)
     if missing and not choice.skips_damage:
         text = absent(missing.start, missing.end).text
@@ -361,7 +363,7 @@ async def _deleted_records(
         )
         for each in cover(segments, start, end)
     )
-    return Packed(Segment, dropwhile(lambda each: not each.key, found))
+    return repository.packed(Segment, dropwhile(lambda each: not each.key, found))
 
 
 async def _cut(

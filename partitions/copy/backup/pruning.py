@@ -93,12 +93,12 @@ class _Prune:
         decided = published = await self._log.read()
         notes, points = await repository.notes(), await repository.points()
         oldest = await self._oldest_kept(points, decided, before_ms, keep)
-        old = Packed(str, takewhile(oldest.key.__gt__, _keys(points)))
+        old = repository.packed(str, takewhile(oldest.key.__gt__, _keys(points)))
         kept, removed = _Needs(oldest.key), _Needs()
         await self._read_drafts(kept, oldest.key, _without_points(notes, points))
         await self._read_points(kept, oldest.key, _keys(points))
         await history.each_point(repository, old, removed.add)
-        spare = Packed(ObjectInfo)
+        spare = repository.packed(ObjectInfo)
         for folder in (layout.FILES, layout.RECORDS):
             await repository.each_page(
                 folder, lambda page: spare.extend([e for e in page if kept.can_spare(e.key)])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import weakref
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
@@ -12,7 +13,7 @@ from typing import Final, Protocol, TypeVar
 from partitions.client import Network
 from partitions.copy.backup import layout
 from partitions.copy.backup.layout import Point, Segment
-from partitions.copy.backup.packed import Packed, batched
+from partitions.copy.backup.packed import Packed, Scratch, batched
 from partitions.copy.model import CopyError, Damaged, Missing, Refused, Unavailable
 from partitions.object_stores.seam import (
     PAGE_OBJECTS_MAX,
@@ -56,10 +57,23 @@ class Objects(Protocol):
 class Repository:
     """A backup's URL. Methods raise CopyError."""
 
-    def __init__(self, objects: Objects, network: Network) -> None:
+    def __init__(
+        self, objects: Objects, network: Network, new_scratch: Callable[[], Scratch] | None = None
+    ) -> None:
         self.network = network
         self._objects = objects
         self._discards_from_s = 0.0
+        self._new_scratch = new_scratch
+        self._scratch_in_use: Callable[[], Scratch | None] = lambda: None
+
+    def packed(self, kind: type[T], items: Iterable[T] = ()) -> Packed[T]:
+        """Return a list that may be as long as the history. All such lists share one scratch
+        space, which is freed with the last of them."""
+        scratch = self._scratch_in_use()
+        if scratch is None and self._new_scratch is not None:
+            scratch = self._new_scratch()
+            self._scratch_in_use = weakref.ref(scratch)
+        return Packed(kind, items, scratch)
 
     async def _retrying(self, attempt: Callable[[], Awaitable[T]]) -> T:
         pauses = iter(PAUSES_S)
@@ -168,7 +182,7 @@ class Repository:
 
     async def notes(self, first: int = 0) -> Packed[str]:
         """Return the keys of the announcements and drafts, from the drafts of a round on."""
-        found = Packed(str)
+        found = self.packed(str)
         await self.each_page(
             layout.ROUNDS,
             lambda page: found.extend([each.key for each in page if layout.is_note(each.key)]),
@@ -178,7 +192,7 @@ class Repository:
 
     async def points(self, first: int = 0) -> Packed[ObjectInfo]:
         """Return the recovery points from a round on, with pruned ones that are still there."""
-        found = Packed(ObjectInfo)
+        found = self.packed(ObjectInfo)
         await self.each_page(
             layout.nested(layout.POINTS) if first else layout.POINTS,
             lambda page: found.extend([each for each in page if layout.is_point(each.key)]),
@@ -219,7 +233,7 @@ class Repository:
     async def segments(self, folder: str, first: int | None = None) -> Packed[Segment]:
         """Return those of one copy of a partition, in order. With `first`, these are only the
         segments of version 2 that begin there or later."""
-        former, present, nested = Packed(Segment), Packed(Segment), layout.nested(folder)
+        former, present, nested = self.packed(Segment), self.packed(Segment), layout.nested(folder)
 
         def visit(page: Sequence[ObjectInfo]) -> None:
             found = [segment for each in page if (segment := layout.segment_of(each))]
@@ -230,7 +244,11 @@ class Repository:
             await self.each_page(folder, visit)
         else:
             await self.each_page(nested, visit, layout.segment_prefix(folder, first))
-        return Packed(Segment, merge(former, present)) if former and present else former or present
+        return (
+            self.packed(Segment, merge(former, present))
+            if former and present
+            else former or present
+        )
 
 
 def cover(segments: Iterable[Segment], start: int, end: int) -> Iterator[Segment]:

@@ -209,7 +209,12 @@ class Restore:
         for name, entries in present.items():
             mark = marks.decode(marks.text_in(entries))
             if mark and mark.restore and (not wanted or wanted & {name, mark.topic_id}):
-                return Packed(str, islice(keys, index_at(keys, mark.restore.point_ms) + 1)) or keys
+                return (
+                    self._repository.packed(
+                        str, islice(keys, index_at(keys, mark.restore.point_ms) + 1)
+                    )
+                    or keys
+                )
         return keys
 
     def _checksum_of_names(self) -> str:

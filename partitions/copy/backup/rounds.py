@@ -69,7 +69,9 @@ class Rounds:
             if key < (await self._log.read()).oldest_point:
                 raise Outdated("the newest recovery point was pruned meanwhile")
             listed, oldest = await self._repository.points(), self.decided.oldest_point
-            keys = Packed(str, (each.key for each in listed if oldest <= each.key <= key))
+            keys = self._repository.packed(
+                str, (each.key for each in listed if oldest <= each.key <= key)
+            )
             index, found = await history.last_intact(
                 self._repository, keys, len(keys) - 1, self.damage.append
             )

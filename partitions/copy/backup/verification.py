@@ -57,7 +57,7 @@ async def verify(
     while (oldest := (await log.read()).oldest_point) > keys[0] and (
         needs.damage or reader.lost or reader.damage
     ):
-        keys = Packed(str, (key for key in keys if key >= oldest))
+        keys = repository.packed(str, (key for key in keys if key >= oldest))
         if keys:
             needs = await _needs_of(repository, keys)
             continue
@@ -110,10 +110,10 @@ def _overlaps(spans: Iterable[Span], cause: Cause) -> bool:
 class _Needs:
     """Collects what recovery points refer to."""
 
-    def __init__(self) -> None:
+    def __init__(self, files: Packed[File]) -> None:
         self.spans: dict[_Copy, list[Span]] = {}
         self.names: dict[str, str] = {}
-        self.files = Packed(File)
+        self.files = files
         self.new_files: list[File] = []
         self.missed: list[Fault] = []
         """The source has deleted these records between two recovery points."""
@@ -137,7 +137,7 @@ class _Needs:
 
 
 async def _needs_of(repository: Repository, keys: Iterable[str]) -> _Needs:
-    needs = _Needs()
+    needs = _Needs(repository.packed(File))
     for some in batched(keys, BATCH):
         await history.each_point(repository, some, needs.add)
         needs.files.extend(needs.new_files)

@@ -1,0 +1,50 @@
+"""Keeps the listings of a long history of backups in a temporary file."""
+
+from __future__ import annotations
+
+import os
+import tempfile
+import weakref
+from typing import IO, Final
+
+from partitions.copy.model import Unavailable
+
+MEMORY_BYTES = 4 * 1024 * 1024
+"""No file is made for listings up to this size."""
+_LENGTH_BYTES: Final = 4
+
+
+class ScratchFile:
+    """Implements `Scratch`. The file has no name, so a killed command leaves nothing behind."""
+
+    def __init__(self) -> None:
+        self._file: IO[bytes] | None = None
+        self._end = 0
+        self._offered_bytes = 0
+
+    def put(self, block: bytes) -> int | None:
+        """A full or read-only disk must not prevent a restore, so the caller keeps the block."""
+        self._offered_bytes += len(block)
+        if self._offered_bytes <= MEMORY_BYTES:
+            return None
+        position, framed = self._end, len(block).to_bytes(_LENGTH_BYTES) + block
+        try:
+            if self._file is None:
+                self._file = tempfile.TemporaryFile(buffering=0)  # noqa: SIM115
+                weakref.finalize(self, self._file.close)
+            if os.pwrite(self._file.fileno(), framed, position) < len(framed):
+                return None
+        except OSError:
+            return None
+        self._end += len(framed)
+        return position
+
+    def get(self, position: int) -> bytes:
+        """Read the block at a position that `put` has returned."""
+        assert self._file is not None
+        try:
+            length = int.from_bytes(os.pread(self._file.fileno(), _LENGTH_BYTES, position))
+            return os.pread(self._file.fileno(), length, position + _LENGTH_BYTES)
+        except OSError as error:
+            folder = tempfile.gettempdir()
+            raise Unavailable(f"a temporary file in {folder}: {error.strerror}") from error
