@@ -137,6 +137,8 @@ class Folder:
         start = f"{folder}/"
         names = self._names(folder)
         at = bisect_left(names, after[len(start) :].partition("/")[0] * after.startswith(start))
+        if at == len(names):  # The scan is kept for a caller that searches for the last page.
+            return
         while at < len(names):
             name, at = names[at], at + 1
             key = start + name

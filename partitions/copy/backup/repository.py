@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import sys
 import weakref
+from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from heapq import merge
-from itertools import islice
 from typing import Final, Protocol, TypeVar
 
 from partitions.client import Network
@@ -201,18 +202,34 @@ class Repository:
         return found
 
     async def newest_points(self, count: int) -> list[str]:
-        """Return the keys of the last recovery points. Only those of version 1 are all listed."""
+        """Return the keys of the last recovery points."""
         found = await self._newest_below(layout.nested(layout.POINTS), layout.POINT_LEVELS, count)
-        if len(found) == count:
-            return found
-        every = await self.points()
-        return [each.key for each in islice(every, max(0, len(every) - count), None)]
+        return found if len(found) == count else await self._newest_by_time(count)
+
+    async def _newest_by_time(self, count: int) -> list[str]:
+        """Version 1 has its points in one folder, by time. This looks for the last page: back from
+        now in growing steps, and then by bisection."""
+        page = await self.page(layout.POINTS, "")
+        keys = _point_keys(page.objects)
+        if page.more and len(keys) > 1:
+            low_ms, high_ms = layout.time_of(keys[0]), self.network.wall_ms()
+            step_ms = half_page_ms = max(1, (layout.time_of(keys[-1]) - low_ms) // 2)
+            while page.more and high_ms - low_ms > half_page_ms:
+                time_ms, step_ms = max(high_ms - step_ms, (low_ms + high_ms) // 2), 4 * step_ms
+                later = await self.page(layout.POINTS, f"{layout.POINTS}/{time_ms:015}")
+                if len(_point_keys(later.objects)) >= count:
+                    page, low_ms = later, time_ms
+                else:
+                    high_ms = time_ms
+        newest = deque(_point_keys(page.objects), maxlen=min(count, sys.maxsize))
+        while page.more:
+            page = await self.page(layout.POINTS, page.objects[-1].key)
+            newest.extend(_point_keys(page.objects))
+        return list(newest)
 
     async def _newest_below(self, folder: str, levels: int, count: int) -> list[str]:
         if not levels:
-            return [each.key for each in await self.listed(folder) if layout.is_point(each.key)][
-                -count:
-            ]
+            return _point_keys(await self.listed(folder))[-count:]
         found: list[str] = []
         for name in reversed(await self.folders(folder)):
             found[:0] = await self._newest_below(f"{folder}/{name}", levels - 1, count - len(found))
@@ -230,9 +247,11 @@ class Repository:
         """A recovery point."""
         return layout.decode_point(key, await self.get(key, layout.POINT_BYTES_MAX))
 
-    async def segments(self, folder: str, first: int | None = None) -> Packed[Segment]:
-        """Return those of one copy of a partition, in order. With `first`, these are only the
-        segments of version 2 that begin there or later."""
+    async def segments(
+        self, folder: str, first: int = 0, *, only_nested: bool = False
+    ) -> Packed[Segment]:
+        """Return those of one copy of a partition, in order. Those that begin before `first` may
+        be left out, and with `only_nested` those of version 1 are."""
         former, present, nested = self.packed(Segment), self.packed(Segment), layout.nested(folder)
 
         def visit(page: Sequence[ObjectInfo]) -> None:
@@ -240,15 +259,19 @@ class Repository:
             former.extend([each for each in found if each.key < nested])
             present.extend([each for each in found if each.key > nested])
 
-        if first is None:
-            await self.each_page(folder, visit)
-        else:
+        if only_nested:
             await self.each_page(nested, visit, layout.segment_prefix(folder, first))
+        else:
+            await self.each_page(folder, visit, f"{folder}/{first:020}" if first else "")
         return (
             self.packed(Segment, merge(former, present))
             if former and present
             else former or present
         )
+
+
+def _point_keys(objects: Iterable[ObjectInfo]) -> list[str]:
+    return [each.key for each in objects if layout.is_point(each.key)]
 
 
 def cover(segments: Iterable[Segment], start: int, end: int) -> Iterator[Segment]:

@@ -153,8 +153,10 @@ class BackupTarget:
             return known
         start = known.offset if known else span.start
         folder = layout.folder_of(place, known.generation if known else 0)
-        is_nested = known and layout.number_of(self.rounds.key)
-        segments = await self._repository.segments(folder, start if is_nested else None)
+        is_nested = bool(known and layout.number_of(self.rounds.key))
+        segments = await self._repository.segments(
+            folder, start if known else 0, only_nested=is_nested
+        )
         for segment in cover(segments, start, span.end):
             if not segment.key:
                 break

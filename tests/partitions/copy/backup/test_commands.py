@@ -343,3 +343,20 @@ async def test_a_round_and_the_newest_point_cost_the_same_after_a_long_history(s
         assert [*newest] == site.keys(layout.POINTS)[-1:]
         costs.append(site.bucket.requests.total())
     assert costs[0] == costs[1]
+
+
+@simulated
+async def test_the_newest_points_of_version_1_are_found_without_listing_all(site):
+    site.bucket.page_objects, repository = 20, site.process().repository
+    for age_ms, requests_max in (0, 3), (DAY_MS, 20), (400 * DAY_MS, 35), (-600_000, 6):
+        last_ms = site.now_ms() - age_ms
+        made = range(last_ms - 2000 * 20_000, last_ms, 20_000)
+        keys = [f"points/{time_ms:015}_00000000.json.gz" for time_ms in made]
+        site.bucket.objects = dict.fromkeys([*keys, layout.VERSION_KEY], b"")
+        site.bucket.requests.clear()
+        assert await repository.newest_points(1) == keys[-1:]
+        assert site.bucket.requests.total() <= requests_max
+        keys.append(f"{layout.round_prefix(layout.POINTS, 1)}_{0:015}_00000000.json.gz")
+        site.bucket.objects[keys[-1]] = b""
+        for count in (2, 19, 50, 5000):
+            assert await repository.newest_points(count) == keys[-count:]
