@@ -157,7 +157,15 @@ class Restore:
             faults = [fault for fault in faults if fault.topic not in opened]
         if not faults:
             await self._compare()
+            await self._compare_schemas()
         return faults
+
+    async def _compare_schemas(self) -> None:
+        """The registry has stayed open while the records were copied, so it is read again."""
+        if self._adds_schemas or self.additions.versions:
+            registry = await schemas.read_registry(self._client, self._registry_name)
+            for text in self.additions.differences(registry):
+                self.target.differs(text)
 
     async def _compare(self) -> None:
         """Brokers cut the state of a room to its records, so that is not compared."""

@@ -175,6 +175,34 @@ class Additions:
                         "another schema in this cluster's registry"
                     )
 
+    def differences(self, state: State) -> Iterator[str]:
+        """Yield a sentence for each thing that a registry does not serve, after all was added."""
+        taken = self._diverged_subjects(state)  # `lacking` has named these.
+        for each in self.versions:
+            what = f"version {each.number} of subject {each.subject}"
+            schema, there = _find(state, each.schema), state.version(each.subject, each.number)
+            if schema is None or not is_same(schema, each.schema):
+                yield f"the registry does not have {what} under its id, {each.schema.id}"
+            elif each.is_deleted or each.subject in taken:
+                continue
+            elif there is None:
+                yield f"the registry does not have {what}"
+            elif there.is_deleted and all(
+                use.subject != each.subject for use in state.uses(schema, deleted=False)
+            ):
+                yield f"{what} stays deleted here: `quorate schema register` brings it back"
+        for wanted, present in (self.configs, state.configs), (self.modes, state.modes):
+            for subject in [each for each in wanted if each not in present]:
+                yield f"the registry lacks {wanted[subject]} for {subject or 'all subjects'}"
+
+    def _diverged_subjects(self, state: State) -> set[str]:
+        return {
+            each.subject
+            for each in self.versions
+            if (there := state.version(each.subject, each.number))
+            if there.schema.id != each.schema.id
+        }
+
     def lacking(self, state: State, differs: Callable[[str], None]) -> Iterator[Record]:
         """The records for what `state` lacks. Raises Refused."""
         self.check(state)
@@ -190,12 +218,7 @@ class Additions:
         """A subject that has gone another way there keeps its latest version: it only gets the
         schemas whose ids are missing, as soft-deleted versions."""
         referred = {place for each in self.versions for place in each.schema.targets()}
-        taken = {
-            each.subject
-            for each in self.versions
-            if (there := state.version(each.subject, each.number))
-            if there.schema.id != each.schema.id
-        }
+        taken = self._diverged_subjects(state)
         written: dict[tuple[str, int], Id] = {}
         for each in sorted(self.versions, key=lambda each: (each.schema.id, each.number)):
             place, own = (each.subject, each.number), _id(each.schema)

@@ -360,3 +360,25 @@ async def test_the_newest_points_of_version_1_are_found_without_listing_all(site
         site.bucket.objects[keys[-1]] = b""
         for count in (2, 19, 50, 5000):
             assert await repository.newest_points(count) == keys[-count:]
+
+
+@pytest.mark.parametrize(
+    ("later", "named"),
+    [
+        ([], None),
+        ([(1, None, False)], "does not have version 1 of subject t-value"),
+        ([(1, '"int"', True)], "version 1 of subject t-value stays deleted"),
+        ([(1, '"int"', True), (2, '"int"', False)], None),
+    ],
+)
+@simulated
+async def test_merged_schemas_are_read_back(site, later, named):
+    for client in (site.old, site.new):
+        await site.register("t-value", 1, 1, '"int"', client)
+    await point(site)
+    restore = Restore(site.process().repository, site.new, Choice(), Options())
+    await restore.prepare()
+    for number, text, is_deleted in later:
+        await site.register("t-value", number, 1, text, site.new, deleted=is_deleted)
+    assert await restore.copy() == []
+    assert [named in each for each in restore.differences] == [True] * bool(named)
