@@ -94,11 +94,6 @@ class _Writer:
         damage, rounds.damage = rounds.damage, []
         comparison = self.copier.compare(done) if point else Comparison([])
         names = [*[topic.name for topic in survey.topics], *survey.left_out, *survey.unreadable]
-        unmatched = [
-            f"--topic {pattern} matches no topic"
-            for pattern in self._selection.topics
-            if not any(map(Selection([pattern]), names))
-        ]
         held_back = [f"{t.name}-{number}" for t in survey.topics for number in t.watermarks]
         notices = [f"an open transaction holds back the end of {some_of(held_back)}"] * bool(
             held_back
@@ -111,7 +106,7 @@ class _Writer:
             "bytes": size,
             "faults": _faults(done.faults),
             "damage": damage,
-            "differences": [*comparison.differences, *unmatched],
+            "differences": [*comparison.differences, *self._selection.unmatched(names)],
             "notices": [*done.notices, *notices],
             "left_out": survey.left_out,
             "compared": comparison.counts(),

@@ -56,6 +56,14 @@ class Selection(Struct, frozen=True):
         is_named = not self.topics or any(fnmatchcase(name, each) for each in self.topics)
         return is_named and not self.excludes(name)
 
+    def unmatched(self, names: Collection[str]) -> list[str]:
+        """Return a sentence for each pattern of `topics` that matches none of these names."""
+        return [
+            f"--topic {pattern} matches no topic"
+            for pattern in self.topics
+            if not any(fnmatchcase(name, pattern) for name in names)
+        ]
+
     def excludes(self, name: str) -> bool:
         """Only this leaves out the registry's topic, because records need their schemas."""
         return any(fnmatchcase(name, each) for each in self.excluded)

@@ -28,7 +28,7 @@ from partitions.copy.copier import Copier, Round
 from partitions.copy.entries import of_survey
 from partitions.copy.mirror import resuming
 from partitions.copy.mirror.groups import GroupFollower
-from partitions.copy.mirror.status import is_promoted, is_purged
+from partitions.copy.mirror.status import PromotedTopics, is_purged
 from partitions.copy.model import (
     JOURNAL,
     Cause,
@@ -71,6 +71,7 @@ class MirrorTarget(ClusterTarget):
         )
         self._groups: GroupFollower = GroupFollower(client, self.state, source, self.journal)
         self._wanted = wanted
+        self._promoted_topics = PromotedTopics(source, self._client, self.journal)
         self._source = source
         self._held: set[str] = set()
         self._is_copy: dict[tuple[str, bytes], bool] = {}
@@ -199,13 +200,8 @@ class MirrorTarget(ClusterTarget):
         key = topic.id, here.topic_id
         if key not in self._is_copy:
             try:
-                found = await is_promoted(
-                    self._source,
-                    self._client,
-                    self.journal,
-                    topic,
-                    here.topic_id.hex(),
-                    len(here.partitions),
+                found = await self._promoted_topics.has(
+                    topic, here.topic_id.hex(), len(here.partitions)
                 )
             except ClientError:  # the other topics go on, and the next round asks again
                 return False

@@ -17,7 +17,7 @@ from partitions.copy.cluster.marks import CopyMark
 from partitions.copy.mirror import tails
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.opening import Opening, room_obstacles
-from partitions.copy.mirror.status import Partition, State, Status, status
+from partitions.copy.mirror.status import Partition, State, Status, status, unmatched_patterns
 from partitions.copy.model import DELIVERY_COUNTS, CopyError, Missing, Survey, pages
 
 QUIET_S: Final = 2.0
@@ -72,6 +72,10 @@ class Promotion:
         names = set(filter(self._wanted, mirrored))
         if not names:
             raise Missing("this cluster has no such mirrored topics: they may be promoted already")
+        if not force and (
+            texts := await unmatched_patterns(self._target, self._source, self._wanted)
+        ):
+            raise Missing(f"{texts[0]}, so nothing is promoted")
         try:
             outcome = await self._wait(mirrored, 0 if force or dry_run else wait_s, dry_run)
         except (ClientError, CopyError) as error:
@@ -136,7 +140,8 @@ class Promotion:
             for each in found
         ]
         repeats = "groups continue at their last mirrored offsets, and may read records again"
-        return Outcome(found, [why, *lost, repeats])
+        unmatched = await unmatched_patterns(self._target, None, self._wanted)
+        return Outcome(found, [why, *unmatched, *lost, repeats])
 
     # --- comparing
 

@@ -90,7 +90,22 @@ async def status(target: Client, source: Client | None, wanted: Callable[[str], 
         for n, why in reasons.items()
         if why
     ]
+    for text in await unmatched_patterns(target, source, wanted):
+        findings.append(Finding(None, Verdict.DIFFERENT, text))
     return Status(partitions, there, Comparison(stopped + findings))
+
+
+async def unmatched_patterns(
+    target: Client, source: Client | None, wanted: Callable[[str], bool]
+) -> list[str]:
+    """Return a sentence for each pattern of `--topic` that matches nothing in either cluster."""
+    if not isinstance(wanted, Selection):
+        return []
+    names: list[str] = []
+    for client in (target, source):
+        if client is not None and wanted.unmatched(names):
+            names += [topic.name or "" for topic in (await client.metadata()).topics]
+    return wanted.unmatched(names)
 
 
 class _Audit:
@@ -111,6 +126,7 @@ class _Audit:
         self._wanted = wanted
         self._mirrored = mirrored
         self._journal = Journal(target)
+        self._promoted = PromotedTopics(source, target, self._journal)
 
     async def run(self) -> tuple[Survey, list[Finding]]:
         """Return the source's survey, with the topics that are still to be promoted."""
@@ -123,19 +139,21 @@ class _Audit:
         for name, mark in self._mirrored.items():
             if self._wanted(name) or name in topics:
                 self.reasons[name] = _why_stopped(mark, there, topics.get(name))
+        presumed: list[Topic] = []
         for topic in there.topics:
             if (copy := copies.get(topic.name)) is None:
                 continue
             if topic.name in self._mirrored:
                 findings += self._of_deleted_records(there, topic, copy)
-            elif await is_promoted(
-                self._source, self._target, self._journal, topic, copy.id, len(copy.partitions)
-            ):
+            elif await self._promoted.has(topic, copy.id, len(copy.partitions)):
+                if topic.id not in self._journal.section(COPIES):
+                    presumed.append(topic)
                 findings.append(self._of_promoted(topics.pop(topic.name)))
             else:
                 self.reasons[topic.name] = (
                     "this cluster has its own topic of this name: delete it, or --exclude it"
                 )
+        findings += _of_presumed_copies(_with_topics(there, presumed), here)
         going = [topic for name, topic in topics.items() if not self.reasons.get(name)]
         made = {subject: self._journal.section(subject) for subject in Subject}
         findings += compare(_with_topics(there, going), here, made).findings
@@ -201,16 +219,33 @@ class _Audit:
         return [Finding(Subject.USER, Verdict.NOTICE, text) for text in texts]
 
 
-async def is_promoted(
-    source: Client, target: Client, journal: Journal, topic: Topic, copy_id: str, partitions: int
-) -> bool:
-    """Is the open topic with this id the copy of `topic`? One that an earlier release has promoted
-    is not in the journal, and must have the source's last records."""
-    if recorded := journal.section(COPIES).get(topic.id):
-        return recorded == [copy_id]
-    return partitions >= len(topic.partitions) and await tails.has_the_last_records(
-        source, target, topic
-    )
+class PromotedTopics:
+    """Tells the promoted copies among a target's open topics from its own ones."""
+
+    def __init__(self, source: Client, target: Client, journal: Journal) -> None:
+        self._source = source
+        self._target = target
+        self._journal = journal
+        self._copies_in_source: Mapping[str, list[str]] | None = None
+
+    async def has(self, topic: Topic, copy_id: str, partitions: int) -> bool:
+        """Is the open topic with this id the copy of `topic`? One that an earlier release has
+        promoted is not in the journal, and must have the source's last records."""
+        if recorded := self._journal.section(COPIES).get(topic.id):
+            return recorded == [copy_id]
+        return (
+            partitions >= len(topic.partitions)
+            and await tails.has_the_last_records(self._source, self._target, topic)
+            and not await self._is_original(copy_id)
+        )
+
+    async def _is_original(self, topic_id: str) -> bool:
+        """When failing back, the records may be equal because the source has the copy."""
+        if self._copies_in_source is None:
+            reverse = Journal(self._source)
+            await reverse.load((await self._target.metadata([])).cluster_id or "")
+            self._copies_in_source = reverse.section(COPIES)
+        return topic_id in self._copies_in_source
 
 
 def is_purged(source: Survey, topic: Topic, partition: int) -> bool:
@@ -230,6 +265,14 @@ def _with_topics(source: Survey, topics: list[Topic]) -> Survey:
         for group in source.groups
     ]
     return replace(source, topics=topics, groups=groups)
+
+
+def _of_presumed_copies(there: Survey, here: Survey) -> Iterator[Finding]:
+    """Equal last records do not show that the groups have moved too."""
+    for each in compare(there, here).findings if there.topics else ():
+        if each.subject is Subject.GROUP and each.verdict in (Verdict.BEHIND, Verdict.DIFFERENT):
+            text = f"{each.text}; an open topic is not mirrored: set the offset, or --exclude it"
+            yield Finding(Subject.GROUP, Verdict.DIFFERENT, text)
 
 
 def _of_registry(there: Survey, here: Survey) -> Iterator[Finding]:

@@ -17,7 +17,8 @@ from partitions.copy.cluster.target import RECHECK_S, ClusterTarget
 from partitions.copy.mirror import groups, resuming
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.promotion import Promotion
-from partitions.copy.model import JOURNAL, Kind, Selection
+from partitions.copy.mirror.status import status
+from partitions.copy.model import JOURNAL, Kind, Missing, Selection
 from partitions.records import Record
 from partitions.registry import records as registry_records
 from partitions.testing.reading import visible
@@ -328,6 +329,29 @@ def test_failing_back_and_becoming_a_standby_again():
         assert pair.run(Promotion(source, target, everything).run(0)).is_open
         assert pair.run(visible(target, "t")) == pair.run(visible(source, "t"))
         assert pair.run(committed(target, "g")) == {PLACE: end}
+
+
+@pytest.mark.parametrize("has_journal", [True, False])
+def test_failing_back_does_not_take_an_idle_original_for_a_promoted_copy(has_journal):
+    pair = Standby()
+    pair.run(Promotion(None, pair.new, everything).run(0, force=True))
+    pair.commit(4, pair.new)
+    pair.run(pair.topic("busy", client=pair.new))
+    if not has_journal:
+        pair.run(topics.delete(pair.new, JOURNAL))
+    pair.run(Mirror(pair.new, pair.old).round())
+    outcome = pair.run(Promotion(pair.new, pair.old, everything).run(0))
+    assert not outcome.is_open
+    assert ("its own topic" if has_journal else "and 4 in the source") in outcome.obstacles[0]
+
+
+def test_a_mistyped_topic_is_named():
+    pair, wanted, text = Standby(), Selection(["t", "typo"]), "--topic typo matches no topic"
+    assert pair.run(status(pair.new, pair.old, wanted)).comparison.differences == [text]
+    with pytest.raises(Missing, match=text):
+        pair.run(Promotion(pair.old, pair.new, wanted).run(600))
+    forced = pair.run(Promotion(None, pair.new, wanted).run(0, force=True))
+    assert forced.is_open and text in forced.obstacles
 
 
 MUTANTS = [
