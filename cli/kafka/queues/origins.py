@@ -22,8 +22,8 @@ class Stays(Exception):
     """The text says why a letter is not sent back."""
 
 
-class Unreadable(Stays):
-    """The message of a letter without a copy cannot be read now."""
+class OutOfReach(Stays):
+    """The letter's topic is hidden, unread or unreadable, which may change."""
 
 
 class Return(NamedTuple):
@@ -91,9 +91,9 @@ class Origins:
         if not topic:
             raise Stays("its headers name no topic")
         if topic not in self._partitions:
-            raise Stays(f"its topic {topic} is deleted, or hidden from you")
+            raise OutOfReach(f"its topic {topic} is deleted, or hidden from you")
         if topic not in self._read:
-            raise Stays(
+            raise OutOfReach(
                 f"no group reads {topic} with dead letters in {self._topic}, "
                 "or you lack DESCRIBE or DESCRIBE_CONFIGS on that group"
             )
@@ -109,7 +109,7 @@ class Origins:
 
     async def _original(self, place: TopicPartition, offset: int) -> Record | None:
         if place in self._unreadable:
-            raise Unreadable(self._unreadable[place])
+            raise OutOfReach(self._unreadable[place])
         if self._page is None or self._page[0] != place or offset not in self._page[1].offsets:
             try:
                 self._page = place, await read_page(self._client, place, offset, committed=False)
@@ -118,7 +118,7 @@ class Origins:
                     return None
                 reason = f"it has no copy, and {place.topic} cannot be read: {told(error)}"
                 self._unreadable[place] = reason
-                raise Unreadable(reason) from None
+                raise OutOfReach(reason) from None
         return self._page[1].records.get(offset)
 
 

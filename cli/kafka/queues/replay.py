@@ -19,8 +19,8 @@ from cli.errors import Denied, Failed, NotFound
 from cli.kafka.connecting import told
 from cli.kafka.queues.journal import Journal, journal_right, unsent_letters
 from cli.kafka.queues.lookup import Queue
-from cli.kafka.queues.origins import Origins, Return, Stays, Unreadable, read_page
-from cli.kafka.queues.unsent import Intent, Unsent
+from cli.kafka.queues.origins import Origins, OutOfReach, Return, Stays, read_page
+from cli.kafka.queues.unsent import POSTPONED_MAX, Intent, Unsent
 from cli.kafka.subjects import final_topic
 from cli.words import counted
 from partitions import wire
@@ -38,6 +38,7 @@ _ABOUT_RECORDS: Final = (
     ErrorCode.MESSAGE_TOO_LARGE,
     ErrorCode.RECORD_LIST_TOO_LARGE,
 )
+_ABOUT_ACCESS: Final = (ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.POLICY_VIOLATION)
 
 
 class Stayed(NamedTuple):
@@ -123,6 +124,7 @@ class Replay:
             await self._open_journal()
         for source, unsent in (await unsent_letters(self._client, self._topic, exact=True)).items():
             if self._dry_run:
+                unsent.postponed = ()  # Their letters are judged like all others.
                 await self._go_through(source, unsent)
             elif unsent.end:
                 await self._resume(source, unsent)
@@ -140,27 +142,44 @@ class Replay:
             self._journal, self.outcome.missing_right = None, journal_right(self._topic)
 
     async def _resume(self, source: TopicPartition, unsent: Unsent) -> None:
-        """Repeat the batch at which the last replay has ended. If that has become impossible, its
-        letters count as not sent."""
-        intent, unsent.intent = unsent.intent, None
-        if intent is None or not all(offset in unsent for offset in intent.letters):
+        """Repeat the batches at which earlier replays have ended, or postpone them."""
+        postponed = []
+        for intent in filter(None, [*unsent.postponed, unsent.intent]):
+            try:
+                await self._repeat(source, unsent, intent)
+            except OutOfReach as error:
+                reason = f"an interrupted replay may have sent it, but {error}"
+                if len(postponed) == POSTPONED_MAX:
+                    raise Failed(
+                        f"the letter at offset {intent.letters[0]} of partition "
+                        f"{source.partition} holds up the others: {reason}",
+                        "remove that reason, or give the letter up with `quorate topic trim`",
+                    ) from None
+                postponed.append(intent)
+                for offset in intent.letters:
+                    self._stay(source, offset, reason)
+        unsent.intent, unsent.postponed = None, tuple(postponed)
+
+    async def _repeat(self, source: TopicPartition, unsent: Unsent, intent: Intent) -> None:
+        """If the batch can never be sent as it was, its letters count as not sent."""
+        if not all(offset in unsent for offset in intent.letters):
             return
         found: dict[int, Record | None] = {}
+        for offset in intent.letters:
+            if offset not in found:
+                found |= (await read_page(self._client, source, offset, committed=True)).records
         try:
-            for offset in intent.letters:
-                if offset not in found:
-                    found |= (await read_page(self._client, source, offset, committed=True)).records
             batch = [await self._origins.of(found.get(offset)) for offset in intent.letters]
-        except Unreadable as reason:
-            raise Failed(f"an interrupted replay may have sent a letter, but {reason}") from None
+        except OutOfReach:
+            raise
         except Stays:
             return
         if batch and await self._client.topic_id(batch[0].place.topic) == intent.topic_id:
             refusal = await self._produce(batch, intent)
             if refusal is None:
                 self._sent(batch, unsent)
-            elif refusal.retriable or refusal.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED:
-                raise refusal
+            elif refusal.retriable or refusal.code in _ABOUT_ACCESS:
+                raise OutOfReach(f"{batch[0].place.topic} refuses it: {told(refusal)}")
 
     async def _go_through(self, source: TopicPartition, unsent: Unsent) -> None:
         at, in_order = 0, bool(self.outcome.missing_right)
@@ -178,6 +197,8 @@ class Replay:
                 if offset < end and offset in unsent:
                     unsent.remove(at, offset)
                     at = offset + 1
+                    if any(offset in each.letters for each in unsent.postponed):
+                        continue
                     try:
                         returns.append(await self._origins.of(letter))
                     except Stays as reason:
@@ -271,7 +292,7 @@ class Replay:
                     f"a replay needs DELETE on this topic, or {self.outcome.missing_right}",
                 )
             self.outcome.not_deleted = told(result)
-        elif self._journal and len(unsent.bounds) == 1:
+        elif self._journal and len(unsent.bounds) == 1 and not unsent.postponed:
             await self._journal.clear(source)
 
 

@@ -20,6 +20,8 @@ NOTE_CHARACTERS_MAX: Final = 4096
 """This is the default of offset.metadata.max.bytes."""
 NOTE_BOUNDS_MAX: Final = 8000
 """A note is encoded for each batch, so it must be small also before compression."""
+POSTPONED_MAX: Final = 4
+"""A note has room for so many postponed batches, whatever their offsets are."""
 
 
 class Intent(NamedTuple):
@@ -38,6 +40,8 @@ class Note(NamedTuple):
     """Spans of unsent offsets begin and end here in turn. The last span has no end."""
     intent: Intent | None = None
     previous_page: str = ""
+    postponed: tuple[Intent, ...] = ()
+    """Earlier replays have ended at these batches, whose topics were out of reach since."""
 
     def encode(self) -> str | None:
         """Return the text that is committed, or None if the note is too large."""
@@ -74,6 +78,7 @@ class Unsent:
             notes = ()  # The log was cut or replaced, so its offsets mean other letters.
         self.end = end
         self.intent = notes[-1].intent if notes else None
+        self.postponed = notes[-1].postponed if notes else ()
         self.pages = [note.previous_page for note in notes[1:]]
         self.bounds = [0]
         for note in notes:
@@ -102,11 +107,11 @@ class Unsent:
 
     def take_notes(self) -> list[str]:
         """Return the texts of any new pages, and then that of the newest note."""
-        if whole := Note(self.bounds, self.intent).encode():
+        if whole := Note(self.bounds, self.intent, postponed=self.postponed).encode():
             self.pages, self._recent = [], list(self.bounds)
             return [whole]
         texts = []
-        while not (newest := self._chained(self._recent, self.intent)):
+        while not (newest := self._chained(self._recent, self.intent, self.postponed)):
             spans = min(len(self._recent), NOTE_BOUNDS_MAX - 1) // 2
             while not (page := self._chained(self._recent[: 2 * spans + 1])):
                 spans = spans * 3 // 4
@@ -115,8 +120,10 @@ class Unsent:
             texts.append(page)
         return [*texts, newest]
 
-    def _chained(self, bounds: list[int], intent: Intent | None = None) -> str | None:
-        return Note(bounds, intent, self.pages[-1] if self.pages else "").encode()
+    def _chained(
+        self, bounds: list[int], intent: Intent | None = None, postponed: tuple[Intent, ...] = ()
+    ) -> str | None:
+        return Note(bounds, intent, self.pages[-1] if self.pages else "", postponed).encode()
 
 
 def _cut_out(bounds: list[int], first: int, end: int) -> None:
