@@ -100,7 +100,8 @@ class WaitingRecords:
     def listed(self, after: Key | None, max_records: int, max_bytes: int) -> Page | None:
         """Return the records after a key. A page may be empty although further ones follow."""
         self.follow()
-        held, records = self._read_held(), self._index.listed(after, max_records, max_bytes)
+        held, cancelled = self._read_held(), self.cancellations.due_by_offset
+        records = self._index.listed(after, max_records, max_bytes, cancelled)
         if records is None:
             return None
         last = records[-1][:2] if records else LAST_KEY
@@ -113,7 +114,6 @@ class WaitingRecords:
                 last = key
                 break
         records = sorted([each for each in records if each[:2] <= last])[:max_records]
-        cancelled = self.cancellations.due_by_offset
         waiting = [each for each in records if each.offset not in cancelled]
         return Page(waiting, records[-1][:2] if records else None)
 

@@ -172,12 +172,16 @@ class DueIndex:
         them. `advance` must have been told the progress before them, and no later one."""
         return self._read(lambda end: self._covered(end, progress))
 
-    def listed(self, after: Key | None, max_records: int, max_bytes: int) -> list[Waiting] | None:
+    def listed(
+        self, after: Key | None, max_records: int, max_bytes: int, cancelled: Container[int] = ()
+    ) -> list[Waiting] | None:
         """The next waiting records after the key `after`, in order. It may be fewer than there
         are, but none only at the end."""
         start = after or FIRST_KEY
         return self._read(
-            lambda end: _take(self._waiting(start, end), UNBOUNDED, max_records, max_bytes)[0]
+            lambda end: _take(
+                self._waiting(start, end, cancelled), UNBOUNDED, max_records, max_bytes
+            )[0]
         )
 
     def counts(self, now_ms: int) -> Counts | None:
@@ -210,10 +214,12 @@ class DueIndex:
         self._asked, self._known_ms = None, -1
         return None
 
-    def _waiting(self, after: Key, below: int) -> Iterator[Found]:
+    def _waiting(self, after: Key, below: int, cancelled: Container[int] = ()) -> Iterator[Found]:
         upkeep = self._upkeep
-        runs = [run.waiting(upkeep.done, after, below) for run in upkeep.runs if run.count]
-        return merge(upkeep.recent.waiting(after, below), *runs)
+        runs = [
+            run.waiting(upkeep.done, after, below, cancelled) for run in upkeep.runs if run.count
+        ]
+        return merge(upkeep.recent.waiting(after, below, cancelled), *runs)
 
     def _next_due_ms(self, end: int) -> int | None:
         first = next(self._waiting(FIRST_KEY, self._horizon(end)[1]), None)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left, insort
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from operator import itemgetter
 
 from partitions.delays.batches import Entry
@@ -54,12 +54,12 @@ class Recent:
         """The number of records up to `key`, inclusive."""
         return bisect_left(self.entries, (key[0], key[1] + 1, b""))
 
-    def waiting(self, after: Key, below: int) -> Iterator[Found]:
+    def waiting(self, after: Key, below: int, cancelled: Container[int] = ()) -> Iterator[Found]:
         """As `Run.waiting`."""
         entries, body = self.entries, self._body
         for number in range(self.count_to(after), len(entries)):
             due, offset, _ = entries[number]
-            if offset < below:
+            if offset < below and offset not in cancelled:
                 yield due, offset, number, body
 
     def _body(self, number: int) -> bytes:

@@ -8,7 +8,7 @@ Damaged.
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Callable, Container, Iterator, Sequence
 from itertools import accumulate
 from operator import attrgetter
 
@@ -33,6 +33,8 @@ from raftlog.thresholds import threshold
 Found = tuple[int, int, int, Callable[[int], bytes]]
 """A waiting record's due time and offset, a number, and what returns its body for that number."""
 
+_SEARCHED_PER_TURN = threshold(4, tiny=(2,))
+"""A search among cancelled records reads so many pages at once. It may repeat the first."""
 _TALLIES_PER_TURN = threshold(32, tiny=(1,))
 _stop_of = attrgetter("stop")
 _last_of = attrgetter("last")
@@ -71,7 +73,8 @@ class Run:
         self._tallies: dict[int, tuple[int, int, int]] = {}
         """For pages that a horizon divides: the horizon, and `tally` of the page."""
         self._firsts: dict[int, Key | None] = {}
-        """For pages that `least_offset` has read, this is the record that it has found."""
+        """For pages that `least_offset` has read, this is the record that it has found. It is
+        None for pages whose records are known to be all done or cancelled."""
 
     @classmethod
     def load(cls, files: FileCache, path: str) -> Run:
@@ -98,19 +101,50 @@ class Run:
             )
         return self._head
 
-    def waiting(self, progress: DeliveryProgress, after: Key, below: int) -> Iterator[Found]:
+    def waiting(
+        self, progress: DeliveryProgress, after: Key, below: int, cancelled: Container[int] = ()
+    ) -> Iterator[Found]:
         """The waiting records with keys after `after` and offsets below `below`, in order."""
         head = self.head(progress)
         if head is None:
             return
-        if head > after and head[1] < below:
+        if head > after and head[1] < below and head[1] not in cancelled:
             yield head[0], head[1], self._passed, self.body
-        yield from self._search(progress, max(after, head), below)
+        if cancelled:
+            found = self._uncancelled(progress, max(after, head), cancelled)
+            yield from (each for each in found if each[1] < below)
+        else:
+            yield from self._search(progress, max(after, head), below)
 
-    def _search(self, progress: DeliveryProgress, after: Key, below: int) -> Iterator[Found]:
+    def _uncancelled(
+        self, progress: DeliveryProgress, after: Key, cancelled: Container[int]
+    ) -> Iterator[Found]:
+        """A page that has no such record is read only once."""
+        reads = 0
+        for number in self._pages_after(after):
+            page = self._pages[number]
+            if self._firsts.get(page.start, FIRST_KEY) is None:
+                continue
+            if reads >= _SEARCHED_PER_TURN:
+                self._files.pause()
+            reads += 1
+            is_empty = page.first > after
+            for found in self._search(progress, after, UNBOUNDED, [number]):
+                if found[1] not in cancelled:
+                    is_empty = False
+                    yield found
+            if is_empty:
+                self._firsts[page.start] = None
+
+    def _pages_after(self, after: Key) -> range:
+        first = max(self._page_of(self._passed), bisect_right(self._pages, after, key=_last_of))
+        return range(first, len(self._pages))
+
+    def _search(
+        self, progress: DeliveryProgress, after: Key, below: int, only_pages: Sequence[int] = ()
+    ) -> Iterator[Found]:
         pages, body = self._pages, self.body
-        first = max(self._page_of(self._passed), bisect_right(pages, after, key=_last_of))
-        for number in range(first, len(pages)):
+        for number in only_pages or self._pages_after(after):
             page = pages[number]
             if page.least >= below or page.greatest < progress.done_below(page.last):
                 continue

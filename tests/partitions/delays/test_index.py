@@ -273,3 +273,29 @@ def test_a_damaged_file_is_found_wherever_the_bit_is():
         room.check()
         room.settle()
         assert path not in room.files()
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_listings_leave_out_cancelled_records_and_pass_most_of_them_only_once(seed):
+    class Cancelled(set):
+        lookups = 0
+
+        def __contains__(self, offset):
+            self.lookups += 1
+            return super().__contains__(offset)
+
+    def listed(after, count):
+        return room.ask(partial(room.index.listed, after, count, 10**6, cancelled))
+
+    room, cancelled = Room(seed), Cancelled()
+    for share in (0.3, 0.9, 1):
+        room.produce([NOW + room.random.randrange(1000) for _ in range(200)])
+        room.settle()
+        cancelled.update(at for at in room.records if room.random.random() < share)
+        keys = []
+        while page := listed(keys[-1] if keys else None, 7):
+            keys += [each[:2] for each in page]
+        assert keys == [each[:2] for each in room.expected() if each[1] not in cancelled]
+    cancelled.lookups = 0
+    assert listed(None, 1) == [] and cancelled.lookups < len(cancelled) // 5
+    room.check()
