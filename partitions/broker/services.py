@@ -410,6 +410,7 @@ class BrokerServices:
             **for_groups,
             partitions=partitions,
             leadership=leadership,
+            rpc=rpc,
             readers=partitions.readers,
             response_budget=responses,
             poll_budget=polls,

@@ -8,25 +8,14 @@ a replica on this broker can tell.
 from __future__ import annotations
 
 from collections.abc import Callable, Set
-from functools import partial
-from typing import Final
 
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.leaders import Leader
 from metadata.rpc import Answer, OnAnswer, Rpc
 from partitions.replicas.manager import ReplicaManager
-from raftlog.cbor_schema import Int, Items
+from partitions.replicas.watermark_calls import GROUPS, OPERATION, UNKNOWN, ask_watermarks
 from raftlog.engine import Engine
-from raftlog.time_slices import slices
 from raftlog.types import ReplicaId
-
-OPERATION: Final = "high_watermarks"
-ASK_US: Final = 1_000_000
-"""The longest time for which a scrape waits for other brokers."""
-CALL_PARTITIONS: Final = 2000
-UNKNOWN: Final = -1
-_GROUPS: Final = Items(Int(0), CALL_PARTITIONS)
-_OFFSETS: Final = Items(Int(UNKNOWN), CALL_PARTITIONS)
 
 
 class HighWatermarks:
@@ -48,9 +37,9 @@ class HighWatermarks:
         self._leader = leader
         self._told: dict[int, int] = {}
         """The last answers. They stay while no replica answers, so that no alert ends then."""
-        self._calls = 0
+        self._is_asking = False
         self._waiting: list[Callable[[], None]] = []
-        rpc.serve(OPERATION, _GROUPS, self._serve)
+        rpc.serve(OPERATION, GROUPS, self._serve)
 
     def of(self, group: int) -> int | None:
         """That of the replica here, or what another broker has told, whichever is higher."""
@@ -60,7 +49,7 @@ class HighWatermarks:
     def ask(self, groups: Set[int], on_done: Callable[[], None]) -> None:
         """Ask for these partitions, and forget all others. Scrapes that overlap share the calls."""
         self._waiting.append(on_done)
-        if self._calls:
+        if self._is_asking:
             return
         self._told = {group: end for group, end in self._told.items() if group in groups}
         by_node: dict[int, list[int]] = {}
@@ -68,11 +57,8 @@ class HighWatermarks:
         for group in groups:
             if (node := self._whom_to_ask(group, connected)) is not None:
                 by_node.setdefault(node, []).append(group)
-        calls = [(n, some) for n, its in by_node.items() for some in slices(its, CALL_PARTITIONS)]
-        self._calls = len(calls)
-        for node, some in calls:
-            self._rpc.call(node, OPERATION, some, partial(self._answered, some), ASK_US, _OFFSETS)
-        self._end_if_answered()
+        self._is_asking = True
+        ask_watermarks(self._rpc, by_node, self._answered)
 
     def _whom_to_ask(self, group: int, connected: Set[int]) -> int | None:
         """The leader, or without one any replica. Nobody if this broker leads."""
@@ -86,18 +72,12 @@ class HighWatermarks:
             return leader.node
         return next((each.node for each in assigned[2].replicas if each.node in connected), None)
 
-    def _answered(self, groups: list[int], answer: Answer) -> None:
-        for group, end in zip(groups, answer.value or (), strict=False):
-            if end != UNKNOWN:
-                self._told[group] = end
-        self._calls -= 1
-        self._end_if_answered()
-
-    def _end_if_answered(self) -> None:
-        if not self._calls:
-            waiting, self._waiting = self._waiting, []
-            for on_done in waiting:
-                on_done()
+    def _answered(self, told: dict[int, int]) -> None:
+        self._told |= told
+        self._is_asking = False
+        waiting, self._waiting = self._waiting, []
+        for on_done in waiting:
+            on_done()
 
     def _serve(self, sender: ReplicaId, groups: tuple[int, ...], on_answer: OnAnswer) -> None:
         on_answer(Answer([self._here(group) for group in groups]))

@@ -15,7 +15,7 @@ from jepsen.simulated.draw import LETTER_TOPICS
 from jepsen.simulated.swarm import commands
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.ledgers import read_whole
-from partitions.client import ClientError, configs, offsets, results
+from partitions.client import ClientError, configs
 from partitions.client.groups import progress
 from partitions.client.groups.descriptions import Kind
 from partitions.client.groups.share_consumer import ACCEPT, REJECT, RELEASE, Message, ShareConsumer
@@ -101,10 +101,7 @@ class DrawnQueue:
                 due_us = due_us or context.now_us() + 2 * SETTLE_US
                 with suppress(ClientError):
                     places = await progress.positions(client, GROUP, Kind.SHARE)
-                    # A coordinator without a replica of the partition does not know the lag.
-                    ends = await offsets.list_offsets(client, dict.fromkeys(places, offsets.LATEST))
-                    left = [end.offset - places[at].offset for at, end in results(ends).items()]
-                    if left == [0]:
+                    if [each.lag for each in places.values()] == [0]:
                         break
                 if context.now_us() > due_us:
                     raise Violation("stuck", f"{GROUP} does not get done with {TOPIC}")

@@ -2,7 +2,7 @@
 far share groups are, for operators.
 
 The states are with their coordinators, which may be any brokers. Offsets only change while the
-group has no members. The lag is known if this broker has a replica of the partition.
+group has no members. For the lag, the partitions' leaders are asked where they end.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ from partitions.coordinators.groups.share.state_coordinators import Progress
 from partitions.coordinators.groups.share.state_records import NO_EPOCH, NO_OFFSET, ShareKey
 from partitions.coordinators.runtime.state import Done
 from partitions.errors import ErrorCode, KafkaError
+from partitions.replicas.watermark_calls import UNKNOWN, ask_watermarks
 from partitions.security import Operation, group_resource, topic_resource
 from partitions.wire import alter_share_group_offsets as altering
 from partitions.wire import delete_share_group_offsets as deleting
@@ -43,6 +44,8 @@ _Result = (
     altering.AlterShareGroupOffsetsResponsePartition | deleting.DeleteShareGroupOffsetsResponseTopic
 )
 States = dict[ShareKey, Progress]
+Ends = dict[int, int]
+"""Leaders have told these high watermarks, by Raft group."""
 
 
 # --- describe
@@ -58,11 +61,17 @@ def describe(
     groups, waiting = [], deque[Callable[[], None]]()
 
     def found(wanted: _Wanted, group: _Group, error: ErrorCode, states: States) -> None:
+        done = guarded(context, partial(finish, wanted, group, error, states))
+        ask_watermarks(services.rpc, _by_leader(services, states), done)
+
+    def finish(
+        wanted: _Wanted, group: _Group, error: ErrorCode, states: States, ends: Ends
+    ) -> None:
         """Describe one group, then ask for one of those that wait."""
         group.error_code = error.value
         if error is ErrorCode.NONE:
             describe_topics = _all_topics if wanted.topics is None else _named_topics
-            group.topics = describe_topics(services, context, wanted, states)
+            group.topics = describe_topics(services, context, wanted, states, ends)
         gather.arrived()
         if waiting and not gather.done:
             services.reactor.call_soon(guarded(context, waiting.popleft()))
@@ -86,29 +95,41 @@ def describe(
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
 
 
+def _by_leader(services: ShareServices, states: States) -> dict[int, list[int]]:
+    """Return the partitions' Raft groups by their leaders, if those are connected."""
+    image, by_node = services.image(), dict[int, list[int]]()
+    for key in states:
+        topic = image.topics.get(key.topic_id)
+        leader = services.leadership.current_leader(topic, key.partition)
+        broker = None if leader is None else image.brokers.get(leader.node)
+        if topic and broker and services.partitions.is_connected(broker.replica):
+            by_node.setdefault(broker.node, []).append(topic.partitions[key.partition].group)
+    return by_node
+
+
 def _all_topics(
-    services: ShareServices, context: RequestContext, wanted: _Wanted, states: States
+    services: ShareServices, context: RequestContext, wanted: _Wanted, states: States, ends: Ends
 ) -> list[_Topic]:
     image, numbers = services.image(), dict[bytes, list[int]]()
     for key in sorted(states):
         numbers.setdefault(key.topic_id, []).append(key.partition)
     topics = [image.topics[topic_id] for topic_id in numbers if topic_id in image.topics]
     return [
-        _topic(services, wanted.group_id, topic, numbers[topic.topic_id], states)
+        _topic(services, wanted.group_id, topic, numbers[topic.topic_id], states, ends)
         for topic in topics
         if services.access.is_allowed(context, Operation.DESCRIBE, topic_resource(topic.name))
     ]
 
 
 def _named_topics(
-    services: ShareServices, context: RequestContext, wanted: _Wanted, states: States
+    services: ShareServices, context: RequestContext, wanted: _Wanted, states: States, ends: Ends
 ) -> list[_Topic]:
     found = []
     for each in wanted.topics or ():
         error = topic_fault(services, context, each.topic_name, Operation.DESCRIBE)
         topic = services.image().topic(each.topic_name)
         if topic is not None and error is ErrorCode.NONE:
-            found.append(_topic(services, wanted.group_id, topic, each.partitions, states))
+            found.append(_topic(services, wanted.group_id, topic, each.partitions, states, ends))
             continue
         parts = [
             _Part(
@@ -124,16 +145,22 @@ def _named_topics(
 
 
 def _topic(
-    services: ShareServices, group_id: str, topic: Topic, numbers: Sequence[int], states: States
+    services: ShareServices,
+    group_id: str,
+    topic: Topic,
+    numbers: Sequence[int],
+    states: States,
+    ends: Ends,
 ) -> _Topic:
     parts = []
     for number in numbers:
         unknown = Progress(NO_OFFSET, 0, NO_EPOCH)
         start, done, epoch = states.get(ShareKey(group_id, topic.topic_id, number), unknown)
         replica = services.partitions.replica(topic.topic_id, number)
-        lag = -1
-        if replica is not None and start != NO_OFFSET:
-            lag = max(0, replica.high_watermark - start - done)
+        end = UNKNOWN if replica is None else replica.high_watermark
+        if 0 <= number < len(topic.partitions):
+            end = max(end, ends.get(topic.partitions[number].group, UNKNOWN))
+        lag = -1 if end == UNKNOWN or start == NO_OFFSET else max(0, end - start - done)
         parts.append(_Part(partition_index=number, start_offset=start, leader_epoch=epoch, lag=lag))
     return _Topic(topic_name=topic.name, topic_id=topic.topic_id, partitions=parts)
 

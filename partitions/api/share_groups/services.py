@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from metadata.rpc import Rpc
 from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.framework.byte_budget import ByteBudget
 from partitions.api.framework.coordinator_topic import CoordinatorTopic
@@ -19,6 +20,7 @@ class ShareServices(GroupServices):
 
     partitions: Partitions
     leadership: Leadership
+    rpc: Rpc
     readers: ReadPool
     response_budget: ByteBudget
     poll_budget: ByteBudget

@@ -16,7 +16,7 @@ from cli.kafka.queues.unsent import Unsent, decode_note, page_name
 from partitions import wire
 from partitions.client import CONTROLLER, TopicPartition, configs, records, topics
 from partitions.client.groups.descriptions import list_groups
-from partitions.client.groups.share_consumer import REJECT, ShareConsumer
+from partitions.client.groups.share_consumer import ACCEPT, REJECT, ShareConsumer
 from partitions.records import Codec, Record, build_batch
 from partitions.security import Operation
 from partitions.security.authorizer import ResourceKind
@@ -358,3 +358,59 @@ def test_unsent_offsets_are_a_set():
             assert [n for span in unsent.spans() for n in span] == sorted(model)
             assert unsent.bounds == sorted(set(unsent.bounds))
             assert unsent.first_from(first) == min(n for n in model if n >= first)
+
+
+@pytest.mark.parametrize("has_arrived", [False, True])
+@pytest.mark.parametrize("denied", [Operation.ALL, Operation.WRITE, None])
+def test_an_interrupted_batch_waits_for_its_destination(shop, monkeypatch, denied, has_arrived):
+    async def killed(*arguments):
+        if has_arrived:
+            await produce(*arguments)
+        raise Killed
+
+    async def interrupt():
+        with pytest.raises(Killed):
+            await Replay(shop.client, QUEUE).run()
+
+    produce, refunds = Replay._produce, [Record(value=b"1"), Record(value=b"2")]
+    shop.add_group("clerks")
+    shop.reject("refunds", *refunds, group="clerks")
+    with monkeypatch.context() as patch:
+        patch.setattr(Replay, "_produce", killed)
+        shop.run(interrupt())
+    if denied:
+        shop.deny(ResourceKind.TOPIC, "refunds", denied)
+    else:
+        shop.deny(ResourceKind.GROUP, "clerks")
+    assert shop.run(Replay(shop.client, QUEUE).run()).stayed == 2
+    shop.reject("orders", Record(value=b"later"))
+    sent, reasons = shop.replay()
+    assert sent == {"orders": 1} and len(reasons) == 2
+    denials = wire.delete_acls.DeleteAclsFilter(
+        resource_type_filter=1, resource_name_filter=None, pattern_type_filter=1,
+        principal_filter=None, host_filter=None, operation=1, permission_type=2,
+    )  # fmt: skip
+    shop.run(shop.client.request(CONTROLLER, wire.delete_acls.DeleteAclsRequest(filters=[denials])))
+    shop.run(shop.client.network.sleep(0.2))
+    assert shop.replay() == ({"refunds": 2}, [])
+    assert shop.read("refunds") == refunds * 2 and shop.read(DEAD) == []
+
+
+def test_open_messages_are_counted_wherever_their_partition_is(shop):
+    async def finish_all_but_the_first():
+        worker = ShareConsumer(shop.client, "workers", "worker", "jobs", lambda error: None)
+        left = 9
+        while left:
+            for message in await worker.fetch(left, 0.2):
+                if message.record.offset:
+                    assert await worker.acknowledge(message, ACCEPT) is None
+                left -= 1
+        await worker.close()
+
+    shop.run(topics.create(shop.client, "jobs", 3, 1))
+    batch = build_batch([Record()] * 3, base_timestamp=shop.client.network.wall_ms())
+    for number in range(3):
+        shop.run(records.produce(shop.client, TopicPartition("jobs", number), bytes(batch)))
+    assert len({shop.cluster.leader("jobs", number).node for number in range(3)}) > 1
+    shop.run(finish_all_but_the_first())
+    assert shop.listed("open", "done") == [(3, 6)]

@@ -8,13 +8,14 @@ from partitions import wire
 from partitions.broker.operations import facts_of, sources_of
 from partitions.client import Coordinator, TopicPartition, offsets
 from partitions.internal_topics import CONSUMER_OFFSETS
-from partitions.ops import groups, high_watermarks
+from partitions.ops import groups
 from partitions.ops import sources as looking
 from partitions.ops.collector import prepare, scrape
 from partitions.ops.exported_metrics import METRICS
 from partitions.ops.health import readiness
 from partitions.ops.requests import RequestCounters
 from partitions.ops.sources import ConnectionStatistics, Sources
+from partitions.replicas import watermark_calls
 from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
 from partitions.testing.copies import settle
@@ -172,7 +173,7 @@ def scraped(cluster: SimCluster, broker: SimBroker) -> dict[str, Family]:
     """As the admin port does it: other brokers are asked first."""
     answered: list[bool] = []
     list(prepare(sources(broker), lambda: answered.append(True)))
-    cluster.reactor.run_until(cluster.reactor.now_us() + high_watermarks.ASK_US + 1)
+    cluster.reactor.run_until(cluster.reactor.now_us() + watermark_calls.ASK_US + 1)
     assert answered == [True]
     return told(broker)
 
@@ -180,7 +181,7 @@ def scraped(cluster: SimCluster, broker: SimBroker) -> dict[str, Family]:
 def test_lag_is_known_whichever_brokers_hold_the_partitions_and_ends_with_the_topic(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(high_watermarks, "CALL_PARTITIONS", 1)
+    monkeypatch.setattr(watermark_calls, "CALL_PARTITIONS", 1)
     cluster, client = started(7, **{"offsets.topic.num.partitions": "1"})
 
     async def work() -> None:
