@@ -62,8 +62,6 @@ WITHIN: dict[ApiKey, str] = {
     ApiKey.OFFSET_COMMIT: "1 is served for Sarama 1.38, but not advertised; the broker's clock "
     "replaces its commit timestamp",
     ApiKey.SHARE_FETCH: "answered as soon as there are records: `min_bytes` has no effect",
-    ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS: "the lag is unknown if the broker has no replica of the "
-    "partition",
     ApiKey.ELECT_LEADERS: "unclean elections are refused",
     ApiKey.ALTER_CONFIGS: "of topics, brokers and groups",
     ApiKey.INCREMENTAL_ALTER_CONFIGS: "of topics, brokers, brokers' loggers and groups",

@@ -23,7 +23,7 @@ class Stays(Exception):
 
 
 class OutOfReach(Stays):
-    """The letter's topic is hidden, unread or unreadable, which may change."""
+    """The letter's topic is hidden, unread, unreadable or closed to it, which may change."""
 
 
 class Return(NamedTuple):

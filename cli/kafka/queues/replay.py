@@ -25,7 +25,7 @@ from cli.kafka.subjects import final_topic
 from cli.words import counted
 from partitions import wire
 from partitions.client import Client, ClientError, TopicPartition, records, topics
-from partitions.client.routing import ANY
+from partitions.client.routing import ANY, Leader
 from partitions.errors import ErrorCode
 from partitions.records import Codec, Record, build_batch
 
@@ -178,8 +178,28 @@ class Replay:
             refusal = await self._produce(batch, intent)
             if refusal is None:
                 self._sent(batch, unsent)
-            elif refusal.retriable or refusal.code in _ABOUT_ACCESS:
+            elif (
+                refusal.retriable
+                or refusal.code in _ABOUT_ACCESS
+                or await self._may_have(batch[0].place, intent)
+            ):
                 raise OutOfReach(f"{batch[0].place.topic} refuses it: {told(refusal)}")
+
+    async def _may_have(self, place: TopicPartition, intent: Intent) -> bool:
+        """Brokers check a topic's rules before they recognize a repetition, so after a refusal the
+        leader is asked, if the user may. It also names batches that are not committed."""
+        topic = wire.describe_producers.TopicRequest(
+            name=place.topic, partition_indexes=[place.partition]
+        )
+        request = wire.describe_producers.DescribeProducersRequest(topics=[topic])
+        try:
+            answer = await self._client.request(Leader(*place), request)
+        except ClientError as error:
+            return error.code is not ErrorCode.TOPIC_AUTHORIZATION_FAILED
+        return any(
+            each.producer_id == intent.producer_id and each.last_sequence >= intent.sequence
+            for each in answer.topics[0].partitions[0].active_producers
+        )
 
     async def _go_through(self, source: TopicPartition, unsent: Unsent) -> None:
         at, in_order = 0, bool(self.outcome.missing_right)

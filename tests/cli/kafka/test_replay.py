@@ -360,9 +360,7 @@ def test_unsent_offsets_are_a_set():
             assert unsent.first_from(first) == min(n for n in model if n >= first)
 
 
-@pytest.mark.parametrize("has_arrived", [False, True])
-@pytest.mark.parametrize("denied", [Operation.ALL, Operation.WRITE, None])
-def test_an_interrupted_batch_waits_for_its_destination(shop, monkeypatch, denied, has_arrived):
+def kill_at_the_first_batch(shop, monkeypatch, has_arrived):
     async def killed(*arguments):
         if has_arrived:
             await produce(*arguments)
@@ -372,12 +370,30 @@ def test_an_interrupted_batch_waits_for_its_destination(shop, monkeypatch, denie
         with pytest.raises(Killed):
             await Replay(shop.client, QUEUE).run()
 
-    produce, refunds = Replay._produce, [Record(value=b"1"), Record(value=b"2")]
-    shop.add_group("clerks")
-    shop.reject("refunds", *refunds, group="clerks")
+    produce = Replay._produce
     with monkeypatch.context() as patch:
         patch.setattr(Replay, "_produce", killed)
         shop.run(interrupt())
+
+
+@pytest.mark.parametrize("has_arrived", [False, True])
+def test_stricter_rules_do_not_repeat_an_interrupted_batch(shop, monkeypatch, has_arrived):
+    shop.reject("orders", *(jobs := [Record(key=b"k"), Record(value=b"keyless")]))
+    kill_at_the_first_batch(shop, monkeypatch, has_arrived)
+    shop.set("orders", {"cleanup.policy": "compact"})
+    assert shop.replay()[0] == ({} if has_arrived else {"orders": 1})
+    shop.set("orders", {"cleanup.policy": "delete"})
+    shop.replay()
+    assert shop.read("orders") == jobs * 2 and shop.read(DEAD) == []
+
+
+@pytest.mark.parametrize("has_arrived", [False, True])
+@pytest.mark.parametrize("denied", [Operation.ALL, Operation.WRITE, None])
+def test_an_interrupted_batch_waits_for_its_destination(shop, monkeypatch, denied, has_arrived):
+    refunds = [Record(value=b"1"), Record(value=b"2")]
+    shop.add_group("clerks")
+    shop.reject("refunds", *refunds, group="clerks")
+    kill_at_the_first_batch(shop, monkeypatch, has_arrived)
     if denied:
         shop.deny(ResourceKind.TOPIC, "refunds", denied)
     else:
