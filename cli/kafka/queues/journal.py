@@ -120,7 +120,7 @@ class Journal:
         *pages, newest = unsent.take_notes()
         for text in pages:
             await self._commit(place, unsent.end, text, page_name(text))
-        await self._commit(place, unsent.bounds[0], newest)
+        await self._commit(place, unsent.bounds[-1], newest)
         for page in sorted(former_pages.difference(unsent.pages)):
             await self.clear(place, page)
 

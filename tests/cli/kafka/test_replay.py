@@ -158,6 +158,8 @@ def test_a_refused_letter_holds_up_no_other_and_goes_later(shop):
     shop.set("orders", {"cleanup.policy": "compact"})
     sent, [reason] = shop.replay()
     assert sent == {"orders": 29} and "has no key" in reason
+    groups = json.loads(shop.quorate("group", "list", "-o", "json").out)
+    assert [each["lag"] for each in groups if each["group"] != "workers"] == [0]
     shop.set("orders", {"cleanup.policy": "delete"})
     assert shop.replay() == ({"orders": 1}, [])
     assert shop.read("orders")[30:] == [*jobs[:18], *jobs[19:], jobs[18]]
