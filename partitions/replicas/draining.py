@@ -71,6 +71,10 @@ class Draining:
         self._turns = TransferTurns(self._successor)
         self._loads: dict[ReplicaId, int] = {}
         """`_load` at the last search, with the successors that were chosen since."""
+        self._chosen: dict[Group, ReplicaId] = {}
+        """The last successor of each group that is still led here."""
+        self._failed: list[ReplicaId] = []
+        """The successors that did not take over, the latest one last."""
         self._duty = Duty(reactor, "draining", self._check)
         self._due_us = self._search_us = 0
         rpc.listen(TOPIC, BOOL, self._notified)
@@ -132,6 +136,7 @@ class Draining:
         if self.active == before:
             return
         self._turns.forget()
+        self._chosen, self._failed = {}, []
         self._search_us = 0
         for node in sorted(self._connected):
             self._rpc.notify(node, TOPIC, self.active)
@@ -172,6 +177,9 @@ class Draining:
         led = [group for group in groups.values() if group.node.role is Role.LEADER]
         self._abort_lost(led)
         self._loads = self._load() if led else {}
+        self._chosen = {group: self._chosen[group] for group in led if group in self._chosen}
+        if not led:
+            self._failed = []
         return led
 
     def _abort_lost(self, led: list[Group]) -> None:
@@ -212,7 +220,13 @@ class Draining:
 
     def _successor(self, group: Group) -> ReplicaId | None:
         """The replica to hand over to: among those that can lead, the one that clients reconnect to
-        first, then the one with the fewest leaderships, then the first in the assignment."""
+        first, then the one with the fewest leaderships, then the first in the assignment.
+
+        Those that have failed to take over come last, and in turns: a replica can respond and be
+        up to date although it stores nothing any more.
+        """
+        if (failed := self._chosen.pop(group, None)) is not None:
+            self._failed = [*(each for each in self._failed if each != failed), failed]
         able = [
             voter
             for voter in self._electors(group)
@@ -220,12 +234,14 @@ class Draining:
         ]
         now = self._reactor.now_us()
 
-        def cost(voter: ReplicaId) -> tuple[int, int]:
+        def cost(voter: ReplicaId) -> tuple[int, int, int]:
+            failure = self._failed.index(voter) if voter in self._failed else -1
             away_s = clients_away_us(self._engine, now, voter) // 1_000_000
-            return away_s, self._loads.get(voter, 0)
+            return failure, away_s, self._loads.get(voter, 0)
 
         chosen = min(able, key=cost, default=None)
         if chosen is not None:
+            self._chosen[group] = chosen
             self._loads[chosen] = self._loads.get(chosen, 0) + 1
         return chosen
 
