@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager
 from pathlib import Path
 
 import click
@@ -177,7 +177,7 @@ def can_stop(
     import trio
 
     from cli.container.settings import read_container
-    from cli.container.stopping import ticket_in, wait_until_spared
+    from cli.container.stopping import wait_until_spared
     from cli.container.survey import Survey
     from metadata.settings import workers
     from partitions.stop_risks import by_reason
@@ -188,8 +188,8 @@ def can_stop(
         here = read_container(config, os.environ)
         numbers = range(here.settings.integer("broker.workers"))
         directories = [Path(workers.directory(str(here.data), number)) for number in numbers]
-        with ticket_in(directories) if reserve else nullcontext() as ticket:
-            verdict = trio.run(wait_until_spared, Survey(here).own, wait_s, ticket)
+        reserving = directories if reserve else []
+        verdict = trio.run(wait_until_spared, Survey(here).own, wait_s, reserving)
     needing = [f"{risk.get('topic')}-{risk.get('partition')}" for risk in verdict.risks]
     emit_record(output, {"can_stop": verdict.can_stop, "needed_by": needing})
     if not verdict.can_stop:

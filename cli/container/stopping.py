@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import secrets
-from collections.abc import Awaitable, Callable, Iterable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -14,7 +12,7 @@ import trio
 from cli.container.survey import PAUSE_S
 from partitions.ops import stopping
 from partitions.replicas.redundancy import Cause
-from raftlog.disk.properties import FILE_NAME
+from raftlog.disk.tickets import ticket_in
 
 PATH: Final = f"{stopping.PATH}?{stopping.IGNORE}"
 """Waiting does not help partitions that have too few replicas to spare one."""
@@ -31,32 +29,14 @@ class Verdict(msgspec.Struct):
     risks: list[dict[str, Any]] = []
 
 
-@contextmanager
-def ticket_in(directories: Iterable[Path]) -> Iterator[str]:
-    """Leave a ticket in the data directory of each worker, for a while. A broker that needs it and
-    finds none says so, but only when a stop is safe: a hook that fails early protects nothing."""
-    ticket = stopping.TICKET_PREFIX + secrets.token_hex(16)
-    paths = [directory / ticket for directory in directories]
-    try:
-        for path in paths:
-            with suppress(OSError):
-                if path.with_name(FILE_NAME).exists():
-                    path.touch()
-        yield ticket
-    finally:
-        for path in paths:
-            with suppress(OSError):
-                path.unlink()
-
-
-async def wait_until_spared(ask: Ask, wait_s: float, ticket: str | None) -> Verdict:
+async def wait_until_spared(ask: Ask, wait_s: float, directories: Sequence[Path]) -> Verdict:
     """The last verdict. A broker that gives none several times in a row has not joined, or hangs:
-    nothing rests on it, and it must not delay its own restart. Without a ticket, it only asks."""
+    nothing rests on it, and it must not delay its own restart. The stop is reserved if the data
+    directories of the workers are given."""
     deadline, silences = trio.current_time() + wait_s, 0
-    path = PATH if ticket is None else f"{PATH}&{stopping.RESERVE}={ticket}"
     while True:
         try:
-            verdict = msgspec.json.decode(await _ask_if_alive(ask, path), type=Verdict)
+            verdict = msgspec.json.decode(await _ask_if_alive(ask, directories), type=Verdict)
         except msgspec.DecodeError:
             silences += 1
             if silences == SILENCES_MAX:
@@ -69,8 +49,11 @@ async def wait_until_spared(ask: Ask, wait_s: float, ticket: str | None) -> Verd
         await trio.sleep(PAUSE_S)
 
 
-async def _ask_if_alive(ask: Ask, path: str) -> bytes:
+async def _ask_if_alive(ask: Ask, directories: Sequence[Path]) -> bytes:
     sign_of_life = b""
     with trio.move_on_after(ALIVE_S):
         sign_of_life = await ask("/livez")
-    return await ask(path) if sign_of_life else b""
+    if not sign_of_life:
+        return b""
+    with ticket_in(directories) as ticket:
+        return await ask(f"{PATH}&{stopping.RESERVE}={ticket}" if directories else PATH)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import suppress
 from typing import Final
 
 from metadata.cluster.feature_levels import STOP_RESERVATIONS
@@ -20,7 +19,7 @@ RESERVE_US: Final = 2_000_000
 
 def ask_to_stop(
     broker: Broker,
-    list_directory: Callable[[], list[str]],
+    is_ticket_held: Callable[[int], bool],
     query: str,
     on_done: Callable[[list[Risk]], None],
 ) -> None:
@@ -42,7 +41,7 @@ def ask_to_stop(
         has_level = broker.metadata.image.feature_level >= STOP_RESERVATIONS
         if ticket is None or not has_level or not stopping.can_stop(risks, query):
             on_done(risks)
-        elif not _is_listed(ticket, list_directory):
+        elif not is_ticket_held(ticket):
             refuse(Cause.NO_TICKET)
         elif not broker.control.has_caught_up():  # Its registration would look like its return.
             refuse(Cause.NOT_RESERVED)
@@ -52,9 +51,3 @@ def ask_to_stop(
             )
 
     broker.partitions.redundancy.risks(nodes, judged)
-
-
-def _is_listed(name: str, list_directory: Callable[[], list[str]]) -> bool:
-    with suppress(OSError):
-        return name in list_directory()
-    return False

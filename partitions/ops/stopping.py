@@ -15,10 +15,9 @@ IGNORE: Final = "ignore-unreplicated"
 WITH: Final = "with"
 """`with=ID` in the query names another broker that stops at the same time."""
 RESERVE: Final = "reserve"
-"""`reserve=TICKET` asks for the reservation too. The ticket is the random name of an empty file,
-which the hook has put into the data directory to show that it runs in the broker's container."""
-TICKET_PREFIX: Final = "stop-ticket-"
-_TICKET: Final = re.compile(rf"{TICKET_PREFIX}[0-9a-f]{{32}}")
+"""`reserve=TICKET` asks for the reservation too. The ticket (`raftlog.disk.tickets`) shows that
+the hook runs in the broker's container."""
+_TICKET: Final = re.compile(r"[0-9]{1,18}")
 _OTHER: Final = re.compile(rf"{WITH}=([0-9]{{1,10}})")
 
 
@@ -31,14 +30,14 @@ def nodes_of(node: int, query: str) -> list[int]:
     return sorted({node, *others})
 
 
-def ticket_of(query: str) -> str | None:
+def ticket_of(query: str) -> int | None:
     """The ticket in the query, or None for a mere question. Raises ValueError with a sentence."""
     for each in query.split("&"):
         name, _, ticket = each.partition("=")
         if name == RESERVE:
             if not _TICKET.fullmatch(ticket):
                 raise ValueError(f"{RESERVE}= needs a ticket of `quorate container can-stop`")
-            return ticket
+            return int(ticket)
     return None
 
 

@@ -2,19 +2,32 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
+
 import pytest
 import trio
 import trio.testing
 
 from cli.container.kubernetes import node_label
-from cli.container.stopping import ALIVE_S, SILENCES_MAX, ticket_in, wait_until_spared
+from cli.container.stopping import ALIVE_S, SILENCES_MAX, wait_until_spared
 from cli.container.survey import PAUSE_S, Survey
 from cli.errors import PreconditionFailed
 from partitions.ops.stopping import as_json, ticket_of
 from partitions.replicas.redundancy import Cause, Risk
+from raftlog.disk.tickets import ticket_in
 
 YES = as_json(1, True, []).encode()
 NO = as_json(1, False, [Risk("t", 0, Cause.OTHERS_BEHIND)]).encode()
+
+
+def broker_finds(directory, ticket) -> bool:
+    """The locks of a process only show in another one."""
+    code = (
+        "import pathlib, sys; from raftlog.disk.tickets import is_held;"
+        f"print(is_held(pathlib.Path(sys.argv[1]), {ticket}))"
+    )
+    return subprocess.check_output([sys.executable, "-c", code, directory]) == b"True\n"
 
 
 @pytest.mark.parametrize(
@@ -33,18 +46,18 @@ def test_the_hook_waits_for_the_others_but_not_for_a_silent_broker(answers, can_
     async def ask(path: str) -> bytes:
         if path == "/livez":
             return b"alive"
-        assert path == "/can-stop?ignore-unreplicated&reserve=T"
+        assert path == "/can-stop?ignore-unreplicated"
         return left.pop(0)
 
     clock = trio.testing.MockClock(autojump_threshold=0)
-    assert trio.run(wait_until_spared, ask, 5, "T", clock=clock).can_stop is can_stop
+    assert trio.run(wait_until_spared, ask, 5, [], clock=clock).can_stop is can_stop
     assert not left
 
 
 def test_the_hook_gives_up_on_a_frozen_broker_soon() -> None:
     async def hook() -> bool:
         with trio.fail_after(SILENCES_MAX * (ALIVE_S + PAUSE_S)):
-            return (await wait_until_spared(lambda path: trio.Event().wait(), 600, "T")).can_stop
+            return (await wait_until_spared(lambda path: trio.Event().wait(), 600, [])).can_stop
 
     assert trio.run(hook, clock=trio.testing.MockClock(autojump_threshold=0))
 
@@ -59,21 +72,23 @@ def test_a_hook_reserves_and_a_question_does_not(quorate, monkeypatch, tmp_path,
     asked = []
 
     async def own(survey: Survey, path: str) -> bytes:
-        asked.append((ticket_of(path), [each.name for each in tmp_path.glob("stop-ticket-*")]))
+        if (ticket := ticket_of(path)) is not None:
+            asked.append(broker_finds(tmp_path, ticket))
         return YES
 
     monkeypatch.setattr(Survey, "own", own)
     assert quorate("container", "can-stop", *options.split()).code == 0
-    ticket, files = asked[-1]
-    assert (bool(ticket), files) == (reserves, [ticket] if reserves else [])
+    assert asked == ([True] if reserves else [])
 
 
-def test_a_ticket_lies_only_in_formatted_directories_and_is_removed(tmp_path) -> None:
+def test_a_ticket_needs_no_room_and_ends_with_the_question(tmp_path) -> None:
     (tmp_path / "meta.properties").touch()
     (tmp_path / "empty").mkdir()
     with ticket_in([tmp_path / "missing", tmp_path / "empty", tmp_path]) as ticket:
-        assert list(tmp_path.rglob(ticket)) == [tmp_path / ticket_of(f"reserve={ticket}")]
-    assert not list(tmp_path.rglob(ticket))
+        assert [each.stat().st_size for each in tmp_path.rglob("*") if each.is_file()] == [0]
+        assert broker_finds(tmp_path, ticket)
+        assert not broker_finds(tmp_path, ticket + 1)
+    assert not broker_finds(tmp_path, ticket)
 
 
 def test_a_rack_is_asked_for_only_in_a_pod_with_an_account(tmp_path) -> None:

@@ -16,13 +16,13 @@ from partitions.broker.stop_permission import ask_to_stop
 from partitions.ops import stopping
 from partitions.testing.broker import SimBroker
 
-TICKET: Final = stopping.TICKET_PREFIX + "0" * 32
+TICKET: Final = 1000
 QUERY: Final = f"{stopping.IGNORE}&{stopping.RESERVE}={TICKET}"
 
 
 def run_hook(broker: SimBroker, on_done: Callable[[bool], None], query: str = QUERY) -> None:
     """Ask once, as the broker's container does. A broker that ends meanwhile never answers."""
-    ask = partial(ask_to_stop, broker.broker, lambda: [TICKET], query)
+    ask = partial(ask_to_stop, broker.broker, lambda ticket: ticket == TICKET, query)
     broker.broker.engine.reactor.call_soon(
         lambda: ask(lambda risks: on_done(stopping.can_stop(risks, query)))
     )

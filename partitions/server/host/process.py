@@ -61,6 +61,7 @@ from raftlog import log_writer, system
 from raftlog.addresses import split
 from raftlog.backoff import Backoff
 from raftlog.boundary import Boundary
+from raftlog.disk import tickets
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import DirectoryLock, Properties, read_properties
 from raftlog.disk.reserve import ReserveFileSystem
@@ -203,7 +204,7 @@ class _Process:
                 nursery.start_soon(keep_running, boundary, "descriptors", follow)
                 nursery.start_soon(keep_running, boundary, "heap", AfterLoad().run)
                 if sockets.admin is not None:
-                    ask = partial(ask_to_stop, broker, partial(self._fs.listdir, ""))
+                    ask = partial(ask_to_stop, broker, partial(tickets.is_held, self._fs.root))
                     admin = _admin_port(
                         sockets.admin, sources, ask, lines, self._tls.admin, boundary
                     )
