@@ -18,6 +18,8 @@ from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 SOME_PLACES = 20
 SETTLE_S = 2.0
 """A replica that is behind gets so long to catch up, as it does just after an election."""
+ELECTION_S = 3.0
+"""An outage counts if it lasts so long, which is more than two elections take by default."""
 
 
 @click.group()
@@ -67,7 +69,7 @@ def health(ctx: click.Context, output: str, target: Target) -> None:
     partition cannot be written or read, no group can be formed, or the controller or the store's
     leader is missing; 3 or 4 when no broker responds at all. unknown (1): the brokers want another
     login. Warnings, such as what the user may not check, do not change the exit code. The check
-    writes nothing. `cluster status` shows details.
+    writes nothing, and gives elections 3 seconds to end. `cluster status` shows details.
     """
     from cli.kafka.health import DEGRADED, OK, UNAVAILABLE, UNKNOWN, verdict
 
@@ -187,16 +189,21 @@ def upgrade(dry_run: bool, output: str, target: Target) -> None:
 def _summary(target: Target) -> dict[str, Any]:
     """What all brokers say. Fails if none responds."""
     from cli.kafka.connecting import complete, connected
-    from cli.kafka.health import summarize
+    from cli.kafka.health import UNAVAILABLE, summarize, verdict
     from cli.kafka.survey import require_view, survey
 
     with connected(target) as client:
-        due_s = client.network.now_s() + min(SETTLE_S, client.timeout_s)
+        now_s = client.network.now_s
+        began_s = now_s()
         while True:
+            # A silent broker delays the survey, and the answers of the others are old by then.
+            asked_s = now_s()
             found = complete(survey(client))
             require_view(found)
             summary = summarize(found)
-            if not summary["behind"] or client.network.now_s() >= due_s:
+            may_elect = asked_s < began_s + min(ELECTION_S, client.timeout_s)
+            may_catch_up = summary["behind"] and now_s() < began_s + min(SETTLE_S, client.timeout_s)
+            if not (may_catch_up or (may_elect and verdict(summary) == UNAVAILABLE)):
                 return summary
             complete(client.network.sleep(SETTLE_S / 10))
 
@@ -230,6 +237,8 @@ def _store_text(store: dict[str, Any]) -> str:
 
 
 def _emit_table(summary: dict[str, Any]) -> None:
+    from cli.kafka.health import UNSUPPORTED
+
     apart = ("brokers", "reasons", "warnings", "unchecked", "behind")
     record = {key: value for key, value in summary.items() if key not in apart}
     levels, store = record.pop("feature_level"), record.pop("store")
@@ -237,7 +246,8 @@ def _emit_table(summary: dict[str, Any]) -> None:
         record["store"] = _store_text(store)
     if levels is not None and levels["present"] < levels["highest"]:
         text = f"{levels['present']}: `quorate cluster upgrade` raises it to {levels['highest']}"
-        record["feature_level"] = text
+        is_mixed = any(each["cause"] == UNSUPPORTED for each in summary["unchecked"])
+        record["feature_level"] = f"{text}, once all brokers are upgraded" if is_mixed else text
     for key in ("leaderless", "under_replicated"):
         places = summary[key]
         more = len(places) - SOME_PLACES

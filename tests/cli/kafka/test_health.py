@@ -331,3 +331,10 @@ def test_json_says_why_no_broker_could_be_asked(quorate, monkeypatch, answer, wo
 def test_a_copy_that_is_missing_makes_it_degraded_only() -> None:
     behind = replace(WELL, topics=(topic(1, live=(1, 2)),))
     assert verdict(summarize(asked(behind, behind, behind))) == "degraded"
+
+
+@pytest.mark.parametrize("highest", [8, 9])
+def test_the_advice_to_raise_the_level_minds_earlier_brokers(monkeypatch, quorate, highest):
+    views = [replace(WELL, controller=1, levels=Levels(8, each)) for each in (9, 9, highest)]
+    finds(monkeypatch, "survey.survey", asked(*views))
+    assert ("once all brokers are upgraded" in quorate("cluster", "status").out) is (highest == 8)

@@ -123,3 +123,13 @@ def test_brokers_find_a_shared_address_on_any_listener(simulated, host, count):
         registration = replace(broker.registration, listeners=listeners)
         brokers[node] = replace(broker, registration=registration)
     assert len(list(of_listeners(replace(image, brokers=brokers)))) == count
+
+
+@pytest.mark.parametrize("node", [1, 2, 3])
+def test_an_election_is_no_outage_and_a_lost_majority_is(quorate, simulated, node):
+    simulated.run(simulated.client().create_topic("t", 3, 3))
+    wait(simulated, 2 * US)
+    simulated.brokers[node].kill()
+    assert health(quorate)[0] == "degraded"
+    simulated.brokers[node % 3 + 1].kill()
+    assert health(quorate)[0] == "unavailable"
