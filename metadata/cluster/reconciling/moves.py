@@ -86,7 +86,7 @@ class Moves:
         self._repair_all()
         for node in self._filling:
             self._make_space(node)
-        if not (self.is_even or self._copying or self.assignments):
+        if not (self.is_even or self._copying or self.assignments or self.wishes):
             self._even_out()
 
     # --- what is there
@@ -255,6 +255,14 @@ class Moves:
             if not self._holds(node, partition):
                 size = self._situation.size(partition.group)
                 self.lacking[node].setdefault(partition.group, size)
+
+    def _move_unasked(self, place: Place, nodes: Nodes) -> None:
+        """A wish tells this move from an operator's, whose destination is never replaced. A
+        controller of an earlier release would not end that wish."""
+        self._assign(place, nodes)
+        is_copied = set(nodes) != set(nodes_of(self.partitions[place].replicas))
+        if is_copied and not self._situation.earlier:
+            self.wishes[place] = nodes
 
     def _is_crowded(self, node: int) -> bool:
         """Stalled moves take no places, so they have a limit of their own."""
@@ -459,7 +467,7 @@ class Moves:
         if target is not None:
             self._layout.move(place, source, target)
             nodes = nodes_of(partition.replicas)
-            self._assign(place, tuple([target if node == source else node for node in nodes]))
+            self._move_unasked(place, tuple([target if node == source else node for node in nodes]))
         return target is not None
 
     def _relieves(self, source: int, target: int, partition: Partition) -> bool:
@@ -500,4 +508,4 @@ class Moves:
         self.is_even = not plan
         for place in copied[:MOVES_MAX] or list(plan)[:CHANGES_MAX]:
             if not self._why_fixed(self.partitions[place]):
-                self._assign(place, plan[place])
+                self._move_unasked(place, plan[place])

@@ -91,7 +91,8 @@ def test_moves_fit_and_come_to_rest(seed):
     model = Model(layout, [random.choice((0, 5, 30, 90)) for _ in layout])
     model.used = {n: max(0, model.free(n) - random.choice((5, 150, 320, 900))) for n in range(1, 6)}
     for _ in range(12):
-        if not model.step(may_be_uneven=True):
+        has_wishes = bool(model.image.wishes)
+        if not model.step(may_be_uneven=True) and not has_wishes:
             return
         for node in range(1, 6):
             coming = [

@@ -89,8 +89,7 @@ def test_a_broker_that_dies_before_it_has_its_share_holds_nothing_up() -> None:
             await cluster.sleep(STEP_US // 10)
         cluster.brokers[4].kill()
         await cluster.sleep(50_000_000)
-        assert not held(cluster), "replicas wait for the broker"
-        await until(cluster, dict.fromkeys((1, 2, 3), 60))
+        assert held(cluster) == dict.fromkeys((1, 2, 3), 60), "before the failure threshold"
 
     cluster.run(story(), limit_us=200_000_000)
 
