@@ -95,6 +95,10 @@ class Reconciler:
         found = too_few_replicas(self._controller.wishes.image) if self._is_active else ()
         return list(islice(found, WARNINGS_MAX))
 
+    def connected(self, node: int) -> None:
+        """Another broker has connected, which may have lost the wishes that it had in memory."""
+        self._controller.wishes.inform(node)
+
     # --- operators
 
     def _alter(self, item: Mapping[str, Any], image: MetadataImage) -> Decision[dict[str, Any]]:
@@ -156,7 +160,7 @@ class Reconciler:
         self._controller.disks.update(disks)
         limit = self._settings().disk_percent_max
         states = {node: (x.room(limit) < 0, x.offline_replicas) for node, x in disks.items()}
-        signs = (states, self._controller.disks.full, self._lost())
+        signs = (states, self._controller.disks.full, self._lost(), self._controller.wishes.learned)
         if signs != self._signs:
             self._signs = signs
             self._wake()

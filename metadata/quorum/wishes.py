@@ -1,9 +1,11 @@
 """Keeps the wishes in memory while the feature level does not allow them in the metadata log.
 
-    wishes  [[kind, subject, nodes], ...]    a notice of the controller to all brokers
+    wishes  [term, number, [[kind, subject, nodes], ...]]    a notice with a copy and its version
 
 Decisions see them in their image and change them by records, as at a higher level. Every broker
-keeps a copy for the case that it becomes the controller. Raising the level writes them to the log.
+keeps the newest copy that it has heard of, for the case that it becomes the controller. Copies go
+from the controller to all, and from any broker to one that connects or has sent an older copy. So a
+restarted broker gets the wishes from those who elect it. Raising the level writes them to the log.
 """
 
 from __future__ import annotations
@@ -21,7 +23,7 @@ from metadata.cluster.records import WishKey, WishSet
 from metadata.quorum.proposals import Proposals
 from metadata.quorum.replica import MetadataReplica
 from metadata.rpc import ITEMS_MAX, OnAnswer, Rpc
-from raftlog.cbor_schema import Items, Struct
+from raftlog.cbor_schema import Int, Items, Struct, tuple_of
 from raftlog.seams import Reactor
 from raftlog.types import ReplicaId
 
@@ -29,6 +31,10 @@ T = TypeVar("T")
 
 NOTICE = "wishes"
 _WISHES = Items(Struct(WishSet, WISH_FIELDS), ITEMS_MAX)
+_COPY = tuple_of(term=Int(0), number=Int(0), wishes=_WISHES)
+_NEVER_CHANGED = (0, 0)
+LEARN_US = 3_000_000
+"""After so long, a controller's copy outdates what its predecessors have told nobody."""
 FRESH_US = 10_000_000
 """After the level was raised, an older copy is dropped: the log has its wishes, or their ends."""
 
@@ -45,7 +51,11 @@ class Wishes:
         self._proposals = proposals
         self._unlogged: dict[WishKey, tuple[int, ...]] = {}
         self._shared_us = 0
-        rpc.listen(NOTICE, _WISHES, self._heard)
+        self._version = _NEVER_CHANGED
+        self._led_term = self._led_since_us = 0
+        self.learned = 0
+        """How often another broker has sent a newer copy."""
+        rpc.listen(NOTICE, _COPY, self._heard)
 
     @property
     def image(self) -> MetadataImage:
@@ -72,23 +82,50 @@ class Wishes:
             kept = [x for x in self._records() if (x.kind, x.subject) not in logged.wishes]
             if self._unlogged:
                 self._unlogged = {}
+                self._raise_version()
                 self.share()
             return Decision((*kept, *records), result)
         if changes := [record for record in records if isinstance(record, WishSet)]:
             self._apply(changes)
+            self._raise_version()
             self.share()
         return Decision(tuple([x for x in records if not isinstance(x, WishSet)]), result)
 
     def share(self) -> None:
-        """Send the wishes in memory to the other brokers."""
-        self._shared_us, body = self._reactor.now_us(), _WISHES.pack(self._records())
-        for node in self._app.image.brokers.keys() - {self._app.group.node.me.node}:
+        """Send the controller's wishes in memory to the other brokers."""
+        self._shared_us, term = self._reactor.now_us(), self._app.group.node.term
+        if term != self._led_term:
+            self._led_term, self._led_since_us = term, self._shared_us
+        if self._version != _NEVER_CHANGED and self._shared_us >= self._led_since_us + LEARN_US:
+            self._version = max(self._version, (term, 0))
+        self._send(self._app.image.brokers.keys() - {self._app.group.node.me.node})
+
+    def inform(self, node: int) -> None:
+        """Send this broker's copy to one that may have missed it."""
+        if self._version != _NEVER_CHANGED and self._app.image.feature_level < WISHES:
+            self._send([node])
+
+    def _raise_version(self) -> None:
+        term, number = self._version
+        self._version = max(term, self._app.group.node.term), number + 1
+
+    def _send(self, nodes: Iterable[int]) -> None:
+        body = [*self._version, _WISHES.pack(self._records())]
+        for node in nodes:
             self._rpc.notify(node, NOTICE, body)
 
-    def _heard(self, sender: ReplicaId, wishes: Any) -> None:
+    def _heard(self, sender: ReplicaId, copy: Any) -> None:
+        term, number, wishes = copy
         if sender == self._app.state.leader:
-            self._unlogged, self._shared_us = {}, self._reactor.now_us()
+            self._shared_us = self._reactor.now_us()
+        elif self._app.image.feature_level >= WISHES:
+            return
+        if (term, number) < self._version:
+            self.inform(sender.node)
+        elif (term, number) > self._version:
+            self._unlogged, self._version = {}, (term, number)
             self._apply(wishes)
+            self.learned += 1
 
     def _records(self) -> tuple[WishSet, ...]:
         return tuple([WishSet(*key, nodes) for key, nodes in self._unlogged.items()])

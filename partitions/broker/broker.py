@@ -481,6 +481,7 @@ class Broker:
         """Both connections to another broker are up."""
         self.engine.peer_connected(replica)
         self._mark.connected(replica.node)
+        self.control.reconciler.connected(replica.node)
         self.leader_notices.connected(replica.node)
         self._isr.connected(replica.node)
         self.draining.connected(replica.node)

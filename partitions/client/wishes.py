@@ -5,8 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from partitions import wire
-from partitions.client.client import Client
+from partitions.client.client import Client, R
+from partitions.client.cluster import describe_quorum
+from partitions.client.errors import ClientError
 from partitions.client.routing import CONTROLLER
+from partitions.errors import ErrorCode
 
 
 async def state(client: Client, action: str, broker: int, successor: int = -1) -> None:
@@ -14,7 +17,7 @@ async def state(client: Client, action: str, broker: int, successor: int = -1) -
     request = wire.alter_wishes.AlterWishesRequest(
         action=action, broker_id=broker, successor_id=successor
     )
-    await client.request(CONTROLLER, request, idempotent=True)
+    await _request(client, request, idempotent=True)
 
 
 async def cancel(client: Client, broker: int = -1, topic: str = "", partition: int = -1) -> None:
@@ -22,9 +25,23 @@ async def cancel(client: Client, broker: int = -1, topic: str = "", partition: i
     request = wire.alter_wishes.AlterWishesRequest(
         action="cancel", broker_id=broker, topic=topic, partition=partition
     )
-    await client.request(CONTROLLER, request)
+    await _request(client, request)
 
 
 async def listed(client: Client) -> Sequence[wire.list_wishes.Wish]:
     """All wishes, and the moves that cannot end."""
-    return (await client.request(CONTROLLER, wire.list_wishes.ListWishesRequest())).wishes
+    return (await _request(client, wire.list_wishes.ListWishesRequest())).wishes
+
+
+async def _request(client: Client, request: wire.Request[R], *, idempotent: bool = False) -> R:
+    """A broker of an earlier release cannot forward these, so the controller is then asked too."""
+    try:
+        return await client.request(CONTROLLER, request, idempotent=idempotent)
+    except ClientError as error:
+        if error.code is not ErrorCode.UNSUPPORTED_VERSION:
+            raise
+        quorum, brokers = await describe_quorum(client), await client.brokers()
+        for each in [part for topic in quorum.topics for part in topic.partitions]:
+            if not each.error_code and each.leader_id in brokers:
+                return await client.request(brokers[each.leader_id], request, idempotent=idempotent)
+        raise

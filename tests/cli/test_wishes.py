@@ -10,7 +10,9 @@ import pytest
 from metadata.cluster.feature_levels import LEVEL_FEATURE, WISHES
 from metadata.cluster.image import decode_snapshot, encode_snapshot
 from metadata.quorum import controller
-from partitions.client import ClientError, wishes
+from metadata.quorum.wishes import Wishes
+from partitions.client import Client, ClientError, wishes
+from partitions.errors import ErrorCode
 from partitions.testing import SimCluster
 from partitions.testing.copies import settle
 from tests.cli.conftest import send_commands_to
@@ -243,3 +245,47 @@ def test_a_lost_single_replica_begins_again_only_on_request(scene):
     scene.ask("topic reassign single --brokers 5")
     assert scene.cluster.run(scene.client.list_offsets("single", 0)) > 0
     assert scene.cluster.replicas("single", 0)[5].leader_epoch > epoch
+
+
+@pytest.mark.parametrize("level", [WISHES - 1])
+@pytest.mark.parametrize("is_taken_back", [False, True])
+def test_a_controller_that_has_just_restarted_knows_the_wishes(scene, is_taken_back):
+    scene.ask("broker decommission 4")
+    former = scene.cluster.controller()
+    restarted = scene.brokers[former.node % 3 + 1]
+    restarted.kill()
+    if is_taken_back:
+        scene.ask("cluster wishes cancel 4")
+    with patch.object(Wishes, "share"):
+        restarted.start()
+        scene.wait(3)
+        former.broker.metadata.group.transfer(restarted.broker.me)
+        scene.until(lambda: scene.cluster.controller() is restarted)
+    assert [row["broker"] for row in scene.listed()] == ([] if is_taken_back else [4])
+
+
+@both_levels
+def test_a_destination_of_evening_out_that_dies_is_replaced(scene):
+    scene.create("u", "1,2,3")
+    scene.ask("config set --cluster auto.replica.rebalance.enable=true")
+    scene.until(lambda: 4 in scene.nodes("t") | scene.nodes("u"))
+    scene.lose(4)
+    scene.until(lambda: not any(scene.partition(topic).former for topic in "tu"))
+    assert scene.nodes("t") | scene.nodes("u") == {1, 2, 3, 5}
+    scene.wait(3)
+    assert scene.listed() == []
+
+
+def test_wishes_reach_the_controller_past_brokers_that_cannot_forward_them(scene, monkeypatch):
+    addresses = scene.cluster.run(scene.client.brokers())
+    upgraded, version = addresses[scene.cluster.controller().node], Client._version
+
+    async def version_if_upgraded(client, address, key, *more):
+        if key.is_own and address != upgraded:
+            raise ClientError.of(ErrorCode.UNSUPPORTED_VERSION, "it is an earlier release")
+        return await version(client, address, key, *more)
+
+    monkeypatch.setattr(Client, "_version", version_if_upgraded)
+    client = Client(scene.cluster.network(), [addresses[5]])
+    scene.cluster.run(wishes.state(client, "decommission", 4))
+    assert [each.broker_id for each in scene.cluster.run(wishes.listed(client))] == [4]
