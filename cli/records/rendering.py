@@ -39,7 +39,7 @@ _KNOWN = (
 )
 FORMAT_HELP = f"{_KNOWN}, \\n \\t \\x1f."
 _TOKEN = re.compile(rf"%.?|{ESCAPE.pattern}", re.DOTALL)
-_ask_headers = methodcaller("headers")
+ask_headers = methodcaller("headers")
 """For a name that it cannot decode, confluent-kafka sets an exception and returns a broken list.
 Python notices that in this call, but not in a direct one that it has optimized."""
 
@@ -50,7 +50,7 @@ def headers_of(message: Message) -> Any:
     Do not ask such a message again: it then returns a list that crashes Python.
     """
     try:
-        return _ask_headers(message) or ()
+        return ask_headers(message) or ()
     except (UnicodeDecodeError, SystemError):
         raise Failed(
             f"the name of a header is not UTF-8 at offset {message.offset()} of {message.topic()} "

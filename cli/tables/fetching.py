@@ -17,9 +17,10 @@ from numpy.typing import NDArray
 from cli.errors import Failed, TimedOut
 from cli.kafka import clients
 from cli.kafka.connecting import run
+from cli.kafka.fetching import StoredHeaders
 from cli.kafka.group_reader import arrived
 from cli.kafka.topic_partitions import positions
-from cli.records.rendering import exact_headers
+from cli.records.rendering import ask_headers
 from cli.target import Target
 from partitions import client as own
 from partitions.client.offsets import EARLIEST
@@ -99,7 +100,7 @@ class _Fetcher:
         on_poll: Callable[[int], None],
     ) -> None:
         self._consumer, self._target, self._topic, self._on_poll = consumer, target, topic, on_poll
-        self._headers = exact_headers(target)
+        self._stored_headers = StoredHeaders(target)
         self._open = set(ranges)
         self._next, self._ends = np.zeros((2, max(ranges) + 1), np.int64)
         for partition, offsets in ranges.items():
@@ -146,19 +147,29 @@ class _Fetcher:
             timestamps += map(itemgetter(1), map(Message.timestamp, messages))
             keys += map(Message.key, messages)
             values += map(Message.value, messages)
-            headers += map(self._headers, messages)
+            headers += self._headers(messages)
             new = slice(-len(messages), None)
             size += sum(map(len, messages)) + sum(map(len, filter(None, keys[new])))
             size += sum(len(x or b"") for some in filter(None, headers[new]) for _, x in some)
         records = Records(
-            np.array(partitions, np.int32),
-            np.array(offsets, np.int64),
-            np.array(timestamps, np.int64),
+            np.fromiter(partitions, np.int32),
+            np.fromiter(offsets, np.int64),
+            np.fromiter(timestamps, np.int64),
             pa.array(keys, pa.binary()),
             pa.array(values, pa.binary()),
             headers,
         )
         return records, events
+
+    def _headers(self, messages: list[Message]) -> list[Any]:
+        """Like `rendering.exact_headers`, but without a call of Python code for each record."""
+        found: list[Any] = []
+        while len(found) < len(messages):
+            try:
+                found.extend(map(ask_headers, messages[len(found) :]))
+            except (UnicodeDecodeError, SystemError):  # The list keeps what came before.
+                found.append(self._stored_headers.of(messages[len(found)]))
+        return [each or () for each in found]
 
     def _on_event(self, event: Any) -> Iterator[Gap]:
         error, partition = event.error(), event.partition()
