@@ -12,13 +12,13 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from cli.errors import Denied, Invalid, Unreachable
-from cli.tables.formats.arrow_types import MISFITS, Decoder, completed, merged, settled
+from cli.tables.formats.arrow_types import MISFITS, Decoder, completed, fields_of, merged, settled
 from cli.tables.formats.json_values import JsonDecoder
 from cli.tables.schemas import Group, Refusal, Schemas, by_schema
 from partitions.registry.formats import InvalidData
 
 _PARTS: Final = 16
-_OBJECT_START: Final = r'^\s*\{\s*["}]'
+_OBJECT_START: Final = r'^(\xef\xbb\xbf)?\s*\{\s*["}]'
 _NO_VALUES: Final = pa.array([], pa.binary())
 
 
@@ -79,6 +79,7 @@ class Column:
             self._add_versions()
         if self._form == "auto" and not self._is_structured():
             self._form = "text" if self._is_text else "bytes"
+        _require_same_case(self._given, self.type)
         plain = {"text": pa.string(), "bytes": pa.binary()}
         self.type = plain.get(self._form, settled(completed(self._given, self.type)))
 
@@ -132,6 +133,20 @@ class Column:
             raise InvalidData(
                 f"It is not UTF-8, and needs the {self._field} format `bytes`."
             ) from None
+
+
+def _require_same_case(given: pa.DataType, found: pa.DataType) -> None:
+    """SQL ignores the case, so a given column of nulls would hide the field that was meant."""
+    if pa.types.is_list(given) and pa.types.is_list(found):
+        _require_same_case(given.value_type, found.value_type)
+    elif pa.types.is_struct(given) and pa.types.is_struct(found):
+        fields = fields_of(found)
+        untyped = {name.lower(): name for name in fields.keys() - given.names}
+        for name, kind in fields_of(given).items():
+            if name in fields:
+                _require_same_case(kind, fields[name])
+            elif meant := untyped.get(name.lower()):
+                raise Invalid(f"the given schema has {name!r}, but the records spell it {meant!r}")
 
 
 def _is_text(values: pa.BinaryArray) -> bool:

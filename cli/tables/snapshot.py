@@ -36,6 +36,9 @@ class Snapshot:
     async def _find_ranges(self, client: Client) -> bytes:
         options = self._options
         places = await existing(client, [PartitionSelection(self._topic, options.partitions)])
+        for bound in (options.start_offset, options.end_offset):
+            if isinstance(bound, Mapping):
+                await existing(client, [PartitionSelection(self._topic, tuple(bound))])
         topic_id = await client.topic_id(self._topic)
 
         async def at(time_ms: int | None) -> dict[int, int]:

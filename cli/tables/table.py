@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import Any, Final
+from typing import Any, Final, NoReturn
 
 import numpy as np
 import pyarrow as pa
@@ -78,6 +78,10 @@ class TopicTable:
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
         reader = pa.RecordBatchReader.from_batches(self.schema, iter(self))
         return reader.__arrow_c_stream__(requested_schema)
+
+    def __array__(self, dtype: object = None, copy: object = None) -> NoReturn:
+        """Without this, `pandas.DataFrame(table)` would put each whole batch into one cell."""
+        raise TypeError("use table.to_pandas(), or pandas.DataFrame.from_arrow(table)")
 
     def read_all(self) -> pa.Table:
         """All rows as a table in memory."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from codecs import BOM_UTF8
 from collections import defaultdict
 from collections.abc import Callable
 from decimal import Decimal
@@ -38,7 +39,12 @@ _EXACT_MAX: Final = 2**53
 _SCALARS: Final = {bool: pa.bool_(), str: pa.string(), Decimal: pa.float64(), type(None): pa.null()}
 _NATIVE: Final = (*_SCALARS.values(), pa.int32(), pa.int64())
 _REALS: Final = {16: Struct("<e"), 32: Struct("<f"), 64: Struct("<d")}
-_load: Final = msgspec.json.Decoder(float_hook=Decimal).decode
+_decode: Final = msgspec.json.Decoder(float_hook=Decimal).decode
+
+
+def _load(data: bytes) -> Any:
+    """Programs on Windows may write a byte order mark first."""
+    return _decode(data.removeprefix(BOM_UTF8))
 
 
 class JsonDecoder:

@@ -171,6 +171,16 @@ def test_a_json_schema_gives_types_and_the_sample_adds_the_rest(registry):
     assert repr(rows(values, registry)) == repr([expected | {"more": 1}, REFUSED])
 
 
+def test_a_byte_order_mark_is_passed_over():
+    assert rows([b'\xef\xbb\xbf{"n":1}']) == [{"n": 1}]
+
+
+@pytest.mark.parametrize("given", [{"N": pa.int8()}, {"x": pa.list_(pa.struct({"N": pa.int8()}))}])
+def test_a_given_name_in_another_case_hides_no_field(given):
+    with pytest.raises(Invalid, match="has 'N', but the records spell it 'n'"):
+        rows([b'{"n":1,"x":[{"n":1}]}'], given=given)
+
+
 def test_anything_else_is_text_or_bytes():
     assert rows([b"one", b"2", b"{}", None]) == ["one", "2", "{}", None]
     assert rows([b"one", b"\xff"], sample=[b"one"]) == ["one", REFUSED]

@@ -15,11 +15,15 @@ from confluent_kafka import Producer
 from quorate import UnreadableRecord, kafka_broker, read_table
 
 from cli.errors import Failed, Invalid
+from cli.kafka.connecting import run
 from cli.servers.web import extras
 from cli.tables.latest import LatestValues
 from cli.tables.options import Options
 from cli.tables.snapshot import Snapshot
 from cli.target import Target
+from partitions.client import TopicPartition
+from partitions.client.records import produce
+from partitions.records import Record, build_batch
 from raftlog.addresses import Address
 from tests.cli.schemas.kit import TEA
 from tests.cli.tables.reading import CHECKS, HOUR_MS, PATIENCE_S, START_MS, Topic
@@ -45,6 +49,11 @@ def topic(bootstrap):
 
 
 @pytest.fixture
+def target(bootstrap):
+    return Target((Address("127.0.0.1", int(bootstrap.rpartition(":")[2])),), PATIENCE_S)
+
+
+@pytest.fixture
 def sql(quorate, bootstrap):
     return lambda *words: quorate("sql", *words, "-b", bootstrap, f"--timeout={PATIENCE_S}")
 
@@ -62,6 +71,9 @@ def test_polars_pandas_and_duckdb_take_it(bootstrap):
     assert polars.DataFrame(orders)["total"].to_list() == [LARGE, 2, None]
     assert list(pandas.DataFrame.from_arrow(orders)["city"]) == ["Oslo", "Oslo", "Rome"]
     assert int(orders.to_pandas()["total"][0]) == LARGE
+    with pytest.raises(TypeError, match="to_pandas"):
+        pandas.DataFrame(orders)
+    assert len(pyarrow.table(orders)) == 3
     with duckdb.connect() as database:
         assert database.sql("select count(*) from orders a, orders b").fetchall() == [(9,)]
 
@@ -89,10 +101,23 @@ def test_a_field_outside_of_the_sample_is_an_error(topic):
     assert "last" in topic.table(start_offset=3).schema.names
 
 
-def test_times_limit_what_is_fetched(topic, bootstrap):
+def test_an_offset_for_an_absent_partition_is_refused(bootstrap):
+    with pytest.raises(Failed, match="no partition 9"):
+        read_table("orders", bootstrap, start_offset={9: 1})
+
+
+def test_a_header_name_that_is_not_utf8_shifts_no_headers(topic, target):
+    names = (["a"], ["\udcff"], ["\udcfe"], [], ["b"])
+    records = [Record(headers=tuple((name, b"") for name in some)) for some in names]
+    batch = bytes(build_batch(records, base_timestamp=START_MS))
+    run(target, produce, TopicPartition(topic.name, 0), batch)
+    rows = topic.table().read_all()["_headers"].to_pylist()
+    assert [[x["key"] for x in row] for row in rows] == [["a"], [r"\xff"], [r"\xfe"], [], ["b"]]
+
+
+def test_times_limit_what_is_fetched(topic, target):
     for hour in range(9):
         topic.send("x", timestamp=START_MS + hour * HOUR_MS)
-    target = Target((Address("127.0.0.1", int(bootstrap.rpartition(":")[2])),), PATIENCE_S)
     options = Options(
         since_ms=START_MS + 2 * HOUR_MS, until_ms=START_MS + 4 * HOUR_MS, lateness_ms=HOUR_MS
     )
