@@ -40,6 +40,12 @@ def _record(name: str, /, **fields: object) -> dict[str, object]:
     return {"type": "record", "name": name, "fields": listed}
 
 
+def _object(**fields: object) -> dict[str, object]:
+    typed = {key: x if isinstance(x, dict) else {"type": x} for key, x in fields.items()}
+    return {"type": "object", "properties": typed}
+
+
+PLAIN = "plain-JSON"
 SCHEMAS = {
     "AVRO": json.dumps(
         _record(
@@ -60,6 +66,19 @@ SCHEMAS = {
           double price = 5; bool paid = 6; optional string note = 7; Customer customer = 8;
           repeated string tags = 9; }
         message Customer { string name = 1; string country = 2; }""",
+    "JSON": json.dumps(
+        _object(
+            id="integer",
+            placed="integer",
+            item="string",
+            quantity="integer",
+            price="number",
+            paid="boolean",
+            note=["null", "string"],
+            customer=_object(name="string", country="string"),
+            tags={"type": "array", "items": {"type": "string"}},
+        )
+    ),
 }
 
 
@@ -82,7 +101,7 @@ def _values(kind: str, registry: str) -> list[bytes]:
     from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
 
     orders = [_order(number) for number in range(DISTINCT)]
-    if kind == "JSON":
+    if kind == PLAIN:
         return orders
     client = SchemaRegistryClient({"url": registry})
     frame = client.register_schema(f"{kind}-value", Schema(SCHEMAS[kind], kind)).to_bytes(5)
@@ -100,14 +119,18 @@ def _fill(bootstrap: str, topic: str, values: list[bytes], count: int) -> None:
 
 
 def _deserializer(kind: str, registry: str) -> Callable[[Any], Any]:
-    from confluent_kafka.schema_registry import SchemaRegistryClient, avro, protobuf
+    from confluent_kafka.schema_registry import SchemaRegistryClient, avro, json_schema, protobuf
     from confluent_kafka.serialization import MessageField, SerializationContext
     from google.protobuf.json_format import MessageToDict
     from google.protobuf.message_factory import GetMessageClass
 
     context = SerializationContext(kind, MessageField.VALUE)
-    if kind == "JSON":
+    if kind == PLAIN:
         return json.loads
+    if kind == "JSON":
+        client = SchemaRegistryClient({"url": registry})
+        of_json: Any = json_schema.JSONDeserializer(None, schema_registry_client=client)
+        return lambda data: of_json(data, context)
     if kind == "AVRO":
         of_avro = avro.AvroDeserializer(SchemaRegistryClient({"url": registry}))
         return lambda data: of_avro(data, context)
@@ -176,7 +199,7 @@ def _in_new_process(work: Callable[..., float], *arguments: object) -> float:
 
 
 def _compare_rates(bootstrap: str, registry: str) -> None:
-    for kind in (*SCHEMAS, "JSON"):
+    for kind in (*SCHEMAS, PLAIN):
         values = _values(kind, registry)
         _fill(bootstrap, kind, values, RECORDS)
         _fill(bootstrap, f"{kind}-short", values, LOOP_RECORDS)
