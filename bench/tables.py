@@ -1,11 +1,13 @@
 """`quorate.read_table` beside confluent-kafka's usual loop, and its memory for large topics.
 
 Each reader is a process of its own. Its processor time counts from after its imports, for all
-threads, and includes connecting and the sample. RECORDS and MEGABYTES change the sizes.
+threads, and includes connecting and the sample. Garbage is collected before that, or the imports
+could cause a full collection during the short loop. RECORDS and MEGABYTES change the sizes.
 """
 
 from __future__ import annotations
 
+import gc
 import json
 import os
 import time
@@ -145,6 +147,7 @@ def _loop_rate(kind: str, bootstrap: str, registry: str) -> float:
     import pyarrow
 
     deserialize = _deserializer(kind, registry)
+    gc.collect()
     began = time.process_time()
     consumer = Consumer(
         {"bootstrap.servers": bootstrap, "group.id": "loop", "enable.auto.commit": False}
@@ -168,6 +171,7 @@ def _loop_rate(kind: str, bootstrap: str, registry: str) -> float:
 
 
 def _table_rate(kind: str, bootstrap: str, registry: str) -> float:
+    gc.collect()
     began = time.process_time()
     table = read_table(kind, bootstrap, registry=registry, profile="none").read_all()
     assert len(table) == RECORDS and "customer" in table.column_names
