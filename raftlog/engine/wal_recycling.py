@@ -187,7 +187,10 @@ class WalRecycler:
             if group in self._groups and not self._wal.has_checkpoint_at(group, index)
         ]
         sweep.begun += 1
-        self._checkpoint(groups, partial(self._stepped, sweep))
+        if groups:
+            self._checkpoint(groups, partial(self._stepped, sweep))
+        else:  # Carrying idle groups forward need not wait behind the disk's other work.
+            self._after_durable(partial(self._stepped, sweep))
 
     def _stepped(self, sweep: _Sweep) -> None:
         if self._is_stopped:

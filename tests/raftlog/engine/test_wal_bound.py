@@ -8,7 +8,7 @@ from itertools import cycle, pairwise
 import pytest
 
 from jepsen.mutants.disks import let_the_wal_grow
-from raftlog.engine import checkpoints
+from raftlog.engine import checkpoints, wal_recycling
 from raftlog.types import EntryKind, Role
 from raftlog.wal.kept_entries import KeptEntries
 from tests.raftlog.engine.rig import Rig
@@ -76,6 +76,14 @@ def test_clients_are_slowed_evenly_within_the_bound(parts, gap_us):
     load.rig.run(15)
     assert load.size() <= 2 * PART
     assert not load.engine.write_back.is_held_back
+
+
+def test_idle_groups_cost_a_sweep_no_turns_of_the_disk(monkeypatch):
+    monkeypatch.setattr(wal_recycling, "GROUPS_PER_STEP", 1)
+    load = Load(4)
+    load._groups = cycle(list(load.rig.group_ids)[:1])
+    load.run(4).written_us.clear()
+    assert 2000 * len(load.run(4).written_us) > 8 * PART
 
 
 def test_a_longer_log_opens_and_shrinks():
