@@ -119,7 +119,12 @@ def _settings(broker: Broker, kind: int, name: str) -> dict[str, str]:
         return m.DescribeConfigsRequest(resources=[wanted])
 
     configs = broker.ask(ApiKey.DESCRIBE_CONFIGS, 4, body)["results"][0]["configs"]
-    return {each["name"]: each["value"] for each in configs if each["config_source"] in DYNAMIC}
+    # A topic's internal state is read-only, and does not count among its own settings.
+    return {
+        each["name"]: each["value"]
+        for each in configs
+        if each["config_source"] in DYNAMIC or (kind == TOPIC and each["read_only"])
+    }
 
 
 def offsets(broker: Broker, group: str) -> list[Any]:
