@@ -143,7 +143,7 @@ class Replay:
 
     async def _resume(self, source: TopicPartition, unsent: Unsent) -> None:
         """Repeat the batches at which earlier replays have ended, or postpone them."""
-        postponed = []
+        postponed: list[Intent] = []
         for intent in filter(None, [*unsent.postponed, unsent.intent]):
             try:
                 await self._repeat(source, unsent, intent)

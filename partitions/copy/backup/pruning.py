@@ -28,7 +28,7 @@ long before the oldest point that stays. A writer that has only paused then copi
 
 
 class Pruned(NamedTuple):
-    """What `prune` removes."""
+    """Counts what `prune` has removed, or would remove in a dry run."""
 
     points: int
     kept_points: int

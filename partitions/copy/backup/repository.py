@@ -211,7 +211,7 @@ class Repository:
         now in growing steps, and then by bisection."""
         page = await self.page(layout.POINTS, "")
         keys = _point_keys(page.objects)
-        if page.more and len(keys) > 1:
+        if len(keys) > 1:
             low_ms, high_ms = layout.time_of(keys[0]), self.network.wall_ms()
             step_ms = half_page_ms = max(1, (layout.time_of(keys[-1]) - low_ms) // 2)
             while page.more and high_ms - low_ms > half_page_ms:

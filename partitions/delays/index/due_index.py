@@ -6,7 +6,7 @@ read returns None while the index is being loaded or repaired; `on_change` is ca
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Callable, Collection, Iterator
 from heapq import merge
 from typing import NamedTuple, TypeVar
 
@@ -173,7 +173,7 @@ class DueIndex:
         return self._read(lambda end: self._covered(end, progress))
 
     def listed(
-        self, after: Key | None, max_records: int, max_bytes: int, cancelled: Container[int] = ()
+        self, after: Key | None, max_records: int, max_bytes: int, cancelled: Collection[int] = ()
     ) -> list[Waiting] | None:
         """The next waiting records after the key `after`, in order. It may be fewer than there
         are, but none only at the end."""
@@ -188,7 +188,7 @@ class DueIndex:
         """How many records wait."""
         return self._read(lambda end: self._counts(end, now_ms))
 
-    def first_waiting_offset(self, cancelled: Container[int] = ()) -> int | None:
+    def first_waiting_offset(self, cancelled: Collection[int] = ()) -> int | None:
         """All records below this offset are done or cancelled."""
         return self._read(lambda end: self._first_waiting_offset(end, cancelled))
 
@@ -214,7 +214,7 @@ class DueIndex:
         self._asked, self._known_ms = None, -1
         return None
 
-    def _waiting(self, after: Key, below: int, cancelled: Container[int] = ()) -> Iterator[Found]:
+    def _waiting(self, after: Key, below: int, cancelled: Collection[int] = ()) -> Iterator[Found]:
         upkeep = self._upkeep
         runs = [
             run.waiting(upkeep.done, after, below, cancelled) for run in upkeep.runs if run.count
@@ -282,7 +282,7 @@ class DueIndex:
                 overdue += count - run.tally(without_overdue)[0]
         return Counts(waiting, overdue, max(0, self._stable_offset() - end))
 
-    def _first_waiting_offset(self, end: int, cancelled: Container[int]) -> int:
+    def _first_waiting_offset(self, end: int, cancelled: Collection[int]) -> int:
         upkeep = self._upkeep
         for run in upkeep.runs:
             if run.head(upkeep.done) is not None:

@@ -8,7 +8,7 @@ Damaged.
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Container, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from itertools import accumulate
 from operator import attrgetter
 
@@ -102,7 +102,7 @@ class Run:
         return self._head
 
     def waiting(
-        self, progress: DeliveryProgress, after: Key, below: int, cancelled: Container[int] = ()
+        self, progress: DeliveryProgress, after: Key, below: int, cancelled: Collection[int] = ()
     ) -> Iterator[Found]:
         """The waiting records with keys after `after` and offsets below `below`, in order."""
         head = self.head(progress)
@@ -117,7 +117,7 @@ class Run:
             yield from self._search(progress, max(after, head), below)
 
     def _uncancelled(
-        self, progress: DeliveryProgress, after: Key, cancelled: Container[int]
+        self, progress: DeliveryProgress, after: Key, cancelled: Collection[int]
     ) -> Iterator[Found]:
         """A page that has no such record is read only once."""
         reads = 0
@@ -209,7 +209,7 @@ class Run:
             self._tallies[page.start] = highest, *tally
         return tally
 
-    def least_offset(self, progress: DeliveryProgress, cancelled: Container[int]) -> int:
+    def least_offset(self, progress: DeliveryProgress, cancelled: Collection[int]) -> int:
         """Return the least offset that is neither done nor cancelled, or UNBOUNDED. A page is only
         read again when the record that was found in it has gone."""
         least = self.tally(progress)[1]
@@ -230,7 +230,7 @@ class Run:
         return least
 
     def _first_in(
-        self, page: Page, progress: DeliveryProgress, cancelled: Container[int]
+        self, page: Page, progress: DeliveryProgress, cancelled: Collection[int]
     ) -> Key | None:
         keys = self._keys(page)
         for offset, due in sorted(zip(keys.offsets, keys.dues, strict=True)):
