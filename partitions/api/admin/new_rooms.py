@@ -74,6 +74,8 @@ class NewRooms:
             return
         topic = image.topic(name)
         try:
+            if not image.feature_level:
+                raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, "this broker has no metadata yet")
             require_level(image, WAITING_ROOMS, "waiting rooms")
             if topic is None:
                 text = f"there is no topic {name[:249]!r}"

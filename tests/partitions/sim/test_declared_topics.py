@@ -7,11 +7,12 @@ import pytest
 from metadata.settings import ConfigSource
 from metadata.settings.delays import DELAY_TARGET
 from partitions import wire
-from partitions.client import CONTROLLER, TopicPartition, configs, records, topics
+from partitions.client import CONTROLLER, ClientError, TopicPartition, configs, records, topics
 from partitions.errors import ErrorCode
 from partitions.health_causes import Cause
 from partitions.records import Codec, Record, build_batch
 from partitions.testing import SimCluster
+from partitions.testing.client import SimClient
 from partitions.testing.command import SimCommand
 
 TOPIC = configs.ResourceType.TOPIC
@@ -92,3 +93,13 @@ def test_a_delay_in_an_ordinary_topic_that_is_named_like_a_room_is_a_warning(clu
     assert warned() == ["delay.mistake"]
     cluster.run(topics.delete(client, "delay.mistake"))
     assert warned() == []
+
+
+def test_a_broker_without_metadata_does_not_blame_the_feature_level():
+    cluster = SimCluster(1, 3)
+    cluster.brokers[1].start()
+    client = SimClient(cluster.network(), [1])
+    client.patience_us = 0
+    with pytest.raises(ClientError, match="no metadata yet") as raised:
+        cluster.run(configs.alter(client, TOPIC, {"room": {DELAY_TARGET: "t"}}))
+    assert raised.value.retriable
