@@ -12,6 +12,7 @@ from metadata.quorum.groups import STATE_DIRECTORIES, directory_of, first_member
 from partitions.replicas.creation import Creation
 from partitions.replicas.reopening import PartitionReopener
 from partitions.storage import FileCache, LogConfig, PartitionLog
+from partitions.storage.files import OPEN_FILES_MAX, FileLimits
 from partitions.storage.scrub import verify
 from raftlog.core import members_of
 from raftlog.core.membership import Membership, voters_of
@@ -231,7 +232,7 @@ class _Copies:
         self._reopener = reopener
         self._fs = fs
         self._known = known
-        self._files = FileCache(fs)
+        self._files = FileCache(fs, FileLimits(pinned=OPEN_FILES_MAX))
         self._properties = properties
         self._creations: dict[int, Creation] = {}
         self.logs: dict[int, GroupLog] = {}

@@ -11,6 +11,7 @@ from functools import cached_property
 from partitions.replicas.creation import PARTITIONS_DIRECTORY, Creation
 from partitions.replicas.mount import is_unmounted
 from partitions.storage import FileCache, LogConfig, PartitionLog
+from partitions.storage.files import OPEN_FILES_MAX, FileLimits
 from partitions.storage.scrub import verify
 from raftlog.engine.returning import retired_by
 from raftlog.errors import CorruptLog, Inaccessible
@@ -74,7 +75,8 @@ class PartitionReopener:
         """See `Reopener`."""
         creation = Creation.decode(known.creation)
         config = self._config(creation.topic)
-        return creation.open_log(fs, group, known, config, FileCache(fs), whole=whole)
+        files = FileCache(fs, FileLimits(pinned=OPEN_FILES_MAX))
+        return creation.open_log(fs, group, known, config, files, whole=whole)
 
     def verify(self, log: GroupLog, reason: str) -> None:
         """The file that the reason names is read first, so that a start does not read a large log

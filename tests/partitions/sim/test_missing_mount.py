@@ -8,6 +8,7 @@ from partitions.replicas.mount import OUTER_MARKER
 from partitions.testing import SimCluster
 from partitions.testing.network import US
 from raftlog.errors import Inaccessible
+from raftlog.testing.reactor import steady_disk
 from tests.partitions.kit import batch_of
 from tests.partitions.sim.stories import assert_catches, wait
 
@@ -63,3 +64,24 @@ def test_a_broker_without_replicas_refuses_until_the_operator_accepts_the_new_di
 def test_a_mutant_without_markers_is_caught():
     story = test_new_replicas_wait_for_the_disk
     assert_catches("take-a-mount-point-for-the-disk", "below the mount", story, "lost", False)
+
+
+def test_a_replica_returns_with_more_new_segments_than_descriptors():
+    cluster = SimCluster(1, 1, settings={"wal.reference.min.bytes": "0"})
+    broker, client = cluster.brokers[1], cluster.client()
+    cluster.start()
+    cluster.run(client.create_topic("t", 1, 1, {"segment.bytes": "1024"}))
+    cluster.run(client.produce("t", 0, batch_of(b"v")))
+    broker.slow(lambda random, background: 100 * US if background else 200)
+    for _ in range(40):
+        cluster.run(client.produce("t", 0, batch_of(bytes(600))))
+    broker.crash()
+    broker.slow(steady_disk)
+    broker.spare_descriptors = 0
+    broker.disk.rename("partitions", "away")
+    broker.start()
+    broker.kill()
+    broker.disk.rename("away", "partitions")
+    broker.start()
+    assert not broker.broker.manager.offline
+    assert cluster.run(client.list_offsets("t", 0)) == 41
