@@ -132,6 +132,8 @@ class _Driver:
             self._is_running = False
         self._has_ended = True
         self._done(outcome)
+        # An exception refers to this frame. A cycle would keep all callers' buffers alive.
+        del outcome
 
     def stop(self) -> None:
         """Notice now that `goes_on` has become false."""
@@ -142,7 +144,10 @@ class _Driver:
         work = self._work
         while self._goes_on():
             answer, number, self._answer = self._answer, self._answers, None
-            call = work.throw(answer) if isinstance(answer, Exception) else work.send(answer)
+            try:
+                call = work.throw(answer) if isinstance(answer, Exception) else work.send(answer)
+            finally:
+                del answer  # It may be an exception that refers to this frame.
             if number != self._answers:  # It has stopped itself.
                 break
             try:

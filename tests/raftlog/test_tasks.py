@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import gc
+
 import pytest
 
 from raftlog.backoff import Backoff, pause_after
@@ -91,3 +93,23 @@ def test_a_wakeup_is_neither_lost_nor_repeated(clock):
     Task(reactor, "x", work)
     clock.run_until(clock.now_us() + 5000)
     assert woken == [0, 100, 300]
+
+
+@pytest.mark.parametrize("raiser", ["the work", "a call"])
+def test_an_exception_keeps_nothing_of_the_caller(raiser):
+    async def work():
+        if raiser == "a call":
+            await Call(lambda done: {}["absent"])
+        raise KeyError
+
+    def handle(view):
+        run(work(), lambda error: None, KeyError)
+
+    received = bytearray(b"request")
+    gc.disable()
+    try:
+        handle(memoryview(received))
+        received.clear()  # This raises BufferError while a view exists.
+    finally:
+        gc.enable()
+    assert not received
