@@ -14,6 +14,8 @@ from jepsen.simulated.context import SimulatedContext
 from jepsen.workloads.copy import Copy
 from jepsen.workloads.queue import Queue
 from partitions.client import ClientError
+from partitions.errors import ErrorCode
+from partitions.testing.client import SimClient
 from partitions.testing.copies import Violation
 from partitions.testing.leader_visibility import HEALED_US, check_healed, check_leaders
 
@@ -44,16 +46,25 @@ async def trim(context: SimulatedContext, random: Random) -> None:
         context.record(OK, process, ("trim", ends))
 
 
+async def try_move(
+    context: SimulatedContext, client: SimClient, topic: str, partition: int, nodes: list[int]
+) -> None:
+    """Ask for a move. The controller may only refuse it in a run that fills a disk."""
+    try:
+        await client.reassign(topic, partition, nodes)
+    except ClientError as error:
+        lacks_room = error.code == ErrorCode.INVALID_REPLICA_ASSIGNMENT
+        if not (lacks_room and context.has_planned("disk-full")):
+            raise_refusal(error)
+
+
 async def reassign(context: SimulatedContext, random: Random) -> None:
     """Move partitions to other brokers all the time. Some moves are replaced by the next one."""
     client = context.cluster.client()
     while not context.healed:
         await context.pause(random.uniform(0, 0.5))
         nodes = random.sample(sorted(context.cluster.brokers), random.randint(1, 3))
-        try:
-            await client.reassign(TOPIC, random.randrange(PARTITIONS), nodes)
-        except ClientError as error:
-            raise_refusal(error)
+        await try_move(context, client, TOPIC, random.randrange(PARTITIONS), nodes)
 
 
 async def change_voters(context: SimulatedContext, random: Random) -> None:

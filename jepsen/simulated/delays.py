@@ -7,11 +7,10 @@ from random import Random
 from typing import Final
 
 from jepsen.clients.delays import ROOM, TARGET, create_topics
-from jepsen.simulated.client import raise_refusal
+from jepsen.simulated.background_tasks import try_move
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.schedule import Step
 from jepsen.workloads.delay import KEYS
-from partitions.client import ClientError
 
 SETTINGS: Final = {
     "log.retention.check.interval.ms": "200",
@@ -54,7 +53,4 @@ async def reassign(context: SimulatedContext, random: Random) -> None:
     while not context.healed and LOST_DISK not in context.planned:
         await context.pause(random.uniform(0, 0.4))
         nodes = random.sample(sorted(context.cluster.brokers), random.randint(1, REPLICAS))
-        try:
-            await client.reassign(random.choice((ROOM, TARGET)), random.choice(KEYS), nodes)
-        except ClientError as error:
-            raise_refusal(error)
+        await try_move(context, client, random.choice((ROOM, TARGET)), random.choice(KEYS), nodes)

@@ -15,7 +15,8 @@ from jepsen.checkers.coverage import READ_BACK, UPLOADED
 from jepsen.faults.evidence import Evidence
 from jepsen.faults.schedule import Fault
 from jepsen.histories.operation import INVOKE, OK
-from jepsen.simulated.client import PARTITIONS, TOPIC, raise_refusal
+from jepsen.simulated.background_tasks import try_move
+from jepsen.simulated.client import PARTITIONS, TOPIC
 from jepsen.simulated.context import SimulatedContext
 from jepsen.workloads.copy import Copy
 from jepsen.workloads.queue import Queue
@@ -199,10 +200,7 @@ class Tiers:
         key = self._random.randrange(PARTITIONS)
         for count in (max(self._random.randint(1, 2), self._context.replicas_min), 3):
             if await self._goes_on(1.2):
-                try:
-                    await client.reassign(TOPIC, key, self._random.sample(nodes, count))
-                except ClientError as error:
-                    raise_refusal(error)
+                await try_move(self._context, client, TOPIC, key, self._random.sample(nodes, count))
 
     async def _pass_by(self) -> None:
         """Delete a topic while its segments are on their way. With one replica, its leader goes on
