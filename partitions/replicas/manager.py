@@ -199,11 +199,7 @@ class ReplicaManager:
         reach, running = self._engine.reachability, self.replicas
         if reach.hears_all(now_us):
             return set()
-        return {
-            group
-            for group in groups
-            if group in running and not reach.hears_majority(running[group].group_handle, now_us)
-        }
+        return reach.unheard([running[it].group_handle for it in groups if it in running], now_us)
 
     def disk_usage(self) -> DiskUsage:
         """The disk usage here. Raises OSError if the file system cannot be read."""

@@ -8,7 +8,7 @@ from raftlog.core import Timing
 from raftlog.core.quorum import agreed
 from raftlog.engine.group import Group
 from raftlog.engine.network.peer import Peer
-from raftlog.types import ReplicaId
+from raftlog.types import Configuration, ReplicaId
 
 SILENCE_ELECTIONS = 2.5
 """A connection is closed after a silence of this many (longest) election time-outs."""
@@ -113,6 +113,19 @@ class Reachability:
             for voters in (configuration.voters, configuration.outgoing)
             if voters
         )
+
+    def unheard(self, groups: list[Group], now_us: int) -> set[int]:
+        """The ids of the groups for which `hears_majority` is false. While a peer is down, every
+        read asks this, so groups with the same members share the work."""
+        heard: dict[Configuration, bool] = {}
+        found: set[int] = set()
+        for group in groups:
+            is_heard = False if group.id in self.called else heard.get(group.node.configuration)
+            if is_heard is None:
+                is_heard = heard[group.node.configuration] = self.hears_majority(group, now_us)
+            if not is_heard:
+                found.add(group.id)
+        return found
 
     def _proven_us(self, replica: ReplicaId, now_us: int) -> int:
         if replica == self._me:

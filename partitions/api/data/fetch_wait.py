@@ -9,6 +9,7 @@ from typing import Generic, Protocol, TypeVar
 from partitions.api.framework.byte_budget import ByteBudget
 from partitions.api.framework.context import CancellablePending, R, RequestContext, guarded
 from partitions.api.framework.leader_confirmation import confirm
+from partitions.api.framework.services import Partitions
 from partitions.replicas.interface import Replica
 from partitions.storage.readers.pool import ReadPool
 from raftlog.seams import Reactor
@@ -66,6 +67,8 @@ class PollServices(Protocol):
     @property
     def reactor(self) -> Reactor: ...
     @property
+    def partitions(self) -> Partitions: ...
+    @property
     def readers(self) -> ReadPool: ...
     @property
     def response_budget(self) -> ByteBudget: ...
@@ -85,6 +88,7 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
         "_context",
         "_expired",
         "_held",
+        "_is_confirming",
         "_is_outdated",
         "_min_bytes",
         "_plan",
@@ -115,7 +119,7 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
         self._services = services
         self._plan = plan
         self._min_bytes = min_bytes
-        self._scheduled = self._expired = False
+        self._scheduled = self._expired = self._is_confirming = False
         self._reading: LongRead[_A] | None = None
         self._is_outdated = False
         """Has a partition changed since `_reading` began?"""
@@ -160,16 +164,22 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
     def _read_when_sure(self) -> None:
         """Read when all doubtful leaders are confirmed or refused; at once if there are none. It
         does what `guarded` does, without another call."""
+        if self._is_confirming:
+            return
+        services = self._services
         try:
-            doubtful = self._plan.doubtful(self._services.reactor.now_us())
+            doubtful = self._plan.doubtful(services.reactor.now_us())
             if doubtful:
-                confirm(doubtful, guarded(self._context, self._confirmed))
+                self._is_confirming = True
+                confirmed = guarded(self._context, self._confirmed)
+                confirm(services.reactor, services.partitions, doubtful, confirmed)
             else:
                 self._read()
         except Exception as error:
             self._context.on_fault(self._context.api_key, error)
 
     def _confirmed(self, lost: set[int]) -> None:
+        self._is_confirming = False
         if not self.done:
             self._plan.refuse(lost)
             self._read()

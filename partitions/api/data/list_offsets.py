@@ -80,7 +80,8 @@ def list_offsets(
     unheard = services.partitions.unheard(groups, context.received_us)
     if unheard:
         led = {replica.group: replica for replica in _led(services, request.topics)}
-        confirm([led[group] for group in unheard], listing.confirmed)
+        doubtful = [led[group] for group in unheard]
+        confirm(services.reactor, services.partitions, doubtful, listing.confirmed)
     else:
         listing.go_on()
     return listing.answer()

@@ -3,6 +3,10 @@
 Such a leader may have been replaced without noticing: partitioned, or paused for a while. A client
 that comes from the next leader would see the high watermark go back. `Partitions.unheard` finds
 these replicas by the clock, and costs nothing during normal operation.
+
+A few replicas ask their voters. Many first wait for the heartbeats between the brokers, which prove
+the same for all of them. Heartbeats are usually late because a broker is busy, and messages for
+hundreds of partitions in each request would keep them late for good.
 """
 
 from __future__ import annotations
@@ -10,14 +14,58 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+from partitions.api.framework.services import Partitions
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import Replica
+from raftlog.seams import Reactor
+from raftlog.thresholds import threshold
+
+CONFIRMED_AT_ONCE_MAX = threshold(64, tiny=(4,))
+HEARTBEATS_US, LOOK_US = 1_000_000, 50_000
+"""More replicas wait at most so long for the heartbeats, and look for them at this interval."""
 
 
-def confirm(replicas: list[Replica], on_done: Callable[[set[int]], None]) -> None:
+def confirm(
+    reactor: Reactor,
+    partitions: Partitions,
+    replicas: list[Replica],
+    on_done: Callable[[set[int]], None],
+) -> None:
     """`on_done` runs once, later, with the groups of the replicas that are not confirmed as
     leaders. A leader without answers gives up after an election time-out."""
-    lost: set[int] = set()
+    if len(replicas) <= CONFIRMED_AT_ONCE_MAX:
+        _ask_voters(replicas, set(), on_done)
+    else:
+        until_us = reactor.now_us() + HEARTBEATS_US
+        _await_heartbeats(reactor, partitions, replicas, until_us, on_done)
+
+
+def _await_heartbeats(
+    reactor: Reactor,
+    partitions: Partitions,
+    replicas: list[Replica],
+    until_us: int,
+    on_done: Callable[[set[int]], None],
+) -> None:
+    def look() -> None:
+        now_us = reactor.now_us()
+        led = {replica.group: replica for replica in replicas if replica.is_leader}
+        unheard = partitions.unheard(led, now_us)
+        if len(unheard) > CONFIRMED_AT_ONCE_MAX and now_us < until_us:
+            _await_heartbeats(reactor, partitions, replicas, until_us, on_done)
+            return
+        lost = {replica.group for replica in replicas if not replica.is_leader}
+        if unheard:
+            _ask_voters([led[group] for group in unheard], lost, on_done)
+        else:
+            on_done(lost)
+
+    reactor.call_at(reactor.now_us() + LOOK_US, look)
+
+
+def _ask_voters(
+    replicas: list[Replica], lost: set[int], on_done: Callable[[set[int]], None]
+) -> None:
     missing = len(replicas)
 
     def answered(group: int, leads: bool) -> None:

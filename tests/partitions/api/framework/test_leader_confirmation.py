@@ -7,6 +7,11 @@ from typing import Any
 import pytest
 
 from partitions import wire
+from partitions.api.framework.leader_confirmation import (
+    CONFIRMED_AT_ONCE_MAX,
+    HEARTBEATS_US,
+    LOOK_US,
+)
 from partitions.errors import ErrorCode
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeReplica, FakeServices
@@ -36,10 +41,13 @@ def only(body: Any) -> Any:
     return part
 
 
-def latest() -> Any:
-    part = L.ListOffsetsPartition(partition_index=0, current_leader_epoch=-1, timestamp=-1)
+def latest(partitions: int = 1) -> Any:
+    parts = [
+        L.ListOffsetsPartition(partition_index=index, current_leader_epoch=-1, timestamp=-1)
+        for index in range(partitions)
+    ]
     return L.ListOffsetsRequest(
-        replica_id=-1, topics=[L.ListOffsetsTopic(name="t", partitions=[part])]
+        replica_id=-1, topics=[L.ListOffsetsTopic(name="t", partitions=parts)]
     )
 
 
@@ -106,3 +114,69 @@ def test_a_client_that_has_left_is_not_answered(
         confirmed(True)
     assert client.receive() == []
     assert services.poll_budget.used == 0
+
+
+def test_news_during_a_confirmation_begin_no_other(services):
+    replicas = services.add_topic("t", 3)
+    services.alone.update(each.group for each in replicas)
+    client = Client(services)
+    client.send(1, 12, fetch(*[("t", index, 0) for index in range(3)], max_wait=500))
+    for each in replicas:
+        each.store(1)
+        services.reactor.advance(200_000)
+    assert [len(each.confirms) for each in replicas] == [1, 1, 1]
+    for each in replicas:
+        each.confirms[0](True)
+    assert errors(client) == [0, 0, 0]
+
+
+WIDE = CONFIRMED_AT_ONCE_MAX + 1
+
+
+def errors(client):
+    ((_, body),) = client.receive()
+    topics = getattr(body, "responses", None) or body.topics
+    return [part.error_code for topic in topics for part in topic.partitions]
+
+
+@pytest.fixture(params=["fetch", "list offsets"])
+def wide(request, services):
+    """A client that has asked for many partitions of a broker that hears nobody, and those."""
+    replicas = services.add_topic("t", WIDE)
+    services.alone.update(each.group for each in replicas)
+    client = Client(services)
+    if request.param == "fetch":
+        client.send(1, 12, fetch(*[("t", index, 0) for index in range(WIDE)], max_wait=0))
+    else:
+        client.send(2, 7, latest(WIDE))
+    services.reactor.advance(HEARTBEATS_US - LOOK_US)
+    assert client.receive() == []
+    return client, replicas
+
+
+def test_heartbeats_confirm_many_partitions_without_a_message_for_each(services, wide):
+    client, replicas = wide
+    services.alone.clear()
+    services.reactor.advance(2 * LOOK_US)
+    assert errors(client) == [0] * WIDE
+    assert not any(each.confirms for each in replicas)
+
+
+@pytest.mark.parametrize("unheard", [1, WIDE])
+def test_those_that_heartbeats_do_not_confirm_have_to_ask(services, wide, unheard):
+    client, replicas = wide
+    services.alone.difference_update(each.group for each in replicas[unheard:])
+    services.reactor.advance(2 * LOOK_US)
+    assert client.receive() == []
+    for each in replicas[:unheard]:
+        (answered,) = each.confirms
+        answered(False)
+    assert errors(client) == [ErrorCode.NOT_LEADER_OR_FOLLOWER] * unheard + [0] * (WIDE - unheard)
+
+
+def test_heartbeats_do_not_confirm_a_replica_that_was_deposed_meanwhile(services, wide):
+    client, replicas = wide
+    replicas[0].is_leader = False
+    services.alone.clear()
+    services.reactor.advance(2 * LOOK_US)
+    assert errors(client) == [ErrorCode.NOT_LEADER_OR_FOLLOWER] + [0] * (WIDE - 1)

@@ -11,7 +11,7 @@ SENT_S = 0.0001
 
 def trusts_the_clock(node: Node, group: int = 1) -> bool:
     reach, now = node.engine.reachability, node.engine.reactor.now_us()
-    return reach.hears_all(now) or reach.hears_majority(node.group(group), now)
+    return reach.hears_all(now) or not reach.unheard([node.group(group)], now)
 
 
 def test_a_leader_that_called_on_another_and_is_cut_off_trusts_no_clock() -> None:
@@ -29,9 +29,9 @@ def test_a_leader_that_called_on_another_and_is_cut_off_trusts_no_clock() -> Non
         rig.run(SENT_S)
     assert former.group(1).node.role is Role.LEADER, "as far as it knows"
     assert not trusts_the_clock(former)
-    assert former.engine.reachability.hears_majority(
-        former.group(2), former.engine.reactor.now_us()
-    )
+    reach, now = former.engine.reachability, former.engine.reactor.now_us()
+    for order in (1, 2), (2, 1):
+        assert reach.unheard([former.group(each) for each in order], now) == {1}
 
 
 def test_a_leader_that_stood_still_is_sure_of_nothing_by_an_answer_alone() -> None:
