@@ -495,9 +495,10 @@ class PartitionReplica:
                 self._offer(encode_clock(clock))
 
     def _offer(self, control: bytes) -> None:
-        """Propose a CONTROL entry that the next check would propose again. A busy waiting room
-        always has notes under way."""
-        if self.is_leader and (self.room is not None or not self.log.states.controls):
+        """Propose a CONTROL entry that the next check would propose again, unless one of its kind
+        is under way. A waiting room may ask for a trim only once."""
+        pending = self.log.states.controls
+        if self.is_leader and (self.room is not None or not pending.has_kind_of(control)):
             with suppress(NotLeader, Overloaded, GroupOffline):
                 self.group_handle.propose(EntryKind.CONTROL, 0, control)
 

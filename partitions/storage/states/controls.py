@@ -133,6 +133,10 @@ class PendingControls:
     def __len__(self) -> int:
         return len(self._pending)
 
+    def has_kind_of(self, payload: bytes) -> bool:
+        """Does an entry of the same kind wait?"""
+        return any(entry.payload[1] == payload[1] for entry, _ in self._pending)
+
     def before_tiering(self, index: int) -> int:
         """`index`, or less: no entry about the remote tier waits up to the result."""
         for entry, _ in self._pending:

@@ -74,6 +74,22 @@ def test_records_without_a_time_in_the_header_are_kept_for_the_retention(habit):
     assert starts(cluster) == {2}
 
 
+@pytest.mark.parametrize("brokers", [1, 3])
+def test_retention_goes_on_while_each_check_proposes_a_clock_entry(brokers):
+    cluster = SimCluster(1, brokers, settings=SETTINGS | {"producer.id.expiration.ms": "2000"})
+    cluster.start()
+    client = cluster.client()
+    configs = {"retention.ms": "1000", "segment.ms": "200"}
+    cluster.run(client.create_topic("t", brokers, brokers, configs))
+    for producer in range(40):
+        for number in range(brokers):
+            sent = batch(cluster, Timestamps.UNSET_MAXIMUM, producer, count=1)
+            cluster.run(client.produce("t", number, sent))
+        wait(cluster, 0.1)
+    for number in range(brokers):
+        assert min(each.log_start_offset for each in cluster.replicas("t", number).values()) >= 20
+
+
 def expires_by_the_leaders_clock(seed):
     """Leaders crash, and retention removes the segments with the clock entries."""
     random = Random(seed)
