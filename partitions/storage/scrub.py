@@ -39,6 +39,7 @@ class LogScrub:
         file = log.file_at(offset)
         if file is not self._file:
             self._file, self._position = file, 0
+            self._drop_buffered(file)
         if self._position is not None:
             return self._verify_tables(file, self._position)
         if offset >= min(self._end, log.end):
@@ -48,6 +49,13 @@ class LogScrub:
         batches = log.read_batches(offset, max_bytes, log.end)
         self.offset = min(end_of(batches), file.end_offset) if batches else file.end_offset
         return len(batches)
+
+    def _drop_buffered(self, file: BatchFile) -> None:
+        """What an earlier read has left in memory says nothing about the file as it is now."""
+        assert isinstance(file, Segment | CompactedFile)
+        if (pool := self._log.files.pool) is not None:
+            for path in file.all_paths():
+                pool.drop(path)
 
     def _verify_manifest(self) -> int:
         """On the background lane, because its jobs replace the file."""

@@ -62,6 +62,18 @@ def test_rot_takes_its_replica_offline_and_a_damaged_index_is_rebuilt():
     assert cluster.run(client.list_offsets("t", 0)) == BATCHES
 
 
+def test_a_pass_does_not_verify_what_an_earlier_one_left_in_memory():
+    cluster, _ = started(3)
+    broker = cluster.brokers[1]
+    broker.disk.evict("partitions")
+    succeed(cluster, BROKER, "", ("set", RATE, "10000000"))
+    wait(cluster, 3)
+    assert broker.broker.upkeep.scrub.passes
+    broker.disk.flip_bit(log_of(cluster).batch_files()[2].log_path, 30_000)
+    wait(cluster, 3)
+    assert cluster.offline("t", 0) == {1}
+
+
 def test_a_damaged_manifest_is_found_before_the_next_start_needs_it():
     cluster, client = started(3, **{"log.retention.check.interval.ms": "200"})
     cluster.run(client.delete_records("t", 0, BATCHES - 1))
