@@ -239,8 +239,8 @@ class Broker:
             image=image,
         )
         self._when_ready.append(self.upkeep.tier_soon)
-        newest = self.upkeep.tiering.newest_segments
-        serve_proofs(rpc, reactor, self.objects, properties.cluster_id, me.node, newest)
+        named = self.upkeep.tiering.remote_lists
+        serve_proofs(rpc, reactor, self.objects, properties.cluster_id, me.node, named)
         self.partitions = PartitionAccess(
             engine=engine,
             rpc=rpc,

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from functools import partial
-from itertools import islice
 from typing import Any
 
 from metadata.cluster.errors import ErrorCode
@@ -19,12 +17,11 @@ from partitions.object_stores.seam import (
     ObjectStoreError,
 )
 from partitions.storage.remote.folders import cluster_prefix, mark_key
-from partitions.storage.remote.segments import RemoteSegment
+from partitions.storage.remote.segments import RemoteList
+from partitions.tiering.moving import MoveCheck
 from raftlog.seams import Reactor
 from raftlog.types import ReplicaId
 
-SAMPLES_MAX = 8
-"""Partitions of a broker whose objects are looked for when the store has moved."""
 _MARK = b"The brokers of this cluster upload only where they see this object. Do not delete it.\n"
 
 
@@ -34,11 +31,13 @@ def serve_proofs(
     objects: ClusterObjectStore,
     cluster_id: str,
     node: int,
-    newest: Callable[[], Iterable[RemoteSegment]],
+    named: Callable[[], Iterable[RemoteList]],
 ) -> None:
-    """Answer the controller, on every broker. `newest`: segments that another URL must have."""
+    """Answer the controller, on every broker. `named`: segments that another URL must have."""
+    moves: dict[str, MoveCheck] = {}
 
     def take(sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
+        nonlocal moves
         step, url, token, other = arguments
         try:
             store = objects.at(url)
@@ -48,11 +47,20 @@ def serve_proofs(
         folder = f"{cluster_prefix(cluster_id)}/proofs"
         own, others = (f"{folder}/{token.hex()}-{each}" for each in (node, other))
         reply = _Reply(reactor, on_answer)
+
+        def write(problem: str = "") -> None:
+            if problem:
+                reply.tell(problem)
+            elif reply.is_open:
+                store.put(own, BytesContent(token), reply.wrote)
+
         if step is Step.WRITE and url != objects.url:
-            write = partial(store.put, own, BytesContent(token), reply.wrote)
-            _find(store, [*islice(newest(), SAMPLES_MAX)], write, reply)
+            moves = {to: each for to, each in moves.items() if not each.is_outdated}
+            check = moves.setdefault(url, MoveCheck(reactor, objects, store))
+            reply.why_late = check.postpone
+            check.compare(named(), write)
         elif step is Step.WRITE:
-            store.put(own, BytesContent(token), reply.wrote)
+            write()
         elif step is Step.READ:
             _read(store, others, token, other, reply)
         elif step is Step.REMOVE:
@@ -71,7 +79,14 @@ class _Reply:
     def __init__(self, reactor: Reactor, on_answer: OnAnswer) -> None:
         self._on_answer: OnAnswer | None = on_answer
         late = f"got no response from the store within {STEP_US // 1_000_000} s"
-        self._timer = reactor.call_at(reactor.now_us() + STEP_US, lambda: self.tell(late))
+        self.why_late: Callable[[], str] = lambda: ""
+        self._timer = reactor.call_at(
+            reactor.now_us() + STEP_US, lambda: self.tell(self.why_late() or late)
+        )
+
+    @property
+    def is_open(self) -> bool:
+        return self._on_answer is not None
 
     def wrote(self, error: ObjectStoreError | None) -> None:
         self.tell(f"cannot write: {error}" if error else "")
@@ -82,29 +97,6 @@ class _Reply:
         self._timer.cancel()
         if on_answer is not None:
             on_answer(Answer(None, ErrorCode.INVALID_CONFIG.value if problem else None, problem))
-
-
-def _find(
-    store: ObjectStore, segments: list[RemoteSegment], then: Callable[[], object], reply: _Reply
-) -> None:
-    """Go on if the store has the last bytes of these segments."""
-    if not segments:
-        then()
-        return
-    segment = segments.pop()
-
-    def got(data: bytes | ObjectStoreError) -> None:
-        if isinstance(data, ObjectMissing) or data == b"":
-            reply.tell(
-                f"does not find all of {segment.data_key} there: stop the uploads, and copy every "
-                "object with its key"
-            )
-        elif isinstance(data, ObjectStoreError):
-            reply.tell(f"cannot read: {data}")
-        else:
-            _find(store, segments, then, reply)
-
-    store.get(segment.data_key, segment.size - 1, 1, got, background=True)
 
 
 def _read(store: ObjectStore, key: str, token: bytes, other: int, reply: _Reply) -> None:

@@ -4,7 +4,7 @@
 `leader` for the term, whose jobs `scheduler` shares out with those of `local_copies` and
 `deleted_topics`. `claim` says whether the partition's folder is this log's, and `garbage` which
 objects may be removed. A restored partition's leader first copies those of its source (`restore`).
-`scrub` finds bad objects.
+`scrub` finds bad objects, and `moving` those that a new URL lacks, both with `checks`.
 
 Rules:
 - An object's key has the term of its upload, and only the leader of that term names it in the log.

@@ -9,9 +9,9 @@ from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.offline import offline_if_damaged
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.remote.segments import RemoteSegment
+from partitions.tiering.checks import fault_of
 from partitions.tiering.leader import TierLeader
 from partitions.tiering.scheduler import Job
-from partitions.tiering.scrub import fault_of
 from partitions.tiering.surroundings import Surroundings
 
 SEGMENTS_PER_TURN: Final = 256

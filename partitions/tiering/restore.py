@@ -2,7 +2,8 @@
 
 The log was created at the end of the restored offsets, and its list of remote segments says how far
 the work is. So a new leader goes on from there. A copy's key follows from its source alone: whoever
-writes it, however late, writes the same bytes. The source is only read.
+writes it, however late, writes the same bytes. The source is only read. A copy is named only after
+all its bytes were read back and checked.
 """
 
 from __future__ import annotations
@@ -22,13 +23,16 @@ from partitions.object_stores.seam import (
     page_of,
 )
 from partitions.replicas.replica import PartitionReplica
+from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex, chunks_of
 from partitions.storage.remote.manifest import HEADS, Manifest, parse_head, read_manifest
 from partitions.storage.remote.segments import RemoteSegment
+from partitions.tiering.checks import ObjectDamaged, check_chunks, checked_index
 from partitions.tiering.surroundings import Surroundings
 from raftlog.tasks import Call, run
 
 AT_ONCE: Final = 3
 """Segments that a partition copies at the same time."""
+CHUNKS_PER_READ: Final = 4
 TERM: Final = 0
 """In the keys of copies. No leader has it, so no upload has such a key."""
 
@@ -66,11 +70,17 @@ class Restore:
         self._store = store
         self._source = f"{replica.config.remote_log_restore_from}/{replica.partition}"
         self._segments: tuple[RemoteSegment, ...] | None = None
+        self._unchecked: dict[RemoteSegment, range] = {}
+        """By source, the chunks of a finished copy that are still to be read back."""
+        self._damaged: dict[RemoteSegment, range] = {}
+        """By source, where its last copy was damaged. The source is checked there first."""
 
     async def copy_next(self) -> list[RemoteSegment]:
         """The copies that continue the log's list. Raises ObjectStoreError."""
         try:
             sources = await self._next()
+            self._unchecked = {s: at for s, at in self._unchecked.items() if s in sources}
+            self._damaged = {s: at for s, at in self._damaged.items() if s in sources}
             copies = [each._replace(prefix=self._prefix, term=TERM) for each in sources]
             count = await Call[int](partial(self._copy_all, sources, copies))
         except ObjectMissing as error:
@@ -101,7 +111,7 @@ class Restore:
         done: Callable[[int | ObjectStoreError], None],
     ) -> None:
         """The result is the number of copies before the first failure, or that failure if there are
-        none: the records before a missing object can be read."""
+        none: the records before a bad object can be read."""
         results: dict[int, ObjectStoreError | None] = {}
 
         def copied(at: int, result: ObjectStoreError | None) -> None:
@@ -116,8 +126,33 @@ class Restore:
             done(0)
 
     async def _copy(self, source: RemoteSegment, copy: RemoteSegment) -> None:
+        """Copy and check one segment, or go on where an earlier attempt has failed."""
         try:
-            await Call[None](partial(self._store.copy, source.data_key, copy.data_key))
-            await Call[None](partial(self._store.copy, source.index_key, copy.index_key))
-        except ObjectMissing as error:
+            if source in self._damaged:
+                await self._check(source, await self._index_of(source), self._damaged[source])
+                del self._damaged[source]
+            if source not in self._unchecked:
+                await Call[None](partial(self._store.copy, source.data_key, copy.data_key))
+                await Call[None](partial(self._store.copy, source.index_key, copy.index_key))
+                self._unchecked[source] = range(chunks_of(source.size))
+            index = await self._index_of(copy)
+            while chunks := self._unchecked[source]:
+                await self._check(copy, index, chunks[:CHUNKS_PER_READ])
+                self._unchecked[source] = chunks[CHUNKS_PER_READ:]
+        except (ObjectMissing, ObjectDamaged) as error:
+            self._unchecked.pop(source, None)
+            if isinstance(error, ObjectDamaged):
+                self._damaged[source] = error.chunks
             raise ObjectMissing(f"{error}, for the offsets before {source.end}") from None
+
+    async def _index_of(self, segment: RemoteSegment) -> RemoteIndex:
+        return checked_index(segment, await self._read(segment.index_key, 0, segment.index_size))
+
+    async def _check(self, segment: RemoteSegment, index: RemoteIndex, chunks: range) -> None:
+        if chunks:
+            start, end = chunks.start * CHUNK_BYTES, min(chunks.stop * CHUNK_BYTES, segment.size)
+            data = await self._read(segment.data_key, start, end - start)
+            check_chunks(segment, index, chunks, data)
+
+    async def _read(self, key: str, position: int, length: int) -> bytes:
+        return await Call[bytes](partial(self._store.get, key, position, length, background=True))

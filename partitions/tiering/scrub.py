@@ -11,14 +11,17 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from partitions.object_stores.seam import (
-    Listing,
-    ObjectMissing,
-    ObjectStore,
-)
+from partitions.object_stores.seam import ObjectMissing
 from partitions.replicas.replica import PartitionReplica
-from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex, chunks_of
+from partitions.storage.remote.index import CHUNK_BYTES, chunks_of
 from partitions.storage.remote.segments import RemoteSegment
+from partitions.tiering.checks import (
+    ObjectDamaged,
+    check_chunks,
+    checked_index,
+    compare_page,
+    fault_of,
+)
 from partitions.tiering.scheduler import Job
 from partitions.tiering.surroundings import Surroundings
 from raftlog.backoff import Backoff
@@ -33,18 +36,6 @@ RECHECK_INTERVALS: Final = 2
 """Until bad objects are looked at again. It doubles, up to AUDIT_INTERVALS."""
 REQUEST_BYTES: Final = 64 * 1024
 """A request counts as at least this, for the rate."""
-
-
-async def fault_of(store: ObjectStore, segment: RemoteSegment) -> str:
-    """A sentence if one of its objects is missing, or has another size. Raises ObjectStoreError."""
-    for key, size in ((segment.data_key, segment.size), (segment.index_key, segment.index_size)):
-        try:
-            last = await Call[bytes](partial(store.get, key, max(0, size - 1), 2, background=True))
-        except ObjectMissing as error:
-            return str(error)
-        if len(last) != min(1, size):
-            return f"the object {key} is damaged: it does not have {size} bytes"
-    return ""
 
 
 class Scrub:
@@ -109,18 +100,14 @@ class Scrub:
         if first is None:
             self._listed, self._audit_us = 0, self._after(AUDIT_INTERVALS)
             return False
-        after = f"{first.prefix}/{first.base:020d}"
-        page = await Call[Listing](partial(store.list, first.prefix, after))
-        sizes = {each.key: each.size for each in page.objects}
-        for segment in named.since(first.base):
-            is_listed = not page.more or segment.data_key <= page.objects[-1].key
-            if not self._leads() or not (is_listed or segment == first):
-                break
-            found = sizes.get(segment.data_key), sizes.get(segment.index_key)
-            if found != (segment.size, segment.index_size):
-                if fault := await fault_of(store, segment):
-                    self._found_bad(segment, fault)
-            self._listed = segment.end
+        doubtful, end = await compare_page(store, named, first)
+        for segment in doubtful:
+            self._listed = segment.base
+            if not self._leads():
+                return False
+            if fault := await fault_of(store, segment):
+                self._found_bad(segment, fault)
+        self._listed = end
         return True
 
     async def _recheck(self) -> None:
@@ -172,21 +159,16 @@ class Scrub:
             return data
 
         try:
-            data = await read(segment.index_key, 0, segment.index_size)
-            try:
-                index = RemoteIndex(segment, data)
-            except ValueError as error:
-                self._chunks[segment] = range(0)
-                return f"the object {segment.index_key} is damaged: {error}"
+            index = checked_index(segment, await read(segment.index_key, 0, segment.index_size))
             for number in chunks:
                 if not goes_on():
                     break
                 at = number * CHUNK_BYTES
                 data = await read(segment.data_key, at, min(CHUNK_BYTES, segment.size - at))
-                if not index.has_chunk(number, data):
-                    self._chunks[segment] = range(number, number + 1)
-                    text = f"the checksum of the bytes from {at} on is wrong"
-                    return f"the object {segment.data_key} is damaged: {text}"
+                check_chunks(segment, index, range(number, number + 1), data)
+        except ObjectDamaged as error:
+            self._chunks[segment] = error.chunks
+            return str(error)
         except ObjectMissing as error:
             return str(error)
         return ""

@@ -16,7 +16,7 @@ from partitions.replicas.replica import PartitionReplica
 from partitions.replicas.tier_state import PartitionTiers
 from partitions.storage.remote.folders import partition_of, partition_prefix, topic_prefix
 from partitions.storage.remote.manifest import TopicFacts
-from partitions.storage.remote.segments import RemoteSegment
+from partitions.storage.remote.segments import RemoteList
 from partitions.tiering.deleted_topics import DeletedTopic
 from partitions.tiering.leader import TierLeader
 from partitions.tiering.local_copies import LocalCopies
@@ -293,11 +293,9 @@ class Tiering:
             len(leader.bad) if leader else 0,
         )
 
-    def newest_segments(self) -> Iterator[RemoteSegment]:
-        """The last remote segment of each partition that is led here."""
-        for leader in self.leaders.values():
-            if leader.leads and (segments := leader.replica.log.tier.segments):
-                yield segments[-1]
+    def remote_lists(self) -> list[RemoteList]:
+        """Return the remote segments of each replica here, since a partition may have no leader."""
+        return [replica.log.tier.segments for replica in self._manager.running()]
 
     def led(self, topic_id: bytes) -> list[PartitionReplica]:
         """The replicas of a topic that lead here, if it is tiered or ever was."""

@@ -35,7 +35,7 @@ REPLICAS: Final = 3
 POLL_S: Final = 0.25
 PROGRESS_S: Final = 5.0
 PROBLEM_S: Final = 20.0
-"""The command gives up when a problem has stopped all progress for this time."""
+"""The command gives up when a problem has stopped all progress for this time, or half its wait."""
 Offsets = tuple[tuple[int, int], ...]
 
 
@@ -145,7 +145,7 @@ async def wait(
         count = f"{len(left)} of {len(offsets)} partitions are not restored yet"
         if not left:
             return known, None
-        if problems and now_s - moved_s >= min(PROBLEM_S, wait_s):
+        if problems and now_s - moved_s >= min(PROBLEM_S, wait_s / 2):
             return known, Failed(f"{count}, and the brokers keep trying: {problems[0]}")
         if now_s - begin_s >= wait_s:
             text = f"{count}; the brokers continue, and the same command waits again"

@@ -146,6 +146,20 @@ def test_a_missing_object_stops_a_restore_until_it_is_given_up(ask, quorate, sim
     assert read(simulated, "t", 9, RECORDS) == [(n, n) for n in range(9, RECORDS)]
 
 
+@pytest.mark.parametrize("suffix", [".log", ".index"])
+def test_a_damaged_object_stops_a_restore_until_it_is_back(ask, quorate, simulated, lost, suffix):
+    bucket = simulated.world.bucket
+    (key,) = [key for key in lost if f"/{8:020d}-" in key and key.endswith(suffix)]
+    bucket.objects[key] = lost[key][:-1] + bytes([lost[key][-1] ^ 1])
+    result = quorate("topic", "restore", "t", "-r", "1", "--wait", "2")
+    assert result.code == ExitCode.FAILED and f"{key} is damaged" in result.err
+    assert "for the offsets before 9" in result.err
+    assert bucket.requests["copy"] <= 2 * (11 - FIRST), "no attempt copies a segment again"
+    bucket.objects[key] = lost[key]
+    assert ask("topic restore t")[0]["state"] == "restored"
+    assert read(simulated, "t", FIRST, RECORDS) == [(n, n) for n in range(FIRST, RECORDS)]
+
+
 @pytest.mark.parametrize("says", ["they are missing", "is not a manifest"])
 def test_a_partition_without_a_manifest_fails_the_command_and_not_the_others(
     ask, quorate, simulated, lost, says

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from metadata.settings.tiering import ENABLE, MOVED_FROM, URL
+from metadata.settings.tiering import ENABLE, URL
 from partitions.client import ClientError, configs
 from partitions.client.configs import ResourceType
 from partitions.object_stores.seam import BytesContent, ObjectStoreDenied, ObjectStoreError
@@ -12,7 +12,6 @@ from partitions.storage.remote.folders import mark_key
 from partitions.testing import SimCluster
 from partitions.testing.broker import CLUSTER_ID
 from partitions.testing.object_store import Fate, MemoryBucket
-from tests.partitions.tiering.rig import Rig
 
 
 def test_tiering_is_only_turned_on_with_a_store_that_all_brokers_share() -> None:
@@ -64,27 +63,6 @@ def test_a_broker_whose_folder_is_no_longer_the_shared_one_writes_nothing() -> N
         objects.pop(mark_key(CLUSTER_ID), None)
     assert results[0] is None and "check its mount" in str(results[1])
     assert "before" in objects and "after" not in objects
-
-
-def test_the_store_only_moves_to_a_place_that_has_the_newest_segments() -> None:
-    rig, copy = Rig(), MemoryBucket()
-    move = {"": {URL: "s3://new", MOVED_FROM: "s3://bucket"}}
-
-    async def story() -> None:
-        await rig.create()
-        await rig.write(3)
-        await rig.until(lambda: rig.leader.local_start_offset == 2)
-        rig.cluster.brokers[1].bucket, newest = copy, rig.keys(".log")[-1]
-        for there in ({}, {newest: rig.bucket.objects[newest][:-1]}):
-            copy.objects = dict(there)
-            with pytest.raises(ClientError, match=f"does not find all of {newest}"):
-                await configs.alter(rig.client, ResourceType.BROKER, move)
-            assert copy.objects == there
-        copy.objects = dict(rig.bucket.objects)
-        await configs.alter(rig.client, ResourceType.BROKER, move)
-        assert await rig.offsets() == [0, 1, 2]
-
-    rig.run(story())
 
 
 async def _moment(cluster: SimCluster) -> None:

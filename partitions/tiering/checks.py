@@ -1,0 +1,66 @@
+"""Compares objects with what a log says of them: their sizes, or their checksums."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from partitions.object_stores.seam import Listing, ObjectMissing, ObjectStore, ObjectStoreError
+from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex
+from partitions.storage.remote.segments import RemoteList, RemoteSegment
+from raftlog.tasks import Call
+
+
+class ObjectDamaged(ObjectStoreError):
+    """An object has other bytes than were uploaded."""
+
+    def __init__(self, key: str, reason: str, chunks: range) -> None:
+        super().__init__(f"the object {key} is damaged: {reason}")
+        self.chunks = chunks
+        """This is the one damaged chunk, or none for an index."""
+
+
+async def fault_of(store: ObjectStore, segment: RemoteSegment) -> str:
+    """A sentence if one of its objects is missing, or has another size. Raises ObjectStoreError."""
+    for key, size in ((segment.data_key, segment.size), (segment.index_key, segment.index_size)):
+        try:
+            last = await Call[bytes](partial(store.get, key, max(0, size - 1), 2, background=True))
+        except ObjectMissing as error:
+            return str(error)
+        if len(last) != min(1, size):
+            return f"the object {key} is damaged: it does not have {size} bytes"
+    return ""
+
+
+async def compare_page(
+    store: ObjectStore, named: RemoteList, first: RemoteSegment
+) -> tuple[list[RemoteSegment], int]:
+    """List one page, from a segment on. Returns the segments that it does not show with their
+    sizes, which `fault_of` has to judge, and the offset up to which it has compared."""
+    after = f"{first.prefix}/{first.base:020d}"
+    page = await Call[Listing](partial(store.list, first.prefix, after))
+    sizes = {each.key: each.size for each in page.objects}
+    doubtful, end = [], first.end
+    for segment in named.since(first.base):
+        if page.more and segment.data_key > page.objects[-1].key and segment != first:
+            break
+        found = sizes.get(segment.data_key), sizes.get(segment.index_key)
+        if found != (segment.size, segment.index_size):
+            doubtful.append(segment)
+        end = segment.end
+    return doubtful, end
+
+
+def checked_index(segment: RemoteSegment, data: bytes) -> RemoteIndex:
+    """Decode a segment's index. Raises ObjectDamaged."""
+    try:
+        return RemoteIndex(segment, data)
+    except ValueError as error:
+        raise ObjectDamaged(segment.index_key, str(error), range(0)) from None
+
+
+def check_chunks(segment: RemoteSegment, index: RemoteIndex, chunks: range, data: bytes) -> None:
+    """Raise ObjectDamaged unless these are the bytes of these chunks."""
+    for at, number in enumerate(chunks):
+        if not index.has_chunk(number, data[at * CHUNK_BYTES : (at + 1) * CHUNK_BYTES]):
+            reason = f"the checksum of the bytes from {number * CHUNK_BYTES} on is wrong"
+            raise ObjectDamaged(segment.data_key, reason, range(number, number + 1))

@@ -1,0 +1,106 @@
+"""Checks that a new URL has every segment of this broker's replicas, before the store moves there.
+
+That may take longer than a request may wait. The comparison then goes on, and the next request
+takes over what it has found.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import Final
+
+from partitions.object_stores.seam import ObjectStore, ObjectStoreError
+from partitions.storage.remote.segments import RemoteList, RemoteSegment
+from partitions.tiering.checks import compare_page, fault_of
+from raftlog.seams import Reactor
+from raftlog.tasks import run
+
+AT_ONCE: Final = 4
+"""This many partitions are compared at the same time."""
+KEPT_US: Final = 15 * 60 * 1_000_000
+"""What a long comparison has found counts for this time after its end."""
+
+
+class MoveCheck:
+    """Compares one URL with the logs. Its sentences continue "broker N ..."."""
+
+    def __init__(self, reactor: Reactor, present: ObjectStore, new: ObjectStore) -> None:
+        self._reactor = reactor
+        self._present = present
+        self._new = new
+        self._compared: dict[str, int] = {}
+        """By partition's folder, the offset up to which the new store has all."""
+        self._is_long = self._has_advanced = False
+        self._ended_us: int | None = None
+        self._workers = self._partitions_left = 0
+        self._doubts: list[str] = []
+        """These say what the new store lacks, unless the present one lacks it too."""
+        self._problem = ""
+        self._done: Callable[[str], None] = lambda problem: None
+
+    @property
+    def is_outdated(self) -> bool:
+        """Does a further request need a new comparison?"""
+        if self._workers or self._ended_us is None:
+            return False
+        return not self._is_long or self._reactor.now_us() > self._ended_us + KEPT_US
+
+    def compare(self, logs: Iterable[RemoteList], done: Callable[[str], None]) -> None:
+        """Only the latest caller gets the problem, or an empty text."""
+        self._done, self._has_advanced = done, False
+        if not self._workers:
+            named = [each for each in logs if each]
+            self._workers, self._partitions_left = AT_ONCE, len(named)
+            self._problem, self._doubts, waiting = "", [], iter(named)
+            for _ in range(AT_ONCE):
+                run(self._compare_all(waiting), self._ended, ObjectStoreError)
+
+    def postpone(self) -> str:
+        """A request cannot wait any longer. Returns why, or nothing if the store is silent."""
+        self._is_long = True
+        if self._problem or self._doubts:
+            return self._problem or self._doubts[0]
+        if not (self._workers and self._has_advanced):
+            return ""
+        return (
+            f"has still to look for the objects of {self._partitions_left} partition(s) there, "
+            "and goes on: repeat the command"
+        )
+
+    async def _compare_all(self, waiting: Iterator[RemoteList]) -> None:
+        for named in waiting:
+            await self._compare(named)
+            self._partitions_left -= 1
+
+    async def _compare(self, named: RemoteList) -> None:
+        folder = named[0].prefix
+        while not self._problem and (
+            first := next(named.since(self._compared.get(folder, 0)), None)
+        ):
+            doubtful, end = await compare_page(self._new, named, first)
+            for segment in doubtful:
+                if fault := await fault_of(self._new, segment):
+                    doubt = (
+                        f"finds that {fault}. Stop the uploads, and copy every object with its key"
+                    )
+                    self._doubts.append(doubt)
+                    if not await self._is_lost(segment):
+                        self._problem = doubt
+                        return
+                    self._doubts.remove(doubt)
+            self._compared[folder], self._has_advanced = end, True
+
+    async def _is_lost(self, segment: RemoteSegment) -> bool:
+        """A move cannot lose what the present store is known to lack."""
+        try:
+            return bool(await fault_of(self._present, segment))
+        except ObjectStoreError:
+            return False
+
+    def _ended(self, error: ObjectStoreError | None) -> None:
+        if error is not None:
+            self._problem = self._problem or f"cannot read: {error}"
+        self._workers -= 1
+        if not self._workers:
+            self._ended_us = self._reactor.now_us()
+            self._done(self._problem)
