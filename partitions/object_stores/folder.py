@@ -81,6 +81,7 @@ class Folder:
                         file.pwrite([part], position)
                         position += len(part)
                         file.sync()  # a whole segment at once would delay the disk's other syncs
+                goes_on()  # It raises if the upload was given up while the disk was hanging.
                 self._fs.rename(unfinished, key)
             except BaseException:
                 with suppress(OSError):

@@ -70,6 +70,15 @@ def test_a_bucket_with_object_lock_gets_its_checksum(server, size):
     assert server.objects == {"k": bytes(size)} and not server.uploads
 
 
+def test_a_file_that_was_given_up_during_its_last_sync_never_appears(tmp_path):
+    def goes_on():
+        raise ObjectStoreUnavailable("the upload was cancelled")
+
+    with pytest.raises(ObjectStoreUnavailable):
+        folder.Folder(str(tmp_path), sync=False).put("c/1", 4, iter([b"late"]), goes_on)
+    assert not list(tmp_path.glob("c/*"))
+
+
 def test_a_directory_is_only_scanned_again_after_a_change(tmp_path, monkeypatch):
     for name, value in {"PAGE_OBJECTS_MAX": 2, "TICK_S": 0, "COARSE_TICK_S": 0}.items():
         monkeypatch.setattr(folder, name, value)
