@@ -215,10 +215,13 @@ class _Change(Generic[R]):
         due_us = self._context.received_us + TIMEOUT_US
         return self._gather.start(body, self._services.timeouts, due_us)
 
-    def expect(self, answer: _Result) -> Done:
-        """One more part of the response; the result sets its error."""
+    def expect(self, answer: _Result, place: str) -> Done:
+        """One more part of the response, for the topic or partition `place`. The result sets its
+        error and is audited, also if the request has timed out."""
+        subject = f"offset:{self._group_id} {place}"
 
         def told(error: ErrorCode) -> None:
+            self._services.access.audit.changed(self._context, [(subject, error.name)])
             answer.error_code = error.value
             self._gather.arrived()
 
@@ -263,7 +266,7 @@ def alter(
             topic, refused = _readable(services, context, wanted.topic_name)
             answer.topic_id = NO_TOPIC_ID if topic is None else topic.topic_id
             for each, part in zip(wanted.partitions, answer.partitions, strict=True):
-                done = change.expect(part)
+                done = change.expect(part, f"{wanted.topic_name}-{each.partition_index}")
                 if topic is None or error or (refused := _fault(topic, each)):
                     done(error or refused)
                     continue
@@ -332,7 +335,7 @@ def delete(
     def begin(error: ErrorCode) -> None:
         for answer in answers:
             topic, refused = _readable(services, context, answer.topic_name)
-            done = change.expect(answer)
+            done = change.expect(answer, answer.topic_name)
             if topic is None or error:
                 done(error or refused)
                 continue

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from structlog.testing import capture_logs
 
 from partitions import wire
 from partitions.coordinators.groups.share.share_partition import AcknowledgeType
@@ -149,3 +150,16 @@ def test_a_new_group_with_the_name_of_a_deleted_one_begins_anew(services: FakeSe
     assert result.error_code == 0
     heartbeat(services, GROUP, "b", 0, "t")
     assert Member(services, "b", 2).fetch() == [(0, 9)]
+
+
+def test_changes_are_audited(services: FakeServices) -> None:
+    m = wire.delete_share_group_offsets
+    topics = [m.DeleteShareGroupOffsetsRequestTopic(topic_name="t")]
+    with capture_logs() as lines:
+        alter(services, 2)
+        ask(services, 92, 0, m.DeleteShareGroupOffsetsRequest(group_id=GROUP, topics=topics))
+    audited = [line for line in lines if line["event"] == "administrative request"]
+    assert [(line["api"], line["resource"], line["outcome"]) for line in audited] == [
+        ("ALTER_SHARE_GROUP_OFFSETS", f"offset:{GROUP} t-0", "NONE"),
+        ("DELETE_SHARE_GROUP_OFFSETS", f"offset:{GROUP} t", "NONE"),
+    ]
