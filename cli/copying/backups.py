@@ -34,6 +34,7 @@ from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.comparison import Comparison
 from partitions.copy.copier import Round
 from partitions.copy.model import CopyError, Damaged, Fault, Selection, Span, Topic
+from raftlog.system.memory import trim_heap
 
 Document = dict[str, Any]
 
@@ -155,6 +156,7 @@ async def follow(
                 on_point(writer.document(done, done.bytes))
             else:
                 on_trouble(f"no recovery point, trying again: {done}")
+            trim_heap()  # Otherwise the process stays as large as in its busiest round.
 
         def sentence() -> str | None:
             behind_s = copier.progress.lag_s(client.network.wall_ms())

@@ -41,6 +41,7 @@ STALL_S: Final = 30.0
 PAUSE_S: Final = 0.1
 ANEW_MAX: Final = 2
 """How often a partition is copied anew in one round."""
+DELETED_KEYS: Final = "its copy may have deleted keys"
 _CURED_BY_A_NEW_COPY: Final = (Kind.OVERTAKEN, Kind.TOMBSTONES, Kind.TRUNCATED)
 
 
@@ -93,6 +94,7 @@ class _Task:
     is_new: bool
     """Nothing of the partition has been read, so it may as well begin later."""
     anew: int = 0
+    may_have_deleted_keys: bool = False
 
 
 class Copier:
@@ -166,7 +168,7 @@ class Copier:
     async def _round(self) -> Round:
         before = self.progress.bytes
         # If a round fails after it has begun a new copy, the next one has to report why.
-        self._faults = [fault for fault in self._faults if fault.is_copied_anew]
+        self._faults = [fault for fault in self._faults if self._goes_on_after(fault)]
         survey = await self._source.survey()
         ids = {topic.id for topic in survey.topics}
         # Whether the target refuses a whole topic is asked again in every round.
@@ -189,7 +191,9 @@ class Copier:
         registry = survey.registry
         await self._copy({p: t for p, t in tasks.items() if t.topic.name == registry}, survey)
         has_schemas = all(
-            f.is_copied_anew or f.kind is Kind.DELETED for f in self._faults if f.topic == registry
+            self._goes_on_after(f) or f.kind is Kind.DELETED
+            for f in self._faults
+            if f.topic == registry
         )
         if has_schemas:
             await self._copy({p: t for p, t in tasks.items() if t.topic.name != registry}, survey)
@@ -200,6 +204,11 @@ class Copier:
             self.progress.stopped_topics += unlisted
         copied, purges = self.progress.bytes - before, tuple(self._purges.values())
         return Round(survey, self._faults, copied, has_schemas, purges)
+
+    def _goes_on_after(self, fault: Fault) -> bool:
+        """A backup has all records in spite of lost tombstones, whereas a mirror stops at them."""
+        is_slow_copy = fault.kind is Kind.TOMBSTONES and self._target.keeps_generations
+        return fault.is_copied_anew or is_slow_copy
 
     def _with_later_spans(self, survey: Survey) -> Survey:
         topics = [
@@ -346,6 +355,9 @@ class Copier:
         task = tasks[place]
         if isinstance(read, Chunk):
             cause = self._may_lack_tombstones(task, read)
+            if cause is not None and task.anew == ANEW_MAX:
+                self._keep_slow_copy(place, task, cause)
+                cause = None
             if cause is None:
                 task.is_new = False
                 task.reading = task.reading._replace(
@@ -383,14 +395,22 @@ class Copier:
         if kept_ms is None or not chunk.is_compacted or position.offset == position.first:
             return None
         behind_ms = self._network.wall_ms() - position.since_ms
-        # Where tombstones go faster than the partition is read, no copy would ever end.
-        if behind_ms < kept_ms or task.anew == ANEW_MAX:
+        if behind_ms < kept_ms or task.may_have_deleted_keys:
             return None
         text = (
             f"{offsets_text(chunk.start, chunk.end)} may have lost tombstones: they are compacted, "
             f"and the copy is further behind than delete.retention.ms={kept_ms}"
         )
         return Cause(Kind.TOMBSTONES, chunk.start, chunk.end, text)
+
+    def _keep_slow_copy(self, place: Place, task: _Task, cause: Cause) -> None:
+        """Where tombstones go faster than the partition is read, no new copy would ever end."""
+        task.may_have_deleted_keys = True
+        text = (
+            f"{DELETED_KEYS}, because it took longer than delete.retention.ms="
+            f"{task.topic.tombstones_ms}: raise that, and run `quorate backup create --full`"
+        )
+        self._report(task.topic, place.partition, cause._replace(text=text))
 
     def _give_up(self, tasks: dict[Place, _Task]) -> None:
         for place in list(islice(tasks, READ_PARTITIONS)):

@@ -22,15 +22,15 @@ SECTION: Final = Section(
             "quorate_copy_offsets_left",
             Kind.GAUGE,
             ("topic",),
-            "Offsets that the present round has not copied yet.",
+            "Offsets that the present cycle has not copied yet.",
         ),
         Metric("quorate_copy_bytes_total", Kind.COUNTER, (), "Bytes of batches that were copied."),
-        Metric("quorate_copy_rounds_total", Kind.COUNTER, (), "Rounds that have ended."),
+        Metric("quorate_copy_rounds_total", Kind.COUNTER, (), "Cycles that have ended."),
         Metric(
             "quorate_copy_failed_rounds_total",
             Kind.COUNTER,
             (),
-            "Rounds that an error of the source or the target has cut short.",
+            "Cycles that an error of the source or the target has cut short.",
         ),
         Metric(
             "quorate_copy_faults_total",

@@ -116,3 +116,23 @@ def test_a_secured_cluster_is_backed_up_and_restored(tmp_path):
         assert new("acl list -o json").stdout == rules
         new("topic list -X sasl.username=carol -X sasl.password=her-password")
         assert "never overwrites" in new(f"backup restore {url}", code=1).stderr
+
+
+def test_a_follower_gives_back_the_memory_of_a_large_round(tmp_path):
+    log, line = tmp_path / "follow.log", f"backup create {tmp_path / 'backup'} -f --max-lag 3s"
+
+    def freed_kib():
+        status = Path(f"/proc/{follower.pid}/status").read_text()
+        peak, now = (int(re.search(rf"{name}:\s+(\d+)", status)[1]) for name in ("VmHWM", "VmRSS"))
+        return peak - now
+
+    with cluster(tmp_path / "old") as old, log.open("w") as file:
+        del old.variables["QUORATE_BACKUP_PASSPHRASE"]  # Deriving a key has a peak of its own.
+        old("topic create t --partitions 1")
+        old("produce t", f"{'x' * 100_000}\n" * 160)
+        with old.start(line, stdout=file, stderr=file) as follower:
+            try:
+                wait_for(lambda: log.read_text().count("new bytes") > 1, READY_S, "two rounds")
+                assert freed_kib() > 6 * 1024
+            finally:
+                follower.terminate()

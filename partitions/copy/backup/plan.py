@@ -25,6 +25,7 @@ from partitions.copy.model import (
     Committed,
     Damaged,
     Group,
+    Kind,
     Missing,
     Place,
     Refused,
@@ -276,7 +277,7 @@ async def _planned(
         spans.pop()  # it was added after the time
     if origin.before is not None:
         plan.differences += [
-            f"the backup is behind in {fault}"
+            str(fault) if fault.kind is Kind.TOMBSTONES else f"the backup is behind in {fault}"
             for fault in origin.before.faults
             if fault.topic == topic.name and not fault.is_copied_anew
         ]

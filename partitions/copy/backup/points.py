@@ -53,7 +53,22 @@ def make_point(
             d for d in (*before.deleted, *gone) if d.id not in copies and d.last_point >= oldest
         ],
         setbacks=setbacks(before, base_key, point, oldest),
+        faults=[*faults, *_faults_of_continued_copies(before, point)],
     )
+
+
+def _faults_of_continued_copies(before: Point, after: Point) -> list[Fault]:
+    """A copy that may have deleted keys keeps them until a new generation replaces it."""
+    slow = [f for f in before.faults if f.kind is Kind.TOMBSTONES and not f.is_copied_anew]
+    if not slow:
+        return []
+    earlier = {(place, copy.generation) for _, place, copy, _ in before.partitions()}
+    continued = {
+        (topic.name, place.partition)
+        for topic, place, copy, _ in after.partitions()
+        if (place, copy.generation) in earlier
+    }
+    return [fault for fault in slow if (fault.topic, fault.partition) in continued]
 
 
 def setbacks(before: Point, before_key: str, after: Point, oldest_key: str = "") -> list[Setback]:

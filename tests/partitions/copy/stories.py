@@ -357,6 +357,25 @@ async def a_topic_that_keeps_no_tombstones_is_still_saved(site):
     assert await visible(site.new, "t") == await visible(site.old, "t")
 
 
+@story
+async def a_copy_that_may_have_deleted_keys_says_so_until_it_is_replaced(site):
+    async def doubts(name):
+        verified = await verification.verify(site.process().repository)
+        restored = await site.restore(topics={"t": name})
+        return ["deleted keys" in each for each in (*verified.differences, *restored.differences)]
+
+    await site.topic("t", 1, COMPACTED | {"delete.retention.ms": "500"})
+    for key in (b"a", b"b", b"c", b"c", b"d", b"d", b"e", b"f"):
+        await site.write("t", Record(key=key, value=bytes(900)))
+    await site.sleep(3 * SECOND_US)
+    faults = (await site.backup(rate=1024)).faults
+    assert [fault.is_copied_anew for fault in faults] == [True, True, False]
+    assert (await site.backup()).faults == []
+    assert await doubts("slow") == [True, True]
+    await site.backup(is_full=True)
+    assert await doubts("fast") == []
+
+
 async def _lose_the_last_records(site, copy):
     """The source's broker goes back to an old copy of its disk, and takes other records."""
     broker = site.source.brokers[1]
