@@ -18,7 +18,7 @@ from cli.input.encoding import not_text
 from cli.input.former_spellings import also_spelled
 from cli.input.param_type import ParamType
 from cli.input.paths import UserPath
-from cli.input.values import Seconds
+from cli.input.values import Duration, Seconds
 from cli.meta_credentials import Credentials, credential_options
 from cli.target import DEFAULT_TIMEOUT_S, Target
 from cli.terminal.output import note
@@ -147,6 +147,17 @@ def wait_option(text: str, default_s: float = 600.0) -> Callable[[Command], Comm
         show_default=True,
         help=text,
     )
+
+
+def lateness_option(command: Command) -> Command:
+    """Add `--lateness`, which limits how far `--until` searches."""
+    return click.option(
+        "--lateness",
+        "lateness_ms",
+        type=Duration(),
+        help="Stop in each partition at the first record that is this long past --until, such as "
+        "1h. Without it, the rest is searched for records whose timestamps are out of order.",
+    )(command)
 
 
 def partitions_option(text: str) -> Callable[[Command], Command]:

@@ -7,6 +7,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 from itertools import chain
+from math import inf
 from typing import IO, TYPE_CHECKING, Any
 
 import click
@@ -37,6 +38,7 @@ from cli.shared_options import (
     Target,
     is_given,
     kafkas_property_option,
+    lateness_option,
     output_option,
     partitions_option,
     passed_as,
@@ -120,9 +122,9 @@ def selection_options(command: Command) -> Command:
             "--until",
             "until_ms",
             type=Moment(),
-            help="Stop in each partition before its first record from this time on, or at its "
-            "present end.",
+            help="Only records before this time. It implies --until-end.",
         ),
+        lateness_option,
         click.option(
             "--until-end",
             "-e",
@@ -143,6 +145,8 @@ def _selection(given: dict[str, Any]) -> Selection:
         raise Invalid("give only one start: --from-beginning, --offset, or --since and --last")
     if wanted.until_ms is not None and (wanted.since_ms or 0) > wanted.until_ms:
         raise Invalid("--since is after --until")
+    if wanted.lateness_ms is not None and wanted.until_ms is None:
+        raise Invalid("--lateness needs --until")
     names = [name for some in wanted.topics for name in some.split(",")]
     return wanted._replace(topics=tuple(dict.fromkeys(names)))
 
@@ -337,7 +341,7 @@ def consume_partitions(
     client = clients.consumer(target, **settings)
 
     def checked(source: Iterator[list[Message]]) -> Iterator[list[Message]]:
-        return since(watched(source, interrupts, there, sys.stdout.buffer), wanted.since_ms)
+        return watched(source, interrupts, there, sys.stdout.buffer)
 
     with Interrupts() as interrupts:
         found = clients.metadata(client, target, interrupts.check)
@@ -346,7 +350,7 @@ def consume_partitions(
             places = places_of(found, wanted, target)
             interrupts.check()
             source = until_idle(selected(client, places, wanted, checked, target), idle_ms)
-            source = matching(source, wants)
+            source = matching(within_times(source, wanted), wants)
             told = wanted.ends or count is not None
             return copy(source, count, printer, sys.stdout.buffer, told=told)
         finally:
@@ -360,11 +364,12 @@ def selected(
     checked: Callable[[Iterator[list[Message]]], Iterator[list[Message]]],
     target: Target,
 ) -> Iterator[list[Message]]:
-    """Batches of the wanted records. All that is read passes through `checked`."""
+    """Batches of the wanted offsets. All that is read passes through `checked`."""
     from confluent_kafka import TopicPartition
 
     def records(ranges: Ranges) -> Iterator[Message]:
-        return chain.from_iterable(checked(read_ranges(client, ranges, target)))
+        source = checked(read_ranges(client, ranges, target))
+        return chain.from_iterable(within_times(source, wanted))
 
     if not wanted.ends:
         if wanted.since_ms is None and not str(wanted.offset).startswith("-"):
@@ -405,11 +410,13 @@ def read_ranges(
     return batches(client, ends, target)
 
 
-def since(source: Iterator[list[Message]], time_ms: int | None) -> Iterator[list[Message]]:
-    """Without older records: timestamps need not rise with offsets."""
-    if time_ms is None:
+def within_times(source: Iterator[list[Message]], wanted: Selection) -> Iterator[list[Message]]:
+    """Apply --since and --until to each record, because timestamps need not rise with offsets."""
+    if wanted.since_ms is None and wanted.until_ms is None:
         return source
-    return ([each for each in batch if each.timestamp()[1] >= time_ms] for batch in source)
+    since = -inf if wanted.since_ms is None else wanted.since_ms
+    until = inf if wanted.until_ms is None else wanted.until_ms
+    return ([each for each in batch if since <= each.timestamp()[1] < until] for batch in source)
 
 
 def matching(source: Iterator[list[Message]], wants: Wants | None) -> Iterator[list[Message]]:

@@ -11,12 +11,13 @@ import click
 
 from cli.errors import Invalid
 from cli.input.paths import UserPath
-from cli.input.values import Duration, Moment
+from cli.input.values import Moment
 from cli.servers.web import extras
 from cli.shared_options import (
     Setting,
     Target,
     is_given,
+    lateness_option,
     output_option,
     partitions_option,
     registry_option,
@@ -40,13 +41,7 @@ _OFFSET = click.IntRange(0, 2**63 - 1)
     help="Only records from this time on: 1h (ago), or 2026-11-28T13:30 (UTC).",
 )
 @click.option("--until", "until_ms", type=Moment(), help="Only records before this time.")
-@click.option(
-    "--lateness",
-    "lateness_ms",
-    type=Duration(),
-    help="Stop in each partition at the first record that is this long past --until, such as 1h. "
-    "Without it, the rest is searched for records whose timestamps are out of order.",
-)
+@lateness_option
 @partitions_option("Read only this partition.")
 @click.option("--start-offset", type=_OFFSET, help="Read each partition from this offset on.")
 @click.option("--end-offset", type=_OFFSET, help="Stop in each partition before this offset.")

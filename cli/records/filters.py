@@ -17,6 +17,8 @@ from cli.errors import PreconditionFailed
 from cli.records import readable
 from cli.records.conditions import Condition
 from partitions.records import Record
+from partitions.wire.errors import MalformedFrame
+from partitions.wire.varints import read_uvarint
 
 CHARACTERS_MAX: Final = 1000
 CONDITIONS_MAX: Final = 20
@@ -29,8 +31,8 @@ _LATIN1: Final = 2
 """In RE2's enum of encodings, which its stubs do not have."""
 _PUNCTUATION: Final = re.compile(r"([{}\[\]:,])")
 _JSON_STARTS: Final = (b"{", b"[", b'"')
-_FIRST_RECORD_BYTES: Final = 8
-"""The head of a batch's first record lies in these, and has three zeros in a row."""
+_RECORD_HEAD: Final = re.compile(rb"(?:[\x80-\xff]{0,9}[\x00-\x7f]){4}")
+"""A record's attributes, and the varints of its timestamp, its offset and its key's length."""
 _MISSING: Final = object()
 
 Test = Callable[[bytes], object]
@@ -49,7 +51,7 @@ class Selector(Protocol):
     def is_empty(self) -> bool:
         """Whether it wants all records."""
 
-    def may_be_in(self, records: bytes, first: Record) -> bool:
+    def may_be_in(self, records: bytes) -> bool:
         """False if none of these encoded records is wanted. That is much faster than to decode
         them."""
 
@@ -88,17 +90,12 @@ class Filter:
         self._words = [] if regex else [_longest_word(text) for text in texts if text]
         self.is_empty = not any(texts) and not fields
 
-    def may_be_in(self, records: bytes, first: Record) -> bool:
-        """The words of a text are stored as they are, unless a record has a schema or a number. The
-        first record shows that, or the zeros that schemas' ids and numbers begin with."""
-        if not any(self._words) or first.value is None:
-            return True
-        if any(data and data[0] in (0, 0xFF) for data in (first.key, first.value)):
-            return True
-        if records.find(b"\0\0\0", _FIRST_RECORD_BYTES) >= 0 or b"_schema_id" in records:
+    def may_be_in(self, records: bytes) -> bool:
+        """The words of a text are stored as they are, unless a record has a schema or a number."""
+        if not any(self._words):
             return True
         lowered = records.lower()
-        return all(word in lowered for word in self._words)
+        return all(word in lowered for word in self._words) or _may_need_decoding(records)
 
     def wants(self, record: Record) -> bool:
         """Whether the record has all the texts and fields."""
@@ -155,6 +152,24 @@ class Filter:
         with suppress(ValueError, RecursionError):
             return json.loads(text)
         return text
+
+
+def _may_need_decoding(records: bytes) -> bool:
+    """Whether a key, value or header has the bytes that numbers and schemas' ids begin with. Any
+    record may have zeros in its head, and in its last byte, which counts no headers."""
+    if b"\xff\xff" in records or b"_schema_id" in records:
+        return True
+    end = 0
+    while end < len(records):
+        try:
+            zigzag_length, start = read_uvarint(records, end)
+        except (IndexError, MalformedFrame):
+            return True  # Decoding the records reports the damage.
+        end = start + (zigzag_length >> 1)
+        head = _RECORD_HEAD.match(records, start, end)
+        if head is None or records.find(0, head.end(), end - 1) >= 0:
+            return True
+    return False
 
 
 def _in_headers(test: Test, record: Record) -> bool:

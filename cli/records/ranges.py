@@ -44,6 +44,14 @@ class Selection(NamedTuple):
     until_ms: int | None = None
     last: int | None = None
     until_end: bool = False
+    lateness_ms: int | None = None
+
+    @property
+    def stop_ms(self) -> int | None:
+        """Reading a partition stops at its first record from this time on."""
+        if self.until_ms is None or self.lateness_ms is None:
+            return None
+        return min(self.until_ms + self.lateness_ms, 2**63 - 1)
 
     @property
     def ends(self) -> bool:
@@ -62,7 +70,7 @@ def ranges_of(client: Consumer, places: list[Place], wanted: Selection, target: 
 
     # Before the times: a record that comes in between must not be missed.
     logs = {place: watermarks(client, TopicPartition(*place), target) for place in places}
-    since, until = (_at(time_ms, places, target) for time_ms in (wanted.since_ms, wanted.until_ms))
+    since, stops = (_at(time_ms, places, target) for time_ms in (wanted.since_ms, wanted.stop_ms))
     found = {}
     for place, (low, high) in logs.items():
         if wanted.since_ms is not None:
@@ -71,7 +79,7 @@ def ranges_of(client: Consumer, places: list[Place], wanted: Selection, target: 
             start = low if wanted.offset == "earliest" else high
         else:
             start = wanted.offset if wanted.offset >= 0 else max(low, high + wanted.offset)
-        found[place] = range(start, min(high, until.get(place, high)) if low < high else 0)
+        found[place] = range(start, min(high, stops.get(place, high)) if low < high else 0)
     if isinstance(wanted.offset, int):
         short = [place for place in places if wanted.offset > logs[place][1]]
         if short:
@@ -96,7 +104,7 @@ def _at(time_ms: int | None, places: list[Place], target: Target) -> dict[Place,
 
 
 def last_records(ranges: Ranges, count: int, read: Reader) -> Ranges:
-    """The ends of `ranges` that hold the `count` newest records, by their timestamps.
+    """The parts of `ranges` that hold the `count` newest records, by their timestamps.
 
     Offsets do not count records, because of compaction and transactions. So they are read.
     """
@@ -106,7 +114,8 @@ def last_records(ranges: Ranges, count: int, read: Reader) -> Ranges:
     for at in range(0, len(places), step):
         tails = _tails({place: ranges[place] for place in places[at : at + step]}, count, read)
         newest = list(islice(heapq.merge(newest, *tails, reverse=True), count))
-    return {place: range(offset, ranges[place].stop) for _, offset, place in newest}
+    stops = {place: offset + 1 for _, offset, place in reversed(newest)}
+    return {place: range(offset, stops[place]) for _, offset, place in newest}
 
 
 def _tails(ranges: Ranges, count: int, read: Reader) -> Iterator[list[Candidate]]:

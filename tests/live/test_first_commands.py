@@ -60,6 +60,16 @@ def test_ranges_of_several_topics(here: Here) -> None:
     assert [row["offset"] for row in here.group("both")["offsets"]] == [3] * 4
 
 
+def test_until_finds_records_behind_later_ones(here: Here) -> None:
+    here.succeeds("topic", "create", "late", "-p", "1", "-r", "1", "-c", "retention.ms=-1")
+    rows = [{"value": n, "timestamp_ms": NOON_MS + n * 60_000} for n in (1, 5, 2, 90, 3, 6)]
+    here.succeeds("produce", "late", "--input", "json", stdin=lines(rows))
+    until = ("consume", "late", "--until", "2023-11-15 12:05")
+    assert here.succeeds(*until).split() == ["1", "2", "3"]
+    assert here.succeeds(*until, "--last", "2").split() == ["2", "3"]
+    assert here.succeeds(*until, "--lateness", "1h").split() == ["1", "2"]
+
+
 def test_offsets_of_all_groups_go_through_a_file(here: Here, tmp_path: Path) -> None:
     fill(here, "saved")
     here.succeeds("group", "delete", "--all-groups")

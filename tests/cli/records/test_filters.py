@@ -37,7 +37,7 @@ def decode(record: Record, field: str):
 def finds(wanted: Filter, *records: Record) -> bool:
     batch = bytes(build_batch(records, base_timestamp=0))
     stored = list(iter_records(batch))
-    return wanted.may_be_in(batch[HEADER_BYTES:], stored[0]) and any(map(wanted.wants, stored))
+    return wanted.may_be_in(batch[HEADER_BYTES:]) and any(map(wanted.wants, stored))
 
 
 @pytest.mark.parametrize("record", [PLAIN, FRAMED], ids=["json", "schema"])
@@ -74,9 +74,28 @@ def test_a_wrong_condition_gets_a_sentence(text: str) -> None:
         Filter(fields=[text])
 
 
+@pytest.mark.parametrize("side", ["key", "value"])
+@pytest.mark.parametrize("schema_id", [1, 65_536, 100_001, 2**31 - 1])
+def test_any_schema_id_is_noticed_behind_plain_records(schema_id: int, side: str) -> None:
+    framed = b"\0" + schema_id.to_bytes(4) + b"packed"
+
+    def decoded(record: Record, field: str):
+        return (ORDER,) if getattr(record, field) == framed else None
+
+    plain = [Record(value=b"h" * size) for size in (1, 100, 20_000)]
+    assert finds(Filter("PAID", decode=decoded), *plain, HAY._replace(**{side: framed}), HAY)
+
+
+@pytest.mark.parametrize("number", [70_000, -300])
+def test_any_number_is_noticed_behind_plain_records(number: int) -> None:
+    data = number.to_bytes(4, signed=True)
+    for record in (HAY._replace(key=data), HAY._replace(headers=(("n", data),))):
+        assert finds(Filter(str(number)), HAY, record)
+
+
 def test_plain_batches_without_the_word_are_passed_over() -> None:
     batch = bytes(build_batch([HAY] * 300, base_timestamp=0))
-    assert not Filter("needle").may_be_in(batch[HEADER_BYTES:], HAY)
+    assert not Filter("needle").may_be_in(batch[HEADER_BYTES:])
 
 
 def test_json_keeps_its_meaning_without_needless_escapes() -> None:

@@ -202,5 +202,6 @@ def test_options_that_contradict_each_other(quorate: Runner, mock: MockCluster) 
         ("--group", "g", "--last", "1"),
         ("--from-beginning", "--since", "1h"),
         ("--since", "1h", "--until", "2h"),
+        ("--lateness", "1h"),
     ):
         assert quorate("consume", "t", *at, *options).code == ExitCode.USAGE

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterator
-from itertools import chain, islice
+from itertools import islice
 from typing import Final, NamedTuple
 
 from cli.records.filters import Selector
@@ -72,6 +72,13 @@ class Wanted(NamedTuple):
     whole: bool = False
     """Nothing is cut off."""
     backward: bool = False
+    until_ms: int | None = None
+    """Only records before this time are wanted."""
+
+    @property
+    def is_filtered(self) -> bool:
+        """Whether a search may have to read many records for each one that it finds."""
+        return not self.filter.is_empty or self.until_ms is not None
 
 
 class Batch(NamedTuple):
@@ -163,15 +170,15 @@ def _wanted_in(
     body = bytes(decompress(batch.header.codec, batch.data[HEADER_BYTES:]))
 
     def records() -> Iterator[Record]:
-        stored = iter_records(batch.data, errors="surrogateescape")
-        first = next(stored, None)
-        if first is None or not wanted.filter.may_be_in(body, first):
+        if not wanted.filter.may_be_in(body):
             return
-        for count, record in enumerate(chain([first], stored), 1):
+        for count, record in enumerate(iter_records(batch.data, errors="surrogateescape"), 1):
             if record.offset >= offsets.stop:
                 return
             if count % _CHECK_EVERY == 0:
                 check()
+            if wanted.until_ms is not None and record.timestamp >= wanted.until_ms:
+                continue
             if record.offset >= offsets.start and wanted.filter.wants(record):
                 yield record
 

@@ -26,7 +26,7 @@ class WithKey(NamedTuple):
     key: bytes
     is_empty: bool = False
 
-    def may_be_in(self, records: bytes, first: Record) -> bool:
+    def may_be_in(self, records: bytes) -> bool:
         """A key is stored in one piece."""
         return self.key in records
 

@@ -180,7 +180,7 @@ class Scan:
             chunks.read,
             *(number, batches, offsets, self._wanted, limit, trio.from_thread.check_cancelled),
             abandon_on_cancel=True,
-            limiter=_limiter(self._wanted.filter.is_empty),
+            limiter=_limiter(not self._wanted.is_filtered),
         )
 
 

@@ -13,6 +13,7 @@ from cli.servers.console.paging import Paged
 from cli.servers.console.routes import Data, Refused
 from cli.servers.console.visit import Visit
 from metadata.input.dates import moment_ms
+from metadata.input.units import duration_ms
 
 T = TypeVar("T")
 
@@ -66,6 +67,14 @@ def whole(text: str, what: str, low: int, high: int) -> int:
     if number is None or not low <= number <= high:
         raise Refused(f"{what} must be a whole number from {low:,} to {high:,}.", 400)
     return number
+
+
+def duration(text: str) -> int:
+    """A duration as the commands take it, in milliseconds."""
+    try:
+        return int(duration_ms(text))
+    except ValueError as error:
+        raise Refused(f"{text[:80]!r} is not a duration: {error}.", 400) from None
 
 
 def moment(visit: Visit, text: str) -> int:

@@ -73,7 +73,15 @@ class Search:
             wanted = Filter(*texts, fields=self._fields, regex=regex, decode=self.decoder)
         except InvalidPattern as error:
             raise Refused(str(error), 400) from None
-        self.wanted = Wanted(wanted, visit.flag("aborted"), backward=self.start == "newest")
+        until = visit.text("until").strip()
+        if until and self.start == "live":
+            raise Refused("A live tail has no end: leave the end time empty.", 400)
+        self.wanted = Wanted(
+            wanted,
+            visit.flag("aborted"),
+            backward=self.start == "newest",
+            until_ms=forms.moment(visit, until) if until else None,
+        )
         self.failures: dict[int, ClientError] = {}
         self.firsts: dict[int, int] = {}
         self.stable: dict[int, int] = {}
@@ -148,12 +156,13 @@ class Search:
         return {number: max(low, self.firsts[number]) for number in numbers}
 
     async def _highs(self, numbers: list[int]) -> dict[int, int]:
-        """As with `consume --until`, a partition ends before its first record from that time on."""
-        if not (until := self.visit.text("until").strip()):
+        """Timestamps can be out of order, so only a lateness ends a partition early."""
+        if not (lateness := self.visit.text("lateness").strip()):
             return {number: self._end(number) for number in numbers}
-        if self.start == "live":
-            raise Refused("A live tail has no end: leave the end time empty.", 400)
-        found = _offsets(await self._at(numbers, forms.moment(self.visit, until)))
+        if self.wanted.until_ms is None:
+            raise Refused("A lateness needs an end time.", 400)
+        stop_ms = min(self.wanted.until_ms + forms.duration(lateness), 2**63 - 1)
+        found = _offsets(await self._at(numbers, stop_ms))
         return {n: self._end(n) if at < 0 else min(at, self._end(n)) for n, at in found.items()}
 
     def scan(self, spans: Mapping[int, Span], wanted: Wanted, client: Client | None = None) -> Scan:
@@ -165,7 +174,7 @@ class Search:
 
     async def step(self, spans: Mapping[int, Span]) -> Step:
         """Tabs that are at the same place share it."""
-        asked = [self.visit.text(name) for name in (*FILTERS, "regex", "aborted")]
+        asked = [self.visit.text(name) for name in (*FILTERS, "regex", "aborted", "until", "zone")]
         key = ("step", self.topic, self.start, self.limit, *asked, *self._fields, *spans.items())
         return await self.visit.shared(key, partial(self._step, spans))
 
@@ -240,7 +249,7 @@ async def _listing(visit: Visit, topic: str) -> Data:
     return {
         "start": search.start,
         "limit": search.limit,
-        "is_filtered": not search.wanted.filter.is_empty,
+        "is_filtered": search.wanted.is_filtered,
         "records": [await shown(visit, topic, each, view, LISTED_CHARACTERS) for each in found],
         "cursor": cursors.encode(left, kept) if spans or unknown or is_live else None,
         "offsets": total,

@@ -229,6 +229,19 @@ async def test_a_number_is_sent_like_the_others(tab):
     assert "not int32" in await refused(tab, RECORDS, value=str(2**40), value_encoding="int32")
 
 
+async def test_a_search_finds_records_behind_later_ones(tab):
+    now_ms = tab.client.network.wall_ms()
+    written = [Record(-1, now_ms + n * 1000, None, b"v%d" % n) for n in (1, 5, 2, 90, 3)]
+    await write(tab.client, "t", *written)
+    until = now_ms + 5000
+    assert values(await tab.data(url(RECORDS, until=until))) == ["v3", "v2", "v1"]
+    assert values(await tab.data(url(RECORDS, until=until - 2000))) == ["v2", "v1"]
+    assert values(await tab.data(url(RECORDS, until=until, lateness="1m"))) == ["v2", "v1"]
+    assert (await tab.get(url("/topics/t/download", until=until))).text.count("\n") == 3
+    for wrong in ({"lateness": "1m"}, {"until": until, "lateness": "soon"}):
+        assert (await tab.get(url(RECORDS, **wrong))).status == 400
+
+
 async def test_a_search_ends_at_a_time_of_the_pages_zone(tab):
     now_ms = tab.client.network.wall_ms() // 1000 * 1000
     await write(
