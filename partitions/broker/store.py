@@ -106,6 +106,10 @@ class BrokerStore:
 
     def start(self) -> None:
         """Found the store, now or when the image allows it."""
+        if self.member is not None and self.is_open:
+            from partitions.broker.store_root import reset_root_if_asked
+
+            reset_root_if_asked(self._fs, self.member)
         self._metadata.watch(self._image_changed)
         self._found()
 

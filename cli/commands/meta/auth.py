@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 
+from cli.commands.cluster.recover import locked, machine_errors, place_of
 from cli.commands.meta.connecting import ask
 from cli.commands.meta.keys import encoded
 from cli.errors import NotFound
 from cli.input.passwords import read_password
+from cli.input.paths import InputFile, UserPath
 from cli.records.rendering import json_value
 from cli.shared_options import Members, dry_run_option, members_options, output_option
 from cli.terminal.output import emit_record, emit_rows
@@ -102,6 +105,32 @@ def passwd(name: str, output: str, members: Members) -> None:
     password = read_password(f"New password of {name}")
     ask(members, lambda store: store.set_password(name, password))
     emit_record(output, {"changed": name})
+
+
+@user.command("reset-root", epilog="Example: quorate meta user reset-root --config broker.toml")
+@click.option("--config", type=InputFile(), help="The settings file of the stopped broker.")
+@click.option(
+    "--data-dir",
+    "-d",
+    "directory",
+    type=UserPath(exists=True, file_okay=False),
+    help="Its data directory, instead of --config.",
+)
+@dry_run_option("Only check that the password can be reset in this directory.")
+@output_option
+def reset_root(config: Path | None, directory: Path | None, dry_run: bool, output: str) -> None:
+    """Replace the lost password of root in the brokers' store.
+
+    Stop one broker that has a copy of the store, run this as the owner of its directory, and start
+    it. The broker sets the password when the store has a leader, and says so in its log. If it
+    stops before that, repeat this. The password is asked for, or read from standard input.
+    """
+    from cli.offline.store_root import leave_new_password
+
+    data = place_of(config, directory).data
+    with machine_errors(data), locked(data):
+        leave_new_password(data, read_password, dry_run=dry_run)
+    emit_record(output, {"would_reset" if dry_run else "reset_at_next_start": ROOT})
 
 
 @_command(user, "grant-role", "alice jobs")
