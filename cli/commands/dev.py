@@ -240,6 +240,7 @@ def data_directory(data: Path | None) -> Iterator[Path]:
         yield data.resolve()
         return
     with temporary.locked_directory() as directory:
+        note("this cluster's data is deleted when it stops; --data-dir keeps it")
         try:
             yield directory
         except Failed:

@@ -180,6 +180,7 @@ async def open_store(
         store = LocalStore(opened.member, opened.member.reactor, nursery, timeout, host, protection)
         try:
             await others.check_address(peers, opened.connections, store._write)
+            others.warn_of_non_members(peers)
             nursery.start_soon(others.warn_if_moved, opened.member)
             nursery.start_soon(others.record_move, opened.member, store._write)
             yield store

@@ -106,6 +106,17 @@ class Peers:
     def _listed_at(self) -> str:
         return self._addresses.get(self._host.me.node, self._address)
 
+    def warn_of_non_members(self, peers: Sequence[str]) -> None:
+        """It is no error: the list may be older than a removal, or newer than this directory."""
+        known = {self._address, *self._addresses.values(), *self._moved}
+        if unknown := {*map(normal, peers)} - known:
+            log.warning(
+                "this directory's store exists already, and these peers are not known as its "
+                "members: they share no keys or locks with it unless `add_member` has added them",
+                peers=sorted(unknown),
+                members=sorted(self._addresses.values()),
+            )
+
     async def check_address(
         self,
         peers: Sequence[str],

@@ -97,6 +97,13 @@ def test_under_nohup_it_outlives_its_terminal(tmp_path: Path) -> None:
     assert "SIGTERM: stopping" in err
 
 
+def test_people_are_told_that_a_cluster_is_temporary(tmp_path, capsys):
+    for given in None, tmp_path:
+        with data_directory(given) as directory:
+            is_told = "--data-dir" in capsys.readouterr().err
+        assert is_told == (given is None) == (not directory.exists())
+
+
 def test_people_are_told_the_address_and_what_to_try(tmp_path: Path) -> None:
     with dev(tmp_path, "--port", "0") as process:
         assert process.stdout is not None

@@ -35,6 +35,15 @@ async def test_the_only_member_moves_and_says_so(tmp_path) -> None:
         assert any("has moved" in each["event"] for each in logs) == moves
 
 
+async def test_peers_that_are_no_members_do_not_pass_silently(tmp_path):
+    me, other = addresses(2)
+    for peers, named in ([me], []), ([me, other], [[other]]), ([], []):
+        with capture_logs() as logs:
+            async with open_store(tmp_path, me, peers) as store:
+                assert await listed(store) == {me}
+        assert [each["peers"] for each in logs if "add_member" in each["event"]] == named
+
+
 @asynccontextmanager
 async def two_of_three(tmp_path, peers):
     """The third member has founded the store with them, and is stopped."""
