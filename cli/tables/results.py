@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from itertools import chain, islice
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, Final
@@ -26,7 +27,7 @@ def write(result: Relation, output: str, file: Path | None) -> None:
     """Write all rows in this format, to the file or else to stdout."""
     if output == "table":
         titles = {str(number): name for number, name in enumerate(result.columns)}
-        for page in _pages(_as_text(result)):
+        for page in _filled(_pages(_as_text(result))):
             emit_rows(output, [dict(zip(titles, row, strict=True)) for row in page], titles)
     elif output == "parquet":
         _with_exact_sums(result).write_parquet(str(file), compression="zstd")
@@ -72,6 +73,14 @@ def _pages(result: Relation) -> Iterator[list[Any]]:
             yield from pages
     except OSError as error:  # Arrow passes on the query's error as this type.
         raise Error(str(error)) from None
+
+
+def _filled(pages: Iterable[list[Any]]) -> Iterator[list[Any]]:
+    """Join short pages, because each page of a table has a header."""
+    rows = chain.from_iterable(pages)
+    yield list(islice(rows, PAGE_ROWS))
+    while page := list(islice(rows, PAGE_ROWS)):
+        yield page
 
 
 def _as_text(result: Relation) -> Relation:
