@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import threading
 import time
 from collections.abc import Awaitable, Callable
@@ -62,6 +63,7 @@ class TickedLoop:
         """Set by Ctrl-C, which trio handles: it has stopped the member gracefully."""
         self._runner: Any = None
         """Trio's internal state of the run, which is local to the ticking thread."""
+        self._hooks = sys.get_asyncgen_hooks()
         self.thread: threading.Thread | None = None
 
     def start(self) -> None:
@@ -69,6 +71,15 @@ class TickedLoop:
 
     def tick(self, wait_s: float) -> None:
         """Run due work; wait up to `wait_s` for some."""
+        # Trio's hooks for async generators apply only during a tick. Otherwise its end would put
+        # back those of its start, which may belong to an asyncio loop that has closed since.
+        hooks = sys.get_asyncgen_hooks()
+        try:
+            self._tick(wait_s)
+        finally:
+            sys.set_asyncgen_hooks(*hooks)
+
+    def _tick(self, wait_s: float) -> None:
         if self.thread is None:
             self.thread = threading.current_thread()
             trio.lowlevel.start_guest_run(
@@ -78,8 +89,10 @@ class TickedLoop:
                 host_uses_signal_set_wakeup_fd=True,  # asyncio's, perhaps
             )
             self._runner = _trios_context().runner
+            self._hooks = sys.get_asyncgen_hooks()
         elif self.thread is not threading.current_thread():
             raise RuntimeError("doTick must always be called in the same thread")
+        sys.set_asyncgen_hooks(*self._hooks)
         until = time.monotonic() + max(wait_s, BUSY_S)
         with suppress(Empty):
             self._due.get(block=wait_s > 0, timeout=wait_s)()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import signal
+import sys
 import threading
 import time
 from collections.abc import Callable
@@ -129,3 +130,15 @@ def test_signals_of_an_asyncio_program_reach_it(start: Start) -> None:
                 await asyncio.sleep(0)
 
     asyncio.run(main())
+
+
+def test_a_member_that_outlives_an_asyncio_loop_leaves_the_generator_hooks_alone(start):
+    hooks = sys.get_asyncgen_hooks()
+    program = start(kind=Seen, autoTick=False)
+
+    async def main():
+        tick_until(program, program.isReady)
+
+    asyncio.run(main())
+    program.destroy_synchronous()
+    assert sys.get_asyncgen_hooks() == hooks
