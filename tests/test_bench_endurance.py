@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import subprocess
 import sys
 from collections import Counter
@@ -14,7 +15,7 @@ from bench.endurance import growth, report
 from bench.endurance.growth import BYTES, FILES, HEAP, Series
 from bench.endurance.ledger import Ledger
 from bench.endurance.plan import Plan
-from bench.endurance.samples import kind_of
+from bench.endurance.samples import descriptors_of, kind_of
 from jepsen.checkers.verdict import Verdict
 from tests.releases import ROOT
 
@@ -126,3 +127,18 @@ def test_a_planted_leak_fails_a_run_that_loses_nothing(tmp_path):
     assert done.returncode == 1
     assert any(each.startswith(f"{LASTING} grows") for each in found["failures"])
     assert all(verdict["valid"] for verdict in found["verdicts"].values())
+
+
+def test_a_deleted_segment_that_stays_open_is_no_cached_file(tmp_path):
+    segment = tmp_path / "partitions" / "7-events-0" / "0.log"
+    segment.parent.mkdir(parents=True)
+    with segment.open("wb") as file:
+        process = subprocess.Popen(
+            ["cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=file
+        )
+    with process:
+        os.write(process.stdin.fileno(), b"x")
+        assert process.stdout.read(1) == b"x"
+        assert descriptors_of(process.pid) == {growth.DESCRIPTORS: 2, growth.CACHED_FILES: 1}
+        segment.unlink()
+        assert descriptors_of(process.pid) == {growth.DESCRIPTORS: 3, growth.CACHED_FILES: 0}

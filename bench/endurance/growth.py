@@ -19,11 +19,13 @@ WINDOWS, SAMPLES_MIN = 3, 3
 STEP_FACTOR = 1.5
 LATENCY, CORES, HEAP = "latency (ms)", "processor (cores)", "heap (MiB)"
 DESCRIPTORS, THREADS, BYTES, FILES = "descriptors", "threads", "disk (MiB)", "files"
+CACHED_FILES = "open files of replicas"
 TOLERANCES = {
     LATENCY: (1.0, 100.0),
     CORES: (0.5, 0.1),
     HEAP: (0.03, 4.0),
     DESCRIPTORS: (0.1, 30.0),
+    CACHED_FILES: (1.0, 100.0),  # Each checkpoint closes most of them.
     THREADS: (0.0, 16.0),
     BYTES: (0.1, 1.0),
     FILES: (0.1, 50.0),

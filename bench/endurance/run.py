@@ -67,6 +67,9 @@ class _DelayWithoutTrims(Delay):
         return "read" if f == "trim" else f, value
 
 
+_WORKLOADS = {**WORKLOADS, "delay": _DelayWithoutTrims}
+
+
 def endure(plan: Plan, folder: Path) -> Result:
     """Run in an empty folder. Raises Unsuitable if the brokers do not start."""
     result, cluster = Result(plan), Cluster(folder, plan)
@@ -88,6 +91,7 @@ def endure(plan: Plan, folder: Path) -> Result:
         workload = WORKLOADS[history.stem]()
         result.verdicts[history.stem] = judging.judge(Recording(history), workload, recovers=False)
     if not result.failures():
+        click.echo("  removing the run's data", err=True)
         for data in filter(Path.is_dir, list(folder.iterdir())):
             shutil.rmtree(data)
     return result
@@ -100,6 +104,7 @@ class _Run:
         self._began = time.monotonic()
         self._others: dict[str, int] = {}
         self._restarting: int | None = None
+        self._sampler = Sampler(cluster, result.series)
 
     def _now_s(self) -> float:
         return time.monotonic() - self._began
@@ -108,7 +113,7 @@ class _Run:
         with trio.fail_after(self._plan.seconds + ENDING_S):
             async with trio.open_nursery() as nursery:
                 loads = self._traffic, self._rewrite_a_key, self._back_up
-                for task in (*loads, self._restart, self._sample):
+                for task in (*loads, self._restart, self._sample_processes, self._sample_files):
                     nursery.start_soon(task)
                 for name in RATES:
                     nursery.start_soon(self._workload, name)
@@ -119,7 +124,7 @@ class _Run:
     async def _workload(self, name: str) -> None:
         seed = int.from_bytes(os.urandom(4))
         plan = runner.Plan((), self._plan.seconds, seed, clients=CLIENTS, rate=RATES[name])
-        workload = _DelayWithoutTrims() if name == "delay" else WORKLOADS[name]()
+        workload = _WORKLOADS[name]()
         with Recorder(self._folder / f"{name}.jsonl") as history:
             run = runner.Run(plan, self._cluster, workload, history.append)
             await run.run()
@@ -207,13 +212,18 @@ class _Run:
             if node != self._restarting:
                 raise _Broken(f"broker {node} {how}: see {node}.log")
 
-    async def _sample(self) -> None:
-        series, said_s = self._result.series, 0.0
-        sampler = Sampler(self._cluster, series)
+    async def _sample_processes(self) -> None:
+        """This does not wait for the count of the files, which takes seconds on a busy machine."""
         while (at_s := self._now_s()) < self._plan.seconds:
             self._check_brokers()
             processes = self._cluster.processes() | self._others
-            size = await trio.to_thread.run_sync(sampler.take, at_s, processes)
+            await trio.to_thread.run_sync(self._sampler.sample_processes, at_s, processes)
+            await trio.sleep(max(0, at_s + self._plan.sample_s - self._now_s()))
+
+    async def _sample_files(self) -> None:
+        series, said_s = self._result.series, 0.0
+        while (at_s := self._now_s()) < self._plan.seconds:
+            size = await trio.to_thread.run_sync(self._sampler.sample_files, at_s)
             if size > DISK_BYTES_MAX:
                 raise _Broken(f"the files take more than {DISK_BYTES_MAX / 1e9:g} GB")
             if at_s >= said_s + PROGRESS_S:

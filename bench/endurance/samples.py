@@ -26,6 +26,7 @@ _VERSION_WITH_IDS = 12
 _PLAIN = "topics with retention"
 _FOLDERS = {"wal": "write-ahead log", "metadata": "metadata", "store": "store"}
 _REPLICA = re.compile(r"\d+-(.+)-(\d+)")
+_FILE_OF_REPLICA = re.compile(r"/partitions/\d+-[^/]+/[^/]+$")
 
 
 def _kind_of_partition(topic: str, partition: str) -> str:
@@ -73,8 +74,22 @@ def _walk(path: str, folder: tuple[str, ...]) -> Iterator[tuple[tuple[str, ...],
     yield folder, count, size
 
 
+def descriptors_of(pid: int) -> dict[str, int]:
+    """Count the open files of replicas apart, because their swings would hide any other leak.
+
+    One of them that leaks counts among the others as soon as retention has deleted it.
+    """
+    counts = {growth.DESCRIPTORS: 0, growth.CACHED_FILES: 0}
+    for number in os.listdir(f"/proc/{pid}/fd"):
+        with suppress(FileNotFoundError):
+            target = os.readlink(f"/proc/{pid}/fd/{number}")
+            is_cached = _FILE_OF_REPLICA.search(target) and not target.endswith(" (deleted)")
+            counts[growth.CACHED_FILES if is_cached else growth.DESCRIPTORS] += 1
+    return counts
+
+
 class Sampler:
-    """Adds a point to every series at each call."""
+    """Adds points to the series of the processes, or to those of the files."""
 
     def __init__(self, cluster: Cluster, series: dict[Series, Points]) -> None:
         self._cluster, self._series = cluster, series
@@ -83,12 +98,15 @@ class Sampler:
         self._times_s: list[float] = []
         self._cpu: dict[int, tuple[float, float]] = {}
 
-    def take(self, at_s: float, processes: Mapping[str, int]) -> int:
-        """Returns the bytes of all files."""
+    def sample_processes(self, at_s: float, processes: Mapping[str, int]) -> None:
+        """`processes` has the pids by name."""
         for name, pid in processes.items():
             with suppress(OSError, KeyError):  # The process has ended.
                 for measure, value in self._of_process(at_s, pid):
                     self._series.setdefault(Series(measure, name), []).append((at_s, value))
+
+    def sample_files(self, at_s: float) -> int:
+        """Returns the bytes of all files."""
         files, sizes = self._of_files()
         self._kinds.update(files)
         for kind in self._kinds:
@@ -102,7 +120,7 @@ class Sampler:
         status = dict(re.findall(r"(\w+):\s+(\d+)", Path(f"/proc/{pid}/status").read_text()))
         yield growth.HEAP, (int(status["RssAnon"]) + int(status["VmSwap"])) / 1024
         yield growth.THREADS, int(status["Threads"])
-        yield growth.DESCRIPTORS, len(os.listdir(f"/proc/{pid}/fd"))
+        yield from descriptors_of(pid).items()
         used_s = cpu_of(pid)
         if pid in self._cpu:
             then_s, before_s = self._cpu[pid]
