@@ -64,9 +64,6 @@ class Brokers(Quorate):
         return super().settings(node) | {
             "log.dirs": str(self.directory / f"broker-{node}" / "data"),  # as in `quorate dev`
             "default.replication.factor": copies,
-            "offsets.topic.replication.factor": copies,
-            "transaction.state.log.replication.factor": copies,
-            "share.coordinator.state.topic.replication.factor": copies,
             "unsafe.no.fsync": True,
         }
 

@@ -180,6 +180,7 @@ class Quorate(QuorateNodes, Brokers):
     def settings(self, node: int) -> dict[str, str | int]:
         others = [self.for_peers(each) for each in self.nodes if each != node]
         joins = {"controller.quorum.bootstrap.servers": ",".join(others)}
+        copies = min(3, len(self.nodes))
         return {
             **(joins if node in self._replaced else {}),
             "node.id": node,
@@ -189,6 +190,9 @@ class Quorate(QuorateNodes, Brokers):
             "peer.advertised.listener": self.for_peers(node),
             "unsafe.open.peers": True,
             "log.dirs": str(self.directory / str(node)),
+            "offsets.topic.replication.factor": copies,
+            "transaction.state.log.replication.factor": copies,
+            "share.coordinator.state.topic.replication.factor": copies,
             "group.initial.rebalance.delay.ms": 0,
             "log.cleaner.backoff.ms": 1000,
             "log.retention.check.interval.ms": 1000,
