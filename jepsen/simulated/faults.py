@@ -116,17 +116,22 @@ class DiskError(BrokerFault):
 
     met = "met a failed sync"
 
+    def inject(self, system: Any, nodes: list[int]) -> None:
+        brokers = system.cluster.brokers
+        self._earlier = {node: len(brokers[node].disk.faults.raised) for node in nodes}
+        super().inject(system, nodes)
+
     def has_met(self, broker: SimBroker) -> bool:
-        return not broker.disk.faults.pending.get("sync")
+        return "sync" in broker.disk.faults.raised[self._earlier[broker.node] :]
 
     def hit(self, system: Brokers, broker: SimBroker) -> None:
         system.hold(broker.node).disk.fail_sync(self.random.randint(1, SYNCS_MAX))
 
     def release(self, broker: SimBroker, starts: int) -> None:
-        happened = not broker.disk.faults.pending.pop("sync", ())
+        broker.disk.faults.pending.pop("sync", ())
         if not broker.running:
             broker.disk.crash()
-        elif happened and broker.starts == starts:
+        elif self.has_met(broker) and broker.starts == starts:
             raise Violation(
                 "ignored-sync-error", f"broker {broker.node} continued after a failed sync"
             )

@@ -170,7 +170,7 @@ class FileModes(Mistake):
             try:
                 broker.start()
             except (OSError, RaftError) as error:
-                if DENIED not in str(error):
+                if DENIED not in str(error) and not broker.has_given_up:
                     raise
                 _kill(broker)
             await cluster.sleep(self._lasts_us)

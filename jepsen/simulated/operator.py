@@ -399,6 +399,8 @@ class _Operators:
     async def _set_for_topic(self, client: SimClient) -> bool:
         name = self._random.choice((TOPIC, *self._own()))
         values = self._change(TOPIC_CHOICES if name == TOPIC else LOSSY_CHOICES)
+        if name == TOPIC and "remote.storage.enable" in self._image.topic_config(name):
+            values.pop("segment.bytes", None)  # A run is too short to upload a larger segment.
         self._cluster.world.note(client.address, "set", name, *values.items())
         await configs.alter(client, configs.ResourceType.TOPIC, {name: values})
         return True
@@ -509,12 +511,20 @@ class _Operators:
         any_number = {name: {"min.insync.replicas": None} for name in (TOPIC, *self._own())}
         await configs.alter(client, configs.ResourceType.TOPIC, any_number)
         due_us = cluster.reactor.now_us() + TIDY_US
-        while (
-            await self._reassign(client, self._refills()) or self._moving() or self._is_refilling()
-        ):
+        client.retry = client.retry._replace(codes=client.retry.codes.difference(GONE))
+        while await self._refill_rest(client) or self._moving() or self._is_refilling():
             if cluster.reactor.now_us() > due_us:
                 raise Violation("unsettled", f"moves do not end: {self._moving()}")
             await self._context.pause(0.2)
+
+    async def _refill_rest(self, client: SimClient) -> bool:
+        """Returns False if nothing was left. A workload may still delete its topics."""
+        try:
+            return await self._reassign(client, self._refills())
+        except ClientError as error:
+            if error.code not in GONE:
+                raise
+            return True
 
     def _is_refilling(self) -> bool:
         return any(kind is WishKind.REPLICAS for kind, _ in self._image.wishes)

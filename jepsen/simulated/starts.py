@@ -43,6 +43,8 @@ class StartCrash(Mistake):
 
     def _interrupt_starts(self) -> int:
         broker, count = self._broker, 0
+        if broker.has_given_up:
+            return 0
         for _ in range(self.random.randint(1, STARTS_MAX)):
             broker.disk.cut_at_call = broker.disk.calls + any_call(self.random, CALLS_MAX)
             try:

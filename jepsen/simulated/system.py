@@ -199,6 +199,8 @@ class Brokers:
 
 def try_start(broker: SimBroker) -> None:
     """Start a broker. If another fault prevents this, the end of that fault starts it."""
+    if broker.has_given_up:
+        return
     try:
         broker.start()
     except (DiskFailed, OSError):

@@ -23,6 +23,7 @@ from jepsen.workloads.queue import Queue
 from partitions.client import ClientError
 from partitions.object_stores.seam import ObjectStoreDenied, ObjectStoreUnavailable
 from partitions.records import Record, build_batch
+from partitions.storage.remote.reader import RemoteCounters
 from partitions.testing.cluster import SimCluster
 from partitions.testing.network import US
 from partitions.testing.object_store import Fate
@@ -64,6 +65,8 @@ class Weather:
     def __init__(self, cluster: SimCluster, watch: BucketWatch) -> None:
         self.in_force: list[BucketFault] = []
         self.last_effect_us = 0
+        self.reads: dict[tuple[int, int], RemoteCounters] = {}
+        """The counters of each process, by node and start."""
         self._cluster = cluster
         self._watch = watch
         self.bucket = cluster.world.bucket
@@ -72,6 +75,9 @@ class Weather:
     def __call__(self, operation: str, key: str, random: Random) -> Fate:
         if operation == "delete":
             self._watch.note_log_start(key)
+        elif operation == "get":
+            for each in self._cluster.running():
+                self.reads[each.node, each.starts] = each.broker.manager.remote.counters
         answer_us = random.randint(1000, 20_000)
         fate = Fate(answer_us, random.randrange(answer_us))
         if self.in_force:
@@ -233,8 +239,7 @@ class Tiers:
         await check_deleted(cluster)
 
     def figures(self) -> dict[str, int]:
-        """See `coverage.TIERING`. Reads are those of the brokers' last processes."""
-        readers = [broker.broker.manager.remote for broker in self._cluster.brokers.values()]
-        read_bytes = sum([each.counters.read_bytes for each in readers])
+        """See `coverage.TIERING`."""
+        read_bytes = sum([each.read_bytes for each in self._weather.reads.values()])
         watch = self._watch
         return {UPLOADED: watch.uploads, READ_BACK: read_bytes, "segments removed": watch.removals}

@@ -113,6 +113,25 @@ class Subscribe(Queue):
     ways = ("assign", "subscribe", "subscribe")
     moved = MOVED
 
+    def __init__(self) -> None:
+        super().__init__()
+        self._members: set[int | str] = set()
+
+    def next(self, process: int, random: Random) -> Invocation:
+        """The group keeps a member, because an empty one would be taken for stuck."""
+        f, value = super().next(process, random)
+        if f == "assign" and self._members - {process}:
+            self._members.discard(process)
+        elif f in self.ways:
+            self._members.add(process)
+            f = "subscribe"
+        return f, value
+
+    def ended(self, op: Op) -> None:
+        super().ended(op)
+        if op.type != OK:  # Its client may be replaced.
+            self._members.discard(op.process)
+
     @property
     def expects(self) -> Expects:
         is_member: dict[int | str, bool] = {}

@@ -46,10 +46,12 @@ class PowerCut(BaseException):
 class Faults:
     """Injected errors, by kind and number of the call. Set by `VirtualDisk.fail_*`."""
 
-    __slots__ = ("pending",)
+    __slots__ = ("pending", "raised")
 
     def __init__(self) -> None:
         self.pending: dict[str, list[tuple[int, int]]] = {}
+        self.raised: list[str] = []
+        """The kind of each call that has failed."""
 
     def add(self, kind: str, nth: int, code: int) -> None:
         """The `nth` call of `kind` from now on (1: the next) fails with errno `code`."""
@@ -63,6 +65,7 @@ class Faults:
             self.pending[kind] = later
         for nth, code in waiting:
             if nth == 1:
+                self.raised.append(kind)
                 raise OSError(code, f"injected: {os.strerror(code)} on {kind}")
 
 

@@ -16,6 +16,7 @@ from partitions.copy.backup.restore import Options, Restore
 from partitions.copy.backup.target import BackupTarget
 from partitions.copy.backup.writer import BackupWriter, cluster_id_of
 from partitions.copy.cluster.source import ClusterSource
+from partitions.copy.copier import DELETED_KEYS
 from partitions.copy.model import Exists, Kind
 from partitions.testing.command import SimCommand
 from partitions.testing.copies import Violation
@@ -74,7 +75,8 @@ class Backups(Copying):
         self._report(
             [*verified.damage, *[str(f) for f in verified.faults if f.kind is Kind.DAMAGED]]
         )
-        return not verified.differences
+        # Some topics keep their tombstones for less time than any copy takes.
+        return all(DELETED_KEYS in each for each in verified.differences)
 
     def _report(self, damage: list[str]) -> None:
         for text in damage:

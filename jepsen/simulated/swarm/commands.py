@@ -79,7 +79,10 @@ async def move(context: SimulatedContext, random: Random) -> None:
     cluster = context.cluster
 
     async def work(command: SimCommand) -> None:
-        topic = random.choice(list(newest_image(cluster).topics.values()))
+        topics = list(newest_image(cluster).topics.values())
+        if not topics:  # All brokers have just restarted.
+            return
+        topic = random.choice(topics)
         number = random.randrange(len(topic.partitions))
         count = min(len(topic.partitions[number].replicas), len(context.usable))
         nodes = random.sample(context.usable, count)

@@ -110,7 +110,8 @@ class Healing:
             raise Violation("growth-at-rest", "a healthy cluster moves replicas")
 
     async def _lose(self) -> None:
-        self._cluster.brokers[self._lost].crash()
+        if (broker := self._cluster.brokers[self._lost]).running:
+            broker.crash()
 
     async def _fill(self) -> None:
         """The disk refuses clients' writes, and stays so when its small replicas have left."""
@@ -118,22 +119,29 @@ class Healing:
         free = broker.broker.manager.disk_space().minimum * 9 // 10
         broker.disk.capacity_bytes = broker.disk.root.used_bytes() + free
 
-    async def _rot(self) -> None:
+    def _may_rot(self) -> list[tuple[int, int]]:
         """Two faults would take a partition's majority, so it is one without the lost broker."""
-        cluster = self._cluster
-        choices = [
+        return [
             (replica.node, number)
             for number, each in enumerate(self._partitions())
             if all(replica.node != self._lost for replica in each.replicas + each.former)
             for replica in each.replicas
             if replica.node != self._full and replica not in each.adding
         ]
-        self._rotten, number = self._random.choice(choices)
-        path = cluster.replicas(TOPIC, number)[self._rotten].log.path
+
+    async def _rot(self) -> None:
+        cluster = self._cluster
+        if not self._may_rot():  # The broker to lose is in every partition.
+            await self._lose()
+            await self._require(lambda: bool(self._may_rot()))
+        self._rotten, number = self._random.choice(self._may_rot())
+        victim = cluster.replicas(TOPIC, number)[self._rotten]
+        group, path = victim.group_handle, victim.log.path
         disk = cluster.brokers[self._rotten].disk
         first = min(name for name in disk.listdir(path) if name.endswith(".log"))
         disk.flip_bit(f"{path}/{first}", self._random.randrange(100, 600), 0)
-        await self._require(lambda: bool(cluster.offline(TOPIC, number)))
+        # The replica may go offline and be replaced between two looks, so this asks the old one.
+        await self._require(lambda: bool(group.offline))
 
     def _is_healed(self) -> bool:
         cluster, image = self._cluster, newest_image(self._cluster)

@@ -50,7 +50,7 @@ async def rehearse(context: SimulatedContext, random: Random, findings: Findings
     for each in (original, *others):
         alone.brokers[each.node].take_over(each, each.disk.copy(Random(random.random())))
     broker, survivors = alone.brokers[original.node], [alone.brokers[each.node] for each in others]
-    held = [each for each in original.broker.manager.replicas.values() if each.end_offset]
+    held = [each for each in original.broker.manager.running() if each.end_offset]
     for rotten in [each for each in held if not each.config.remote_storage_enable]:
         for _ in range(random.choice((0, 0, 1, 3))):
             alone.damage(broker.node, rotten.topic, rotten.partition, random)

@@ -1,7 +1,10 @@
 from __future__ import annotations
 
 import ctypes
+import gc
+import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 from typing import Any
@@ -41,6 +44,25 @@ def test_values_come_back_as_they_are(apart: SubprocessClient) -> None:
     assert apart.invoke("say", value) == value
     with pytest.raises(Failed, match="no leader"):
         apart.invoke("fail", "no leader")
+
+
+def test_two_threads_read_long_results_at_once(monkeypatch):
+    monkeypatch.setenv("PYTHONPATH", python_path(ROOT))
+    value = [[[number]] for number in range(3000)]
+
+    def echo(_):
+        with closing(SubprocessClient(f"{__name__}:Echo")) as client:
+            return all(client.invoke("say", value) == value for _ in range(5))
+
+    def switch_threads(phase, info):
+        time.sleep(0.001)  # The other thread runs in the middle of this parse.
+
+    gc.callbacks.append(switch_threads)
+    try:
+        with ThreadPoolExecutor(2) as threads:
+            assert all(threads.map(echo, range(2)))
+    finally:
+        gc.callbacks.remove(switch_threads)
 
 
 def test_a_library_that_hangs_is_ended(apart: SubprocessClient) -> None:

@@ -8,11 +8,14 @@ from __future__ import annotations
 
 import os
 from collections import Counter
+from contextlib import suppress
 from itertools import count
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 
+from jepsen.faults import new_fault
 from jepsen.mutants import MUTANTS
 from jepsen.simulated import WORKLOADS, Plan, mistakes, operator, simulate, starts
 from jepsen.simulated import draw as tables
@@ -74,6 +77,24 @@ def test_clients_that_have_only_joined_by_the_heal_go_on_until_they_write():
         False,
         True,
     )
+
+
+def test_a_sync_error_that_another_fault_withdrew_was_not_ignored():
+    cluster = SimCluster(1, 1)
+    cluster.start()
+    broker = cluster.brokers[1]
+    system = SimpleNamespace(cluster=cluster, hold=cluster.brokers.get)
+    *overlapping, ignored = [new_fault("disk-error", Random(n), FAULTS) for n in range(3)]
+    for fault in overlapping:
+        fault.inject(system, [1])
+    for fault in overlapping:
+        fault.end(system)
+    ignored.inject(system, [1])
+    while broker.disk.faults.pending:
+        with suppress(OSError):
+            broker.disk.faults.check("sync")
+    with pytest.raises(Violation, match="continued"):
+        ignored.end(system)
 
 
 def test_a_file_that_grows_at_rest_is_found():

@@ -9,10 +9,10 @@ import pytest
 
 from jepsen.checkers.deliveries import REJECT
 from jepsen.clients.client import Client, Failed
-from jepsen.histories.operation import FAIL, INVOKE, OK, Op
+from jepsen.histories.operation import FAIL, INFO, INVOKE, OK, Op
 from jepsen.user_errors import check_result
 from jepsen.workloads import WORKLOADS
-from jepsen.workloads.queue import KEYS, Queue
+from jepsen.workloads.queue import KEYS, Queue, Subscribe
 from jepsen.workloads.results import results_of
 from jepsen.workloads.share import Share
 from jepsen.workloads.workload import Invocation, Workload
@@ -195,6 +195,19 @@ def test_nobody_waits_for_records_that_were_deleted() -> None:
     queue.ended(Op(OK, 2, "trim", [[0, 5]]))
     assert queue.last(3) == ("assign", list(KEYS))
     assert queue.last(3) is None
+
+
+@pytest.mark.parametrize("end", [INFO, FAIL])
+def test_the_group_always_has_a_member(end):
+    workload, random, ways, seen = Subscribe(), Random(1), {}, set()
+    for process in range(100):
+        ways[process] = workload.next(process, random)[0]
+        assert "subscribe" in ways.values()
+        seen.add(ways[process])
+        if len(ways) == 3:
+            del ways[replaced := random.choice(list(ways))]
+            workload.ended(Op(end, replaced, "send", [["send", 0, 1]]))
+    assert seen == {"assign", "subscribe"}
 
 
 def test_a_worker_polls_again_while_a_dead_letter_is_missing() -> None:
