@@ -66,6 +66,9 @@ TESTS = (
     "TestTxnEtl",
 )
 """Those that talk to a cluster, but for SASL's; each line is run in a process of its own."""
+ATTEMPTS = {"Test848RegexBrokerResolves": 4}
+"""This test has a race of its own. It stops polling when any two topics have given records, and
+fails if `__consumer_offsets`, which it also subscribes to, was one of them."""
 
 
 def install() -> None:
@@ -80,6 +83,14 @@ def install() -> None:
 
 def run(tests: str, bootstrap: str) -> dict[str, Result]:
     """Run one of TESTS; results of its subtests too."""
+    for _ in range(ATTEMPTS.get(tests, 1)):
+        results = _run_once(tests, bootstrap)
+        if all(each.state != FAILED for each in results.values()):
+            break
+    return results
+
+
+def _run_once(tests: str, bootstrap: str) -> dict[str, Result]:
     records = str(RECORDS)
     settings = {"KGO_SEEDS": bootstrap, "KGO_TEST_RECORDS": records, "KGO_LOG_LEVEL": "none"}
     limits = ["-test.v=test2json", f"-test.timeout={TEST_S}s", f"-test.run=^({tests})$"]

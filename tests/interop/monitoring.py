@@ -30,6 +30,8 @@ from tests.live.waiting import wait_for
 
 PREFIX = "monitoring:"
 PATIENCE_S = 90.0
+IGNORED_ALERTS = {"QuorateDiskFillingUp"}
+"""They depend on what other programs write to this machine's disk."""
 _OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
@@ -99,7 +101,8 @@ class Watched:
     def alerts(self, state: str = "firing") -> set[str]:
         """Those in this state; in any, if it is empty."""
         found = self.api("alerts")["alerts"]
-        return {each["labels"]["alertname"] for each in found if state in each["state"]}
+        names = {each["labels"]["alertname"] for each in found if state in each["state"]}
+        return names - IGNORED_ALERTS
 
     def expect(self, *names: str) -> None:
         wait_for(lambda: self.alerts() >= set(names), PATIENCE_S, f"the alerts {names}")
@@ -148,14 +151,17 @@ def _panels(name: str, watched: Watched) -> None:
 
 def _refused(watched: Watched) -> None:
     login, address = watched.cluster.client_configs["admin"], watched.cluster.brokers[1].kafka
-    for setting, query in (
-        ("sasl.password=wrong", "quorate_logins_failed_total > 0"),
-        ("security.protocol=SASL_PLAINTEXT", 'quorate_connections_refused_total{reason="tls"} > 0'),
-    ):
-        assert not watched.values(query)
+
+    def refuse(setting: str, counter: str) -> None:
+        """The counter may be above 0 already: a right client, too, can end during a handshake."""
+        (before,) = watched.values(f"sum({counter})")
         given = ("--client-config", login, "-X", setting, "--timeout", "2")
-        assert command(str(address), "topic", "list", *given).code
+        assert command(str(address), "topic", "list", *given).code, f"{setting} was accepted"
+        query = f"sum({counter}) > {before}"
         wait_for(partial(watched.values, query), PATIENCE_S, query)
+
+    refuse("sasl.password=wrong", "quorate_logins_failed_total")
+    refuse("security.protocol=SASL_PLAINTEXT", 'quorate_connections_refused_total{reason="tls"}')
 
 
 def _lagging(watched: Watched) -> None:

@@ -18,7 +18,8 @@ from metadata.store.state.machine import StoreMachine, checked_write, encode_ent
 from metadata.store.state.results import Rows
 from metadata.store.state.rows import MODIFIED, VERSION
 from raftlog.types import LogPosition
-from tests.metadata.store.etcd import NEWEST, Answer, Etcd, Event, running
+from tests.interop.etcd import release
+from tests.metadata.store.etcd import Answer, Etcd, Event, running
 from tests.metadata.store.histories import LEASES, Histories, dated
 
 pytestmark = pytest.mark.soak
@@ -64,7 +65,7 @@ class Ours:
 
 @pytest.fixture(scope="module")
 def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Etcd]:
-    with running(tmp_path_factory.mktemp("etcd"), NEWEST) as started:
+    with running(tmp_path_factory.mktemp("etcd"), release.program()) as started:
         yield started
 
 
@@ -72,10 +73,11 @@ def test_any_history_is_answered_alike(etcd: Etcd) -> None:
     first = Random().getrandbits(32)
     for seed in range(first, first + HISTORIES):
         history = Histories(Random(seed)).history(LENGTH)
-        if difference(etcd, history):
+        if found := difference(etcd, history):
             history = shortest(etcd, history)
             steps = "\n".join(map(repr, history))
-            pytest.fail(f"seed {seed}, in short:\n{steps}\n{difference(etcd, history)}")
+            found = difference(etcd, history) or f"only once: {found}"
+            pytest.fail(f"seed {seed}, in short:\n{steps}\n{found}")
 
 
 def shortest(etcd: Etcd, history: list[Operation]) -> list[Operation]:

@@ -134,7 +134,8 @@ class Producer:
 
     def end(self, identity: Identity | None = None, commits: bool | None = None) -> None:
         commits = self.random.random() < 0.5 if commits is None else commits
-        self._take(self.call(ApiKey.END_TXN, identity, committed=commits))
+        when = "a commit with an outdated epoch" if commits and identity else ""
+        self._take(self.call(ApiKey.END_TXN, identity, when=when, committed=commits))
         self.describe()
 
     def describe(self, transient: str = "Prepare", when: str = "") -> str:
