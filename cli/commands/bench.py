@@ -103,7 +103,7 @@ def _refuse_props(ctx: click.Context, parameter: click.Parameter, given: tuple[s
     type=click.IntRange(1, 100),
     default=3,
     show_default=True,
-    help="How often to measure. Two clusters take turns.",
+    help="The number of trials. Two clusters take turns.",
 )
 @click.option(
     "--partitions",
@@ -183,7 +183,7 @@ def bench(
 ) -> None:
     """Measure how fast a Kafka cluster takes and delivers records, and its latency at a fixed rate.
 
-    Without --throughput, this loads the cluster as hard as it can. Each round has a new topic,
+    Without --throughput, this loads the cluster as hard as it can. Each trial has a new topic,
     which is deleted afterwards. -X changes the producer, as in -X acks=1 -X linger.ms=0.
 
     A latency begins when its record was due, so a stall counts for all records that it holds up.

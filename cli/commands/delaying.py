@@ -47,7 +47,7 @@ def delay_options(command: Command) -> Command:
             "--at",
             "at_text",
             metavar="TIME",
-            help="The same with a time: ISO 8601 with a zone, such as 2030-01-31T09:00+01:00, or "
+            help="The same with a time: ISO 8601 with a zone, as in YYYY-MM-DDT09:00+01:00, or "
             "milliseconds since 1970.",
         ),
     ]

@@ -139,7 +139,7 @@ def run(
     source is only read, and a topic that this cluster has already is never written to.
 
     It runs until Ctrl-C or until all topics are promoted, and goes on where it was after any
-    interruption. With --output json it prints a line for each round.
+    interruption. With --output json it prints a line for each cycle.
     """
     from cli.copying import mirrors, running
 

@@ -543,7 +543,7 @@ LIMITS: tuple[ConfigDef, ...] = (
         Scope.BROKER,
         Lenient(Whole(1024 * 1024, INT64), Whole(1, INT64)),
         "Memory for the keys of all partitions that are compacted at the same time. A key takes "
-        "about 200 bytes. A partition with more new keys is compacted in several rounds. A value "
+        "about 200 bytes. A partition with more new keys is compacted in several passes. A value "
         "below 1 MiB counts as 1 MiB.",
         dynamic=True,
     ),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 
@@ -153,3 +154,8 @@ def test_a_queue_with_a_backoff_and_delayed_messages(quorate, broker, sent):
     write(broker, "delay.jobs", 0, later(None, b"1h"))
     (row,) = as_json(quorate, "queue", "list")
     assert (row["open"], row["delayed"], row["overdue"]) == (0, 1, 0)
+
+
+def test_the_help_names_no_date_since_any_is_soon_past_or_too_far_ahead(quorate) -> None:
+    (at,) = re.findall(r"--at TIME.*?since\s+1970", quorate("produce", "--help").out, re.DOTALL)
+    assert not re.search(r"\d{4}-", at)

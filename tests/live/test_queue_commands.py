@@ -79,7 +79,8 @@ def test_locks_last_as_long_as_the_command(
     wait_for(lambda: lines(*logs), PATIENCE_S, "the command")
     stats = json.loads(shared_quorate.succeeds("queue", "stats", "slow", "--output", "json"))
     counts = {"open": 1, "locked": 1, "done": 0, "dead": 0, "workers": 2}
-    assert stats == [{"queue": "slow", **counts, "backoff": 0, "delayed": 0, "overdue": 0}]
+    names = {"queue": "slow", "topic": "slow", "group": "slow"}
+    assert stats == [{**names, **counts, "backoff": 0, "delayed": 0, "overdue": 0}]
     seen.touch()
     for each in both:
         _, said = each.communicate(timeout=PATIENCE_S)

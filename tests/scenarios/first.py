@@ -239,7 +239,7 @@ CASES: tuple[Case, ...] = (
     ),
     Case(
         12,
-        "a repeated read context is answered by its first round (etcd#20418)",
+        "a repeated read context is answered by its first heartbeats (etcd#20418)",
         voting.takes_any_answer_for_one_to_the_newest_round,
         (
             *tests(OTHERS, "Test12Reads::test_answers_to_an_earlier_round_prove_nothing"),

@@ -32,8 +32,8 @@ SCRUBBING = {"log.scrub.interval.ms": "1000"}
 BATCHES = 30
 
 
-def numbered(number: int) -> bytes:
-    return batch_of(b"%06d" % number + b"." * 200)
+def numbered(number: int, **fields: int) -> bytes:
+    return batch_of(b"%06d" % number + b"." * 200, **fields)
 
 
 async def fill(client: SimClient, partitions: int = 2, first: int = 0) -> None:
@@ -334,6 +334,19 @@ def test_an_offline_replica_is_removed_and_added_again_while_clients_write(
     nodes = sorted(cluster.brokers)
     others = [node for node in nodes if node != damaged.node]
 
+    async def write(first: int) -> None:
+        """Leaders change, so only an idempotent producer's retries leave no duplicates."""
+        producer_id, epoch = await client.init_producer_id()
+        for sequence in range(BATCHES):
+            batch = numbered(
+                first + sequence,
+                producer_id=producer_id,
+                producer_epoch=epoch,
+                base_sequence=sequence,
+            )
+            for partition in range(2):
+                await client.produce(TOPIC, partition, batch)
+
     async def story() -> None:
         flip(damaged)
         await everything(cluster)
@@ -344,15 +357,15 @@ def test_an_offline_replica_is_removed_and_added_again_while_clients_write(
             await client.reassign(TOPIC, 0, nodes)
             await cluster.sleep(SECOND_US)
         await client.reassign(TOPIC, 0, others)
-        await fill(client, first=BATCHES)
+        await write(first=BATCHES)
         while cluster.offline(TOPIC, 0):
             await cluster.sleep(SECOND_US // 100)
         await client.reassign(TOPIC, 0, nodes)
-        await fill(client, first=2 * BATCHES)
+        await write(first=2 * BATCHES)
         while damaged.node not in cluster.replicas(TOPIC, 0) or not is_voter(cluster, damaged.node):
             await cluster.sleep(SECOND_US // 100)
         cluster.brokers[others[0]].crash()  # the new replica is needed for a majority
-        await fill(client, first=3 * BATCHES)
+        await write(first=3 * BATCHES)
         await everything(cluster, 4 * BATCHES)
 
     cluster.run(story())

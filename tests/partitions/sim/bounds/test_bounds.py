@@ -62,7 +62,7 @@ RULED_OUT = {
     "share.coordinator.state.topic.replication.factor=7": "share",
     "transaction.state.log.replication.factor=7": "transact",
     # No record is accepted.
-    f"log.dirs.free.bytes.min={INT64}": f"{GROUPS} {WRITES} move",
+    f"log.dirs.free.bytes.min={INT64}": f"create {GROUPS} {WRITES} move",
     "max.message.bytes=0": f"{GROUPS} {WRITES}",
     "message.timestamp.before.max.ms=0": WRITES,
 }
