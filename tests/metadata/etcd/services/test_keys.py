@@ -104,7 +104,9 @@ def test_parts_of_a_transaction_have_the_revision_at_their_turn(client: EtcdClie
 
 
 def test_a_transaction_that_only_reads_is_not_written(client: EtcdClient) -> None:
-    replica = client.store.members[1].replica
+    machine, replica = client.store.members[1].machine, client.store.members[1].replica
+    # A new store writes its feature level and its members by itself.
+    client.store.run_until(lambda: machine.level > 1 and bool(machine.members.listed))
     client.ask("Range", key=b"a")  # the member applies all that is committed
     before = replica.applied
     reads = [RequestOp(request_range=RangeRequest(key=b"a"))]
