@@ -399,7 +399,9 @@ class _Operators:
     async def _set_for_topic(self, client: SimClient) -> bool:
         name = self._random.choice((TOPIC, *self._own()))
         values = self._change(TOPIC_CHOICES if name == TOPIC else LOSSY_CHOICES)
-        if name == TOPIC and "remote.storage.enable" in self._image.topic_config(name):
+        image = self._image
+        may_be_tiered = not image.topic(name) or "remote.storage.enable" in image.topic_config(name)
+        if name == TOPIC and may_be_tiered:
             values.pop("segment.bytes", None)  # A run is too short to upload a larger segment.
         self._cluster.world.note(client.address, "set", name, *values.items())
         await configs.alter(client, configs.ResourceType.TOPIC, {name: values})

@@ -239,7 +239,7 @@ class Tiers:
         await check_deleted(cluster)
 
     def figures(self) -> dict[str, int]:
-        """See `coverage.TIERING`."""
+        """Count the uploads, reads and removals, which `coverage.doubt_tiering` judges."""
         read_bytes = sum([each.read_bytes for each in self._weather.reads.values()])
         watch = self._watch
         return {UPLOADED: watch.uploads, READ_BACK: read_bytes, "segments removed": watch.removals}

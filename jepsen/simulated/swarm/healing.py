@@ -120,7 +120,10 @@ class Healing:
         broker.disk.capacity_bytes = broker.disk.root.used_bytes() + free
 
     def _may_rot(self) -> list[tuple[int, int]]:
-        """Two faults would take a partition's majority, so it is one without the lost broker."""
+        """The nodes and partitions of the replicas that may be damaged.
+
+        The lost broker's partitions are left out, because a second fault would take their majority.
+        """
         return [
             (replica.node, number)
             for number, each in enumerate(self._partitions())
