@@ -43,6 +43,7 @@ class Coverage:
         self._written_keys: set[Hashable] = set()
         self._met: dict[str, int] = {}
         """When each need was last met."""
+        self._attempted = dict.fromkeys(expects.attempts, 0)
         self._written = 0
         """The time of the last successful write."""
         self._first_write: Op | None = None
@@ -64,6 +65,9 @@ class Coverage:
                 self._note(op)
             elif op.type == INVOKE:
                 self._readers.add(op.process)
+                for text, could_meet in expects.attempts.items():
+                    if could_meet(op):
+                        self._attempted[text] = op.time
                 if not self._written_keys.issuperset(expects.keys):
                     self._invoked[op.process] = expects.written(op.f, op.value)
             else:
@@ -113,7 +117,7 @@ class Coverage:
         heal, seconds = self.faults[-1], (self._written - first.time) / SECOND
         if heal.f == HEAL and heal.value is not None and seconds >= STUCK_S:
             for text, met in self._met.items():
-                if met < heal.time:
+                if met < heal.time <= self._attempted.get(text, heal.time):
                     yield f"{text} in the {seconds:.0f} s of writes since {named(first)}"
 
     def gaps(self, *, needs_both: bool, reads_last: bool) -> Iterator[str]:

@@ -28,6 +28,9 @@ class Expects:
     needs: Mapping[str, Callable[[Op], object]] = field(default_factory=dict)
     """Each test must hold for some successful operation, also after the last heal. Otherwise the
     verdict says its text."""
+    attempts: Mapping[str, Callable[[Op], object]] = field(default_factory=dict)
+    """By the text of a need, a test for the invocations that could meet it. A system is not stuck
+    if there was none after the last heal."""
     keys: Collection[Hashable] = ()
     """Each of these must take writes, also after the last heal."""
     keys_of: Callable[[str, Any], Iterable[Hashable]] | None = None

@@ -118,7 +118,7 @@ class Subscribe(Queue):
         self._members: set[int | str] = set()
 
     def next(self, process: int, random: Random) -> Invocation:
-        """The group keeps a member, because an empty one would be taken for stuck."""
+        """The group keeps a member, because an empty one would leave the verdict unknown."""
         f, value = super().next(process, random)
         if f == "assign" and self._members - {process}:
             self._members.discard(process)
@@ -136,17 +136,19 @@ class Subscribe(Queue):
     def expects(self) -> Expects:
         is_member: dict[int | str, bool] = {}
 
+        def member_polls(op: Op) -> bool:
+            return op.f in ("poll", "txn") and is_member.get(op.process, False)
+
         def member_got_a_record(op: Op) -> bool:
             if op.f in ("assign", "subscribe"):
                 is_member[op.process] = op.f == "subscribe"
-            return (
-                op.f in ("poll", "txn")
-                and is_member.get(op.process, False)
-                and any(polled(op.value))
-            )
+            return member_polls(op) and any(polled(op.value))
 
+        need = "no member of the group got a record"
         return replace(
-            super().expects, needs={"no member of the group got a record": member_got_a_record}
+            super().expects,
+            needs={need: member_got_a_record},
+            attempts={need: lambda op: op.f == "subscribe" or member_polls(op)},
         )
 
     def judge(self, history: Iterable[Op]) -> Verdict:

@@ -163,3 +163,12 @@ def test_a_delivery_that_a_fault_has_ended_for_good_is_stuck(before, first_write
     workload = own(Expects(writes=["order"], needs={"nothing was listed": lambda op: op.value}))
     verdict = judged(workload, *before, *(call(at, "ok", "order") for at in range(first_write, 40)))
     assert (verdict.valid, "stuck" in verdict.anomalies) == (valid, valid is False)
+
+
+@pytest.mark.parametrize(("way", "is_stuck"), [("subscribe", True), ("assign", False)])
+def test_a_group_without_members_is_not_stuck(way, is_stuck):
+    before = [call(1, "ok", each) for each in ("subscribe [0]", f"poll {BOTH}", f"{way} [0]")]
+    sends = [call(at, "ok", f'send [["send", 0, [{at}, {at}]]]', 2) for at in range(7, 40)]
+    workload = own(WORKLOADS["subscribe"]().expects)
+    verdict = judged(workload, *before, KILL, HEAL, *sends, call(40, "ok", 'poll [["poll", {}]]'))
+    assert (verdict.valid, "stuck" in verdict.anomalies) == (False if is_stuck else None, is_stuck)
