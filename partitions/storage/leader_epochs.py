@@ -75,10 +75,15 @@ class TermRuns:
         """Runs that start at indices `low` to `high` - 1."""
         return self._runs[bisect_left(self._starts, low) : bisect_left(self._starts, high)]
 
-    def rebase(self, position: LogPosition) -> None:
-        """The log below `position` is removed; its epochs are kept as far as necessary."""
+    def rebase(self, position: LogPosition, oldest: int) -> None:
+        """The entries up to `position` are removed, and no record is left below offset `oldest`.
+
+        The epoch before `oldest` stays, because a consumer at that offset has read it last.
+        """
         kept = [run for run in self._runs if run.index > position.index]
-        self._before = self.epochs(position.index)
+        epochs = self.epochs(position.index)
+        earlier = bisect_left(epochs, oldest, key=lambda pair: pair[1])
+        self._before = epochs[max(0, earlier - 1) :]
         self._runs = kept
         self._starts = [run.index for run in kept]
         self._position = position

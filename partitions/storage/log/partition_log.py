@@ -777,7 +777,7 @@ class PartitionLog:
         self._garbage += self._segments[:count]
         del self._segments[:count]
         self.catalog.dropped(position.offset)
-        self._runs.rebase(position)
+        self._runs.rebase(position, min(self.log_start_offset, self.files_start))
         self._configurations = [at for at in self._configurations if at[0] > position.index]
         self._manifest = None
 

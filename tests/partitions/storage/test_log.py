@@ -309,6 +309,22 @@ def test_epochs() -> None:
     assert model.log.end_of_epoch(4) == (4, 8)
 
 
+def test_epochs_end_with_the_files_that_have_their_records() -> None:
+    model = fresh()
+    for term in range(1, 10):
+        model.term = term
+        model.append(model.make(span=2))
+        if model.term % 3 == 0:
+            model.log.roll()
+    model.log.apply_trim(15, model.last.index)
+    for _ in range(2):
+        assert model.log.epoch_cache == ((6, 10), (7, 12), (8, 14), (9, 16))
+        assert [model.log.end_of_epoch(epoch) for epoch in (2, 6)] == [(2, 10), (6, 12)]
+        model.check()
+        model.save()
+        model.crash()
+
+
 def test_a_log_born_above_zero() -> None:
     disk = VirtualDisk(Random(1))
     disk.mkdir("groups/7")

@@ -67,6 +67,19 @@ def test_a_follower_serves_the_same_records() -> None:
         assert {name for name in compacted_files(target) if name.endswith(".log")} == listed
 
 
+def test_compacted_batches_below_the_start_keep_their_epochs() -> None:
+    source = CompactingLog(1)
+    for _ in range(20):
+        source.term += 1
+        source.produce(1)
+    log, job = source.log, source.begin()
+    log.apply_trim(log.end - 1, 0)
+    assert log.adopt(job, source.finish(job).segments)
+    target = follower()
+    receive(target.log, log, stream(log))
+    assert target.log.files_start < target.log.log_start_offset
+
+
 def test_a_snapshot_does_not_change_while_it_is_sent() -> None:
     source = compacted()
     whole, position = stream(source.log), source.log.snapshot().position

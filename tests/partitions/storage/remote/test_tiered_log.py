@@ -326,3 +326,19 @@ def test_the_compacted_files_of_a_topic_that_was_compacted_are_uploaded_with_the
     model.move_all()
     assert (log.local_start_offset, log.size_bytes) == (9, 0)
     assert model.replay(1) == local
+
+
+def test_remote_records_keep_their_epochs():
+    model = Tiered()
+    for term in range(1, 5):
+        model.term = term
+        model.append(model.make(span=2))
+    model.log.roll()
+    model.commit()
+    while segment := model.upload():
+        model.propose(Uploaded(0, (segment,)))
+        model.commit()
+    model.propose(LocalTrim(8))
+    model.commit()
+    assert model.log.files_start == 8
+    assert model.log.epoch_cache == ((1, 0), (2, 2), (3, 4), (4, 6))
