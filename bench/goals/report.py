@@ -136,9 +136,9 @@ def _notes(results: Results) -> Iterator[str]:
     if rounds:
         taken = [each["others_cores"] for each in rounds]
         yield (
-            f"The idle sides together used {median(taken):.1%} of a core in the median round, and "
+            f"The idle sides together used {median(taken):.1%} of a core in the median trial, and "
             f"at most {max(taken):.1%}. All sides were idle at the beginning of "
-            f"{sum(each['began_idle'] for each in rounds)} of {len(rounds)} rounds."
+            f"{sum(each['began_idle'] for each in rounds)} of {len(rounds)} trials."
         )
     yield from _troubles(results)
 

@@ -56,7 +56,7 @@ class Overdue(Exception):
 
 
 def _overdue(number: int, frame: object) -> None:
-    raise Overdue(f"a round has taken {OVERDUE_S} s longer than it should")
+    raise Overdue(f"a trial has taken {OVERDUE_S} s longer than it should")
 
 
 class Run:
@@ -102,7 +102,7 @@ class Run:
                     with self._guarded(name, side):
                         self._lead_in(row, keys[side], side)
                         sides[side].rounds.append(found := self._counted(row, keys[side], side))
-                        self._tell(f"{name}, round {number + 1}, {side}", row, found)
+                        self._tell(f"{name}, trial {number + 1}, {side}", row, found)
 
     def _lead_in(self, row: Row, key: Key | None, side: str) -> None:
         """After the turns of the others, Kafka's first round may have half its rate."""
@@ -189,9 +189,9 @@ def option(name: str, meaning: str, **more: Any) -> Callable[[Command], Command]
 @click.argument("rows", nargs=-1, type=click.Choice(list(ROWS)), envvar="ROWS")
 @option("builds", "Ours.", type=click.Choice(BUILDS), multiple=True, default=BUILDS)
 @option("peers", "Measure Kafka, etcd and the earlier commits.", type=bool, default=True)
-@option("rounds", "Rounds for each median.", type=click.IntRange(1), default=5)
-@option("round-s", "The length of a round.", type=click.FloatRange(0.1, 60), default=2.0)
-@option("steady-rounds", "Rounds at a fixed rate.", type=click.IntRange(1), default=3)
+@option("rounds", "Trials for each median.", type=click.IntRange(1), default=5)
+@option("round-s", "The length of a trial.", type=click.FloatRange(0.1, 60), default=2.0)
+@option("steady-rounds", "Trials at a fixed rate.", type=click.IntRange(1), default=3)
 @option("steady-s", "Their length.", type=click.FloatRange(0.1, 600), default=STEADY_S)
 @option("others", "Also measure a Kafka that syncs, and the last release.", type=bool, default=True)
 @option(
@@ -225,7 +225,7 @@ def main(rows: tuple[str, ...], results: Path, **given: Any) -> None:
     options, names = Options(**given), [name for name in ROWS if name in (rows or BY_DEFAULT)]
     about = (
         f"Commit {builds.commit()} on {len(os.sched_getaffinity(0))} cores; medians of "
-        f"{options.rounds} rounds of {options.round_s:g} s, and at fixed rates "
+        f"{options.rounds} trials of {options.round_s:g} s, and at fixed rates "
         f"{options.steady_rounds} of {options.steady_s:g} s; {options.warm_up_s:g} s of load to "
         f"warm up Kafka.\n{builds.about_python()}"
     )
@@ -239,7 +239,7 @@ def main(rows: tuple[str, ...], results: Path, **given: Any) -> None:
             run.measure(name)
             click.echo("\n".join(report.lines(name, run.results[name])))
             report.save(results, about, run.results)
-    click.echo(f"\n{report.markdown(about, run.results)}\nThis table and its rounds: {results}")
+    click.echo(f"\n{report.markdown(about, run.results)}\nThis table and its trials: {results}")
     if any(side.failure for sides in run.results.values() for side in sides.values()):
         sys.exit(1)
 

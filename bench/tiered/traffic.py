@@ -49,7 +49,7 @@ def producing(directory: Path, sizes: Sizes, report: Report) -> None:
             uploaded = sum([each["remote_bytes"] for each in tiers(cluster, topic)]) if own else 0
             delete_topics(bootstrap, [topic])
             figures = {"mb_per_second": made["mb_per_second"], "uploaded": uploaded / 1e6 / mb}
-            progress(f"round {number}, {side}", **figures, **costs)
+            progress(f"trial {number}, {side}", **figures, **costs)
             return figures | costs
 
         found = in_turn(("local", "tiered"), one_round, sizes.rounds, 1)
@@ -67,7 +67,7 @@ def producing(directory: Path, sizes: Sizes, report: Report) -> None:
         used = [f"{name} {found[name][side]:.1f}" for name in USERS]
         report.note(f"  ms of processor for each MB, {side}: {', '.join(used)}")
     if found["uploaded"]["tiered"] < 0.5:
-        report.note("  NOT COMPARABLE: most records were not uploaded in the round; raise ROUND_S")
+        report.note("  NOT COMPARABLE: most records were not uploaded in the trial; raise ROUND_S")
 
 
 def _processor_s(cluster: Brokers) -> dict[str, float]:

@@ -52,7 +52,7 @@ def _heading(title: str, meaning: str, sides: Sequence[Side]) -> Iterator[Elemen
 def _throughput(found: Figures, sides: Sequence[Side]) -> Iterator[Element]:
     if not sides[0].consumed:
         return
-    meaning = "Records a second at full speed. A bar is the median, and a dot is a round."
+    meaning = "Records a second at full speed. A bar is the median, and a dot is a trial."
     yield from _heading("Throughput", meaning, sides)
     for kind in ("produce", "consume"):
         if found["clusters"][0][kind]:
@@ -63,7 +63,7 @@ def _throughput(found: Figures, sides: Sequence[Side]) -> Iterator[Element]:
         for side in sides
     ]
     if rates := [rate for some in courses for _, rates in some for rate in rates]:
-        yield element("h3", "Produce over time, round after round")
+        yield element("h3", "Produce over time, trial after trial")
         yield _over_time(courses, _linear(max(rates)))
 
 
@@ -82,7 +82,7 @@ def _latencies(sides: Sequence[Side]) -> Iterator[Element]:
         yield _by_percentile(histograms, axis)
         timelines = [[getattr(each, kind).timeline for each in side.paced] for side in sides]
         courses = [[(each.interval_s, each.peaks) for each in some] for some in timelines]
-        yield element("h3", "The slowest record of each interval, round after round")
+        yield element("h3", "The slowest record of each interval, trial after trial")
         yield _over_time(courses, axis, without_zeros=True)
 
 

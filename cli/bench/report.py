@@ -139,7 +139,7 @@ def _problems(side: Side) -> Iterator[str]:
         yield f"At full speed, {failed:,} records were not acknowledged: {why}."
     for number, each in enumerate(side.rounds, 1):
         if each.paced is not None and each.paced.limit():
-            yield f"In round {number}, {_not_kept(each.paced, each.paced_cores)}"
+            yield f"In trial {number}, {_not_kept(each.paced, each.paced_cores)}"
     if failed := sum(each.failed for each in side.paced):
         why = max(each.last_error for each in side.paced)
         yield f"At the fixed rate, {failed:,} records failed: {why}."
@@ -170,7 +170,7 @@ def _doubts_of_rates(side: Side) -> Iterator[str]:
             yield "Produce: this client's queue never filled, so the cluster may take more."
     rates = [_rate(each.deliveries.good, each.seconds) for each in side.produced]
     if len(rates) > 2 and all(a < b for a, b in pairwise(rates)) and rates[-1] > RISE * rates[0]:
-        yield "Produce: each round was faster than the last. A JVM needs minutes to warm up."
+        yield "Produce: each trial was faster than the last. A JVM needs minutes to warm up."
     if side.consumed:
         if (cores := median(each.client_cores for each in side.consumed)) >= BUSY_CORES:
             yield f"Consume: this client used {cores:.1f} cores, so the cluster may deliver more."
@@ -235,7 +235,7 @@ def conditions(found: Figures) -> str:
         return " and ".join(dict.fromkeys(str(each[name]) for each in clusters))
 
     text = (
-        f"Rounds: {of_each('rounds')}. Partitions: {of_each('partitions')}. "
+        f"Trials: {of_each('rounds')}. Partitions: {of_each('partitions')}. "
         f"Replicas: {of_each('replication_factor')}."
     )
     if found["producer_settings"] is None:

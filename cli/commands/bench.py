@@ -209,7 +209,7 @@ def bench(
             for number in range(1, plan.rounds + 1):
                 done = []
                 for each in targets:
-                    title = f"round {number} of {plan.rounds} with {each.servers}"
+                    title = f"trial {number} of {plan.rounds} with {each.servers}"
                     interrupts.check()
                     done.append(run_round(each, plan, title, interrupts.check))
                 for side, finished in zip(sides, done, strict=True):
