@@ -11,6 +11,7 @@ from typing import Final
 
 from jepsen.simulated.swarm.commands import newest_image
 from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.swarm.rooms import waiting_in
 from metadata.cluster.access_rules import Operation, ResourceType
 from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
 from partitions import wire
@@ -105,9 +106,9 @@ async def compare_room(
         findings.add("false-success", f"the copy of {name} does not deliver")
         return
     clients = source.client(), target.client()
-    states = [await delays.describe(each, name, 0, delays.PAGE_RECORDS) for each in clients]
-    later_ms = max([each.leader_time for each in states])
-    waiting = [[r.offset for r in each.records if r.due_time > later_ms] for each in states]
+    listed = [await waiting_in(each, name) for each in clients]
+    later_ms = max([(await delays.describe(each, name, 0)).leader_time for each in clients])
+    waiting = [[at for at, due_ms in each.items() if due_ms > later_ms] for each in listed]
     kept = [[row.offset for row in await delays.refused(each, name, 0)] for each in clients]
     findings.checked["copied rooms"] += 1
     if waiting[0] != waiting[1] or kept[0] != kept[1]:

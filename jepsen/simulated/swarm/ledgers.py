@@ -16,7 +16,7 @@ from jepsen.histories.operation import FAIL, INFO, OK
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.draw import FEATURES
 from jepsen.simulated.swarm.findings import Findings
-from jepsen.simulated.swarm.rooms import SIZE_LIMIT, RoomKeeper
+from jepsen.simulated.swarm.rooms import SIZE_LIMIT, RoomKeeper, waiting_in
 from metadata.settings.delays import DELAY_TARGET
 from partitions.client import ClientError, delays
 from partitions.errors import ErrorCode
@@ -241,19 +241,20 @@ class Ledger:
         """Wait for the deliveries. Returns the offsets in the room that need not have arrived."""
         room, due_us = self._entrance, self._context.now_us() + SETTLE_US
         while True:
-            state = await delays.describe(client, room, 0, delays.PAGE_RECORDS)
+            state = await delays.describe(client, room, 0)
             is_far = self._has_wrong_clocks and state.next_due_time > state.leader_time + 2000
             if not state.waiting or is_far:
                 break
             if self._context.now_us() > due_us:
                 raise Violation("unsettled", f"{state.waiting} wait in {room}: {state.problem}")
             await self._context.pause(0.2)
+        waiting = await waiting_in(client, room)
         if state.refused_count:
             await keeper.settle()
         findings.checked["rooms"] += 1
         findings.checked["cancelled or dropped records"] += len(keeper.removed)
         findings.checked["retried records"] += len(keeper.retried - keeper.removed)
-        return {each.offset for each in state.records} | keeper.doubtful
+        return waiting.keys() | keeper.doubtful
 
 
 async def read_whole(client: SimClient, topic: str, partition: int = 0) -> list[Record]:

@@ -14,6 +14,7 @@ from partitions.errors import ErrorCode, KafkaError
 from partitions.records import Record, build_batch, iter_records, parse_header, split_batches
 from partitions.replicas.replica import PartitionReplica
 from partitions.testing.broker import SimBroker
+from partitions.testing.client import SimClient
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import SETTLE_US, Violation
 from partitions.testing.network import US
@@ -100,6 +101,18 @@ class RoomKeeper:
         self.doubtful.update(offsets[:1])
         self.removed.update(await delays.drop(self._client, self._room, 0, offsets[:1]))
         await self._retry(offsets)
+
+
+async def waiting_in(client: SimClient, room: str) -> dict[int, int]:
+    """Return the due times of all waiting records by offset. A page may have as few as one."""
+    found: dict[int, int] = {}
+    after = -1, -1
+    while True:
+        page = await delays.describe(client, room, 0, delays.PAGE_RECORDS, after)
+        found |= {each.offset: each.due_time for each in page.records}
+        if page.after_offset < 0:
+            return found
+        after = page.after_due_time, page.after_offset
 
 
 def check_recovered_rooms(cluster: SimCluster, broker: SimBroker, findings: Findings) -> None:

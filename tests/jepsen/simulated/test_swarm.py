@@ -25,6 +25,7 @@ from jepsen.simulated.schedule import Step
 from jepsen.simulated.swarm.findings import CHECKED, Findings
 from jepsen.simulated.swarm.healing import Healing
 from jepsen.simulated.swarm.ledgers import ROOM_CONFIGS
+from jepsen.simulated.swarm.rooms import waiting_in
 from jepsen.simulated.swarm.watches import check_rest
 from jepsen.simulated.sweep import sweep, sweep_for
 from jepsen.workers import Awaited
@@ -32,6 +33,7 @@ from jepsen.workloads.offsets import Offsets
 from metadata.settings.delays import DELAY_TARGET
 from metadata.settings.effective import TopicConfig
 from metadata.settings.topics import IMPORT_SOURCE
+from partitions.records import Record, build_batch
 from partitions.testing import SimCluster, Violation
 
 NOT_DRAWN = {
@@ -95,6 +97,19 @@ def test_a_sync_error_that_another_fault_withdrew_was_not_ignored():
             broker.disk.faults.check("sync")
     with pytest.raises(Violation, match="continued"):
         ignored.end(system)
+
+
+def test_the_checks_see_all_pages_of_waiting_records(monkeypatch):
+    monkeypatch.setattr("partitions.client.delays.PAGE_RECORDS", 1)
+    cluster = SimCluster(1, 1)
+    cluster.start()
+    client = cluster.client()
+    cluster.run(client.create_topic("target", 1, 1))
+    cluster.run(client.create_topic("room", 1, 1, {DELAY_TARGET: "target"}))
+    records = [Record(headers=(("deliver-after", b"1h"),))] * 3
+    batch = build_batch(records, base_timestamp=cluster.reactor.wall_ms())
+    cluster.run(client.produce("room", 0, bytes(batch)))
+    assert list(cluster.run(waiting_in(client, "room"))) == [0, 1, 2]
 
 
 def test_a_file_that_grows_at_rest_is_found():
