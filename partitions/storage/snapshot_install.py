@@ -18,7 +18,7 @@ from partitions.storage.snapshot_manifest import (
 )
 from partitions.storage.syncing import SyncState
 from raftlog.errors import CorruptLog, PeerFault
-from raftlog.types import SnapshotMeta
+from raftlog.types import Buffer, SnapshotMeta
 
 
 class SnapshotReceiver:
@@ -44,6 +44,7 @@ class SnapshotReceiver:
         self._pages: list[Page] = []
         self._manifest: Manifest | None = None
         self._files: FileReceiver
+        self._paths: set[str] = set()
         self._own: Manifest | None = None
         """The manifest of the new log, once a job writes it."""
 
@@ -101,7 +102,8 @@ class SnapshotReceiver:
             raise PeerFault(f"the snapshot is of {received.meta}, expected {self._meta}")
         self._manifest = received
         self._data.clear()
-        self._files = FileReceiver(self._sync, self._generation, received.segments, received.epochs)
+        write = partial(_write_file, self._sync, self._paths)
+        self._files = FileReceiver(write, self._generation, received.segments, received.epochs)
         return received
 
     def install_job(self) -> Callable[[], None]:
@@ -128,6 +130,12 @@ class SnapshotReceiver:
         self._installed(self._own)
 
     def discard(self) -> None:
-        """Another snapshot, or an entry, came instead: remove the files."""
+        """Give the files up. This asks the disk nothing, since the folder may be out of reach."""
         if self._own is None:
-            self._part.discard(self._generation)
+            self._part.add_garbage(sorted(self._paths))
+
+
+def _write_file(sync: SyncState, written: set[str], name: str, data: Buffer, position: int) -> None:
+    path = f"{sync.path}/{name}"
+    written.add(path)
+    sync.write(path, [data], position)

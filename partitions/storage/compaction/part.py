@@ -116,6 +116,10 @@ class CompactedPart:
 
     # --- removal
 
+    def add_garbage(self, paths: Sequence[str]) -> None:
+        """Have files removed that no manifest has ever listed."""
+        self._garbage += paths
+
     def garbage(self) -> list[str]:
         """Files that the manifest need not list any more, and that no follower receives."""
         sent = self.stream.paths if self.stream is not None else frozenset()

@@ -6,7 +6,7 @@ anything else than the batches of the announced files is the peer's fault.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from crc32c import crc32c
 
@@ -16,8 +16,8 @@ from partitions.storage.compaction.index import IndexBuilder, index_name
 from partitions.storage.compaction.job import CompactedSegment
 from partitions.storage.compaction.names import compacted_name
 from partitions.storage.reading import epoch_at
-from partitions.storage.syncing import SyncState
 from raftlog.errors import PeerFault
+from raftlog.types import Buffer
 
 
 class FileReceiver:
@@ -25,13 +25,14 @@ class FileReceiver:
 
     def __init__(
         self,
-        sync: SyncState,
+        write: Callable[[str, Buffer, int], None],
         generation: int,
         segments: Sequence[CompactedSegment],
         epochs: Sequence[tuple[int, int]],
     ) -> None:
-        """`segments`: the leader's files; `epochs`: (leader epoch, start offset) of batches."""
-        self._sync = sync
+        """`write` takes a file's name, bytes and their position. `segments` are the leader's files,
+        and `epochs` the pairs of leader epoch and start offset of their batches."""
+        self._write = write
         self._generation = generation
         self._missing = list(reversed(segments))
         """The files that are not complete, the next one last."""
@@ -64,9 +65,6 @@ class FileReceiver:
             if self._batches.received == size:
                 self._end()
                 self._start()
-
-    def _write(self, name: str, data: bytes | memoryview, position: int) -> None:
-        self._sync.write(f"{self._sync.path}/{name}", [data], position)
 
     def _end(self) -> None:
         segment, index = self._missing.pop(), self._batches.index

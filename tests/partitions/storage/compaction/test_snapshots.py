@@ -171,6 +171,16 @@ def test_an_unfinished_snapshot_leaves_no_files() -> None:
     assert compacted_files(target) == there
 
 
+def test_a_log_that_is_out_of_reach_closes_the_files_of_an_unfinished_snapshot() -> None:
+    source, target = compacted(), follower()
+    sink = target.log.receive_snapshot(source.log.snapshot())
+    sink.write(0, b"".join(stream(source.log))[:-100])
+    target.save()
+    target.disk.forbidden.add(PATH)
+    target.log.close()
+    assert target.disk.open_files == 0
+
+
 def test_a_crash_while_receiving_leaves_the_old_log_or_the_new() -> None:
     source = compacted()
     chunks, new = stream(source.log), None
