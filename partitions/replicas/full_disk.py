@@ -83,7 +83,7 @@ class DiskGuard:
         self.full = False
         """Less than half of the minimum is free: entries of other leaders are refused as well."""
         self.low = False
-        """Less than the minimum is free: writes of clients are refused."""
+        """The minimum is reached: writes of clients are refused."""
         self.on_room: Callable[[], None] = lambda: None
         """Called every second while there is enough space."""
         self.on_low: Callable[[], None] = lambda: None
@@ -121,7 +121,7 @@ class DiskGuard:
         if self._backlog.is_full:
             text = f"the write-ahead log in {self._directory} has reached wal.max.bytes"
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, text)
-        if self.low or not self._allows(size, self._free_bytes_min):
+        if not self._admits(size):
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, self._nearly_full())
 
     def _nearly_full(self) -> str:
@@ -132,8 +132,16 @@ class DiskGuard:
 
     def refusal(self, size: int) -> str:
         """Why a client may not add `size` bytes to the store; empty if it may."""
-        has_room = not self.low and self._allows(size, self._free_bytes_min)
-        return "" if has_room else self._nearly_full()
+        return "" if self._admits(size) else self._nearly_full()
+
+    def _admits(self, size: int) -> bool:
+        """Account for a client's write. Refusals can keep a disk just above its minimum for good,
+        so it counts as low there too."""
+        if not self.low and self._allows(size, self._free_bytes_min):
+            return True
+        if self.is_tight and not self._pending_bytes:
+            self._set_low(True)
+        return False
 
     def takes_command(self, size: int) -> bool:
         """Account for an entry of the store's leader; False if it must wait. Other brokers may have
@@ -216,12 +224,14 @@ class DiskGuard:
         self._free_bytes, self._taken_bytes = free, 0
         self._checks += 1
         margin = self._free_bytes_min // _CLEARLY_MORE if self.low else 0
-        low = free < self._free_bytes_min + margin
+        self._set_low(free < self._free_bytes_min + margin)
+        self._set_full(free < (self._free_bytes_min if self.full else self._free_bytes_min // 2))
+
+    def _set_low(self, low: bool) -> None:
         if low is not self.low:
             self.low = low
-            self._tell(free)
+            self._tell(self._free_bytes)
             self.on_low()
-        self._set_full(free < (self._free_bytes_min if self.full else self._free_bytes_min // 2))
 
     def _set_full(self, full: bool) -> None:
         if full is not self.full:

@@ -78,6 +78,19 @@ def test_a_fast_producer_does_not_pass_the_minimum_between_two_looks() -> None:
     assert written == 10_000
 
 
+@pytest.mark.parametrize(("room", "is_low"), [(999, True), (MINIMUM, False)])
+def test_a_disk_without_room_for_one_more_batch_counts_as_low(room, is_low) -> None:
+    """Only then its leaderships move and health warns. A huge batch alone does not cause that."""
+    for_batches, for_keys = Rig(MINIMUM + room), Rig(MINIMUM + room)
+    assert not for_batches.accepts(room + 1)
+    assert for_keys.guard.refusal(room + 1)
+    for rig in for_batches, for_keys:
+        rig.free(MINIMUM + room)
+        assert rig.guard.low is is_low
+        rig.free(MINIMUM + MINIMUM // 8)
+        assert rig.accepts()
+
+
 def test_a_disk_that_others_fill_is_looked_at_after_so_many_bytes() -> None:
     rig = Rig(1 << 30)
     rig.disk.capacity_bytes = 0
