@@ -48,12 +48,19 @@ class HealthCheck:
             for replica in group.node.progress:
                 own = engines[replica].groups.get(group.id) if replica in engines else None
                 is_behind = own is not None and own.node.stable < self._due[group.id]
+                is_behind = is_behind and not self._has_current_clone(replica, group.id)
                 if is_behind and redundancy.is_in_sync(engine, group, replica):
                     self._first_error = self._first_error or (
                         f"at {now_us / 1e6:.1f} s, broker {replica.node} counts as in sync in "
                         f"group {group.id}, and has long lacked entry {self._due[group.id]}"
                     )
         reactor.post_at(now_us + LOOK_US, self._look)
+
+    def _has_current_clone(self, replica: ReplicaId, group: int) -> bool:
+        """A leader that has only met a copy of a directory reports what that copy has."""
+        clones = [it for it in self._cluster.brokers[replica.node].clones if it.replica == replica]
+        held = [clone.broker.engine.groups.get(group) for clone in clones]
+        return any(each is not None and each.node.stable >= self._due[group] for each in held)
 
     def _engines(self) -> dict[ReplicaId, Engine]:
         return {each.replica: each.broker.engine for each in self._cluster.running()}

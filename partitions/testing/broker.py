@@ -102,6 +102,7 @@ class SimBroker:
         self.node = node
         self.address = node
         """Its place in the network. Only a clone has another one than its node's."""
+        self.clones: list[SimBroker] = []
         self.kept_down = False
         """Somebody works on its machine, and nobody else starts it."""
         self.replica = ReplicaId(node, Random(f"directory/{world.seed}/{node}").randbytes(16))
@@ -200,6 +201,7 @@ class SimBroker:
         clone = SimBroker(self._world, self.node, self.settings)
         clone.address, clone.starts, clone._disks = address, address * 1000, address * 1000
         clone.lose_disk()
+        self.clones.append(clone)
         return clone
 
     def start(self) -> None:
