@@ -161,33 +161,46 @@ class Replay:
         unsent.intent, unsent.postponed = None, tuple(postponed)
 
     async def _repeat(self, source: TopicPartition, unsent: Unsent, intent: Intent) -> None:
-        """If the batch can never be sent as it was, its letters count as not sent."""
-        if not all(offset in unsent for offset in intent.letters):
+        """Unless the destination has the batch or takes it now, its letters count as not sent."""
+        batch = await self._left_of(source, unsent, intent)
+        if not batch or await self._client.topic_id(batch[0].place.topic) != intent.topic_id:
             return
+        place, gone = batch[0].place, len(intent.letters) - len(batch)
+        if gone and not await self._leader_has(place, intent):
+            return
+        # A broker knows a repetition by its sequence and its number of records, and answers when
+        # the original is committed.
+        stand_in = min(batch, key=lambda each: _size(each.message))
+        refusal = await self._produce([*batch, *[stand_in] * gone], intent)
+        if refusal is None:
+            self._sent(batch, unsent)
+        elif (
+            refusal.retriable
+            or refusal.code in _ABOUT_ACCESS
+            # Brokers check a topic's rules before they recognize a repetition.
+            or await self._leader_has(place, intent)
+        ):
+            raise OutOfReach(f"{place.topic} refuses it: {told(refusal)}")
+
+    async def _left_of(
+        self, source: TopicPartition, unsent: Unsent, intent: Intent
+    ) -> list[Return]:
+        """Trims and compactions may have taken letters or their messages since the intent."""
         found: dict[int, Record | None] = {}
-        for offset in intent.letters:
+        batch = []
+        for offset in [each for each in intent.letters if each in unsent]:
             if offset not in found:
                 found |= (await read_page(self._client, source, offset, committed=True)).records
-        try:
-            batch = [await self._origins.of(found.get(offset)) for offset in intent.letters]
-        except OutOfReach:
-            raise
-        except Stays:
-            return
-        if batch and await self._client.topic_id(batch[0].place.topic) == intent.topic_id:
-            refusal = await self._produce(batch, intent)
-            if refusal is None:
-                self._sent(batch, unsent)
-            elif (
-                refusal.retriable
-                or refusal.code in _ABOUT_ACCESS
-                or await self._may_have(batch[0].place, intent)
-            ):
-                raise OutOfReach(f"{batch[0].place.topic} refuses it: {told(refusal)}")
+            try:
+                batch.append(await self._origins.of(found.get(offset)))
+            except OutOfReach:
+                raise
+            except Stays:
+                continue
+        return batch
 
-    async def _may_have(self, place: TopicPartition, intent: Intent) -> bool:
-        """Brokers check a topic's rules before they recognize a repetition, so after a refusal the
-        leader is asked, if the user may. It also names batches that are not committed."""
+    async def _leader_has(self, place: TopicPartition, intent: Intent) -> bool:
+        """The batch need not be committed. The result is False for a user who may not ask."""
         topic = wire.describe_producers.TopicRequest(
             name=place.topic, partition_indexes=[place.partition]
         )
@@ -195,7 +208,9 @@ class Replay:
         try:
             answer = await self._client.request(Leader(*place), request)
         except ClientError as error:
-            return error.code is not ErrorCode.TOPIC_AUTHORIZATION_FAILED
+            if error.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+                return False
+            raise OutOfReach(f"{place.topic} cannot be asked: {told(error)}") from None
         return any(
             each.producer_id == intent.producer_id and each.last_sequence >= intent.sequence
             for each in answer.topics[0].partitions[0].active_producers

@@ -379,6 +379,20 @@ def kill_at_the_first_batch(shop, monkeypatch, has_arrived):
 
 
 @pytest.mark.parametrize("has_arrived", [False, True])
+@pytest.mark.parametrize("trimmed", [DEAD, "orders"])
+def test_a_deleted_letter_does_not_repeat_an_interrupted_batch(
+    shop, monkeypatch, trimmed, has_arrived
+):
+    shop.set(DEAD, {"max.message.bytes": "1500"})
+    shop.reject("orders", *(jobs := [Record(value=bytes(2000)), Record(value=b"has a copy")]))
+    kill_at_the_first_batch(shop, monkeypatch, has_arrived)
+    shop.run(topics.trim(shop.client, {TopicPartition(trimmed, 0): 1}))
+    sent, reasons = shop.replay()
+    assert (sent, len(reasons)) == ({"orders": 1}, trimmed == "orders")
+    assert shop.read("orders")[2 if trimmed == DEAD else 1 :] == (jobs if has_arrived else jobs[1:])
+
+
+@pytest.mark.parametrize("has_arrived", [False, True])
 def test_stricter_rules_do_not_repeat_an_interrupted_batch(shop, monkeypatch, has_arrived):
     shop.reject("orders", *(jobs := [Record(key=b"k"), Record(value=b"keyless")]))
     kill_at_the_first_batch(shop, monkeypatch, has_arrived)
