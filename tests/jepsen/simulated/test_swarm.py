@@ -73,6 +73,13 @@ def test_every_workload_fault_and_pair_of_features_is_drawn():
             assert ((one, other) in pairs) != (other in feature.excludes or one in theirs.excludes)
 
 
+def test_no_replica_rots_while_operators_may_give_up_another():
+    for each in map(draw, range(2000)):
+        faults = {step.fault.split()[0] for step in each.steps}
+        if "rot" in faults and "operators" in each.activities:
+            assert faults.isdisjoint({"folder-modes", *mistakes.NAMES})
+
+
 def test_clients_that_have_only_joined_by_the_heal_go_on_until_they_write():
     awaited = Awaited(Offsets.expects)
     assert (awaited.may_be_last("join", None), awaited.may_be_last("commit", [0, 1])) == (
