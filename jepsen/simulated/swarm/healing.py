@@ -111,7 +111,16 @@ class Healing:
 
     async def _lose(self) -> None:
         if (broker := self._cluster.brokers[self._lost]).running:
+            await self._require(self._may_lose)
             broker.crash()
+
+    def _may_lose(self) -> bool:
+        """A move may have put the broker beside the rotten replica, as part of its majority."""
+        return not any(
+            self._cluster.offline(TOPIC, number) or len(each.former or each.replicas) < REPLICAS
+            for number, each in enumerate(self._partitions())
+            if any(replica.node == self._lost for replica in each.replicas + each.former)
+        )
 
     async def _fill(self) -> None:
         """The disk refuses clients' writes, and stays so when its small replicas have left."""
