@@ -16,7 +16,7 @@ from jepsen.simulated.draw import UNSYNCED_BYTES
 from jepsen.simulated.swarm.commands import complaints
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.indexes import rot_indexes
-from partitions.client import ClientError
+from partitions.client import Client, ClientError
 from partitions.records import Record, build_batch
 from partitions.testing.broker import SimBroker
 from partitions.testing.client import SimClient
@@ -45,6 +45,12 @@ FLOOD_SETTINGS: Final = {
 """All that is in flight may end up in one round, so it has to shrink with the parts."""
 RETURN_US: Final = 3 * US // 2
 """Brokers look at their disks, and dial their peers, once a second."""
+
+
+class _RotatingClient(SimClient):
+    """It asks the brokers in turn. Random choices could hit the faulty one until time runs out."""
+
+    _any_brokers = Client._any_brokers
 
 
 class LoneFault:
@@ -85,14 +91,18 @@ class LoneFault:
 
     async def _probe(self, partition: int) -> str:
         """Write a record and read it. Returns what went wrong."""
-        client = self._cluster.client()
-        client.patience_us = self._patience_us
+        client = self._client()
         try:
             offset = await _produce(client, partition, 10)
             found = await client.fetch(TOPIC, partition, offset)
         except ClientError as error:
             return f"{TOPIC}-{partition}: {error}"
         return "" if found.high_watermark > offset else f"{TOPIC}-{partition} hides a record"
+
+    def _client(self) -> SimClient:
+        client = _RotatingClient(self._cluster.network(), list(self._cluster.brokers))
+        client.patience_us = self._patience_us
+        return client
 
     def _others(self, victim: SimBroker) -> list[int]:
         return [node for node in self._cluster.brokers if node != victim.node]
@@ -178,8 +188,7 @@ class LoneFault:
         """Write so many bytes as fast as they are taken."""
 
         async def write(partition: int) -> None:
-            client = self._cluster.client()
-            client.patience_us = self._patience_us
+            client = self._client()
             for _ in range(size // LARGE_BYTES // PARTITIONS):
                 try:
                     await _produce(client, partition, LARGE_BYTES)
