@@ -101,10 +101,17 @@ class StateWriter:
         await self._record(subject, claims)
         refusals = self.refusals
         await write(list(changes.values()), removals)
-        if self._journal and claims:  # a copier with an older survey may have dropped them
+        if self._journal and (claims or revoked):  # Another copier may have changed the claims.
             await self._journal.catch_up()
-        if self.refusals == refusals:
-            await self._record(subject, claims | dict.fromkeys(revoked))
+        if self.refusals != refusals:
+            return
+        dropped = {key: made.get(key, []) for key in revoked}
+        await self._record(subject, claims | dict.fromkeys(revoked))
+        # What another copier has written meanwhile keeps its claim, so that it is removed later.
+        present = await read() if dropped else {}
+        back = {k: own for k, own in dropped.items() if k in present and present[k].value in own}
+        await self._record(subject, back)
+        if not back:
             self._written[subject] = wanted
 
     async def _record(self, section: str, changes: Mapping[str, list[str] | None]) -> None:
