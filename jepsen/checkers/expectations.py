@@ -42,9 +42,12 @@ class Expects:
         for name in ("writes", "reads", "conditional", "setup"):
             if isinstance(getattr(self, name), str):
                 raise TypeError(f"`{name}` is a list of names, not one name")
-        needs: Any = self.needs
-        if not isinstance(needs, Mapping) or not all(map(callable, needs.values())):
-            raise TypeError("`needs` is a dict from a text to a function that tests an operation")
+        for name in ("needs", "attempts"):
+            tests = getattr(self, name)
+            if not isinstance(tests, Mapping) or not all(map(callable, tests.values())):
+                raise TypeError(
+                    f"`{name}` is a dict from a text to a function that tests an operation"
+                )
         if self.keys and self.keys_of is None:
             raise TypeError("`keys` needs `keys_of`, which finds them in an operation")
 

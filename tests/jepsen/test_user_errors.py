@@ -156,9 +156,10 @@ def test_a_mistake_of_a_workload_is_a_sentence(methods, said, tmp_path, monkeypa
 
 
 @pytest.mark.parametrize("needs", [[bool], {"nothing was listed": True}])
-def test_needs_are_tests_by_their_texts(needs) -> None:
-    with pytest.raises(TypeError, match="`needs` is a dict"):
-        Expects(needs=needs)
+@pytest.mark.parametrize("name", ["needs", "attempts"])
+def test_needs_are_tests_by_their_texts(name, needs) -> None:
+    with pytest.raises(TypeError, match=f"`{name}` is a dict"):
+        Expects(**{name: needs})
 
 
 @pytest.mark.parametrize("command", ["sleep 600", None])
