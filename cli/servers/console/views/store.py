@@ -11,7 +11,6 @@ from collections.abc import Awaitable, Callable, Hashable
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from functools import partial
-from tempfile import NamedTemporaryFile
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
 import trio
@@ -34,6 +33,7 @@ from metadata.store.values import KeyValue
 from partitions.client import Address, Client, ClientError, configs
 from partitions.errors import ErrorCode
 from raftlog.errors import Misconfigured
+from raftlog.system.files import secret_file
 
 if TYPE_CHECKING:
     from metadata import Store
@@ -123,14 +123,22 @@ async def _ports(client: Client) -> Ports:
 
 
 def _tls(visit: Visit, stack: ExitStack) -> Tls:
-    """The CAs that the console trusts for the brokers, without a certificate of its own."""
+    """The console's TLS for the brokers. Users who log in do not get its certificate, since the
+    store would grant them the rights of its name."""
     settings = dict(visit.target.client_settings)
-    if pem := settings.get("ssl.ca.pem"):
-        file = stack.enter_context(NamedTemporaryFile("w", suffix=".pem"))  # noqa: SIM115
-        file.write(pem)
-        file.flush()
-        return Tls(trusted_ca_file=file.name)
-    return Tls(trusted_ca_file=settings.get("ssl.ca.location", ""))
+
+    def file(pem: str) -> str:
+        return pem and stack.enter_context(secret_file(pem.encode()))
+
+    trusted = file(settings.get("ssl.ca.pem", "")) or settings.get("ssl.ca.location", "")
+    own = settings.get("ssl.certificate.pem")
+    if not own or settings.get("security.protocol", "").upper() != "SSL":
+        return Tls(trusted_ca_file=trusted)
+    return Tls(
+        cert_file=file(settings.get("ssl.key.pem", "") + own),
+        key_password=settings.get("ssl.key.password", ""),
+        trusted_ca_file=trusted,
+    )
 
 
 async def _with_store(visit: Visit, login: Login, work: Callable[[Store], Awaitable[T]]) -> T:

@@ -146,3 +146,38 @@ async def test_a_store_with_tls_is_trusted_as_the_brokers_are(tab, tmp_path, mon
         trusting = (("ssl.ca.pem", authority.cert_pem.bytes().decode()),)
         tab.site.logins.target = replace(tab.site.logins.target, client_settings=trusting)
         assert (await tab.data("/store"))["count"] == 0
+
+
+async def test_only_a_console_without_logins_lends_its_certificate(tab, tmp_path, monkeypatch):
+    address, authority = f"127.0.0.1:{free_ports.pick(1)[0]}", trustme.CA()
+    own, trusted = tmp_path / "own.pem", tmp_path / "ca.pem"
+    authority.cert_pem.write_to_path(trusted)
+    member = authority.issue_cert("127.0.0.1", common_name="member")
+    member.private_key_and_cert_chain_pem.write_to_path(own)
+    console = authority.issue_cert("console", common_name="console")
+    settings = {
+        "ssl.ca.pem": trusted.read_text(),
+        "ssl.certificate.pem": console.cert_chain_pems[0].bytes().decode(),
+        "ssl.key.pem": console.private_key_pem.bytes().decode(),
+    }
+
+    async def ports(client):
+        return pages.Ports([address], has_tls=True)
+
+    async def page(protocol):
+        given = tuple((settings | {"security.protocol": protocol}).items())
+        tab.site.logins.target = replace(tab.site.logins.target, client_settings=given)
+        return await tab.get("/store")
+
+    monkeypatch.setattr(pages, "_ports", ports)
+    monkeypatch.setattr(pages, "TIMEOUT_S", 120.0)
+    tls = metadata.Tls(
+        cert_file=own,
+        trusted_ca_file=trusted,
+        client_cert_auth=True,
+        peer_cert_allowed_cn=["member"],
+    )
+    async with metadata.open(tmp_path / "s", address, tls=tls, sync=False, timeout=120) as store:
+        await store.put("key", "protected")
+        assert (await page("SASL_SSL")).status == 503
+        assert "protected" in (await page("SSL")).text
