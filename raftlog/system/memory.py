@@ -44,6 +44,16 @@ def keep_heap(block_bytes: int, spare_bytes: int) -> bool:
     return False
 
 
+def use_one_arena() -> None:
+    """Let the threads that start from now on share glibc's main arena. `trim_heap` does not reach
+    the spare bytes of other arenas, of which there may be eight for each core."""
+    with suppress(ImportError, OSError, AttributeError):
+        import ctypes  # Few processes need it.
+
+        arena_max = -8
+        ctypes.CDLL(None).mallopt(arena_max, 1)
+
+
 def cgroup_memory_limits(root: Path = Path("/")) -> Iterator[tuple[int, str]]:
     """Bytes and name of the limits of this process's cgroup and its ancestors: version 1 or 2."""
     for line in kernel.read(root / "proc/self/cgroup").splitlines():
