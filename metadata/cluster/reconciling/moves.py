@@ -299,8 +299,11 @@ class Moves:
             if node in nodes_of(partition.replicas) and node not in situation.leaving
             if self._is_refilled(node)
             or node in nodes_of(partition.adding)
-            or (self._settings.is_enabled and not situation.disks[node].is_unmounted)
+            or self._is_refilled_unasked(node)
         }
+
+    def _is_refilled_unasked(self, node: int) -> bool:
+        return self._settings.is_enabled and not self._situation.disks[node].is_unmounted
 
     def _has_directory_to_refill(self, partition: Partition) -> bool:
         is_automatic = self._settings.is_enabled or self._settings.refills_directories
@@ -413,11 +416,21 @@ class Moves:
                 self.problems[place] = f"broker {named} is down"
                 return None
         chosen = self._choose(place, node, takers)
+        if chosen is None and node in self._awaited(self.partitions[place]):
+            chosen = self._damaged_source(self.partitions[place], takers)
         if chosen is None:
             self.problems[place] = (
                 f"{cause}, and every other broker has a replica, or is down, drained or too full"
             )
         return chosen
+
+    def _damaged_source(self, partition: Partition, takers: Iterable[int]) -> int | None:
+        """A move without a destination goes back to this broker, whose replica is then refilled."""
+        for node in takers:
+            is_damaged = node in self._damaged(partition) and self._holds(node, partition)
+            if is_damaged and self._is_refilled_unasked(node) and self._fits(node, partition):
+                return node
+        return None
 
     # --- 2. space
 

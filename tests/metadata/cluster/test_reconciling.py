@@ -156,6 +156,36 @@ def test_a_damaged_replica_is_refilled_but_not_for_ever():
     assert model.step() == {FIRST: (1, 2, 4)}, "its own disk has no room any more"
 
 
+def moving_from_a_damaged_replica():
+    """It moves from broker 1 to 4, and broker 5 is full."""
+    model = Model([(1, 2, 3)], [100], used={1: 750, 5: TOTAL})
+    assert model.step() == {FIRST: (4, 2, 3)}
+    model.damaged, model.used = {1}, {5: TOTAL}
+    return model
+
+
+@pytest.mark.parametrize("fate", ["lost", "full"])
+def test_a_damaged_source_is_refilled_if_its_move_has_no_destination_left(fate):
+    model = moving_from_a_damaged_replica()
+    lost = frozenset({4} if fate == "lost" else ())
+    if lost:
+        model.apply(r.BrokerFenced(4, 4))
+    else:
+        model.used[4] = TOTAL
+    assert not model.step(is_enabled=False, lost=lost)
+    assert model.step(lost=lost) == {FIRST: (1, 2, 3)}
+    assert model.step(lost=lost) == {FIRST: (2, 3)}
+    model.settle()
+    model.damaged = set()
+    assert model.step(lost=lost) == {FIRST: (1, 2, 3)}
+
+
+def test_a_damaged_source_does_not_replace_a_healthy_replica():
+    model = moving_from_a_damaged_replica()
+    model.wish(r.WishKind.DECOMMISSION, 2)
+    assert not model.step()
+
+
 def test_a_plan_does_not_undo_what_an_operator_has_done_since():
     model = Model([(1, 2, 4)])
     model.wish(r.WishKind.DECOMMISSION, 4)
