@@ -6,10 +6,13 @@ import os
 import subprocess
 import sys
 from collections.abc import Generator, Iterator
+from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
+from kafka.net.inet import KafkaNetSocket
+from kafka.net.transport import KafkaTCPTransport
 
 from tests.live.cluster import ROOT, Cluster, assert_nothing_contained, running
 
@@ -35,6 +38,24 @@ def no_contained_exception_in_logs(request: pytest.FixtureRequest) -> Iterator[N
     yield
     if folder is not None:
         assert_nothing_contained(folder)
+
+
+@pytest.fixture(autouse=True, scope="module")
+def no_socket_of_kafka_python_left() -> Iterator[None]:
+    """A client of kafka-python that is closed during a connect or a TLS handshake leaves that
+    socket open. Its ResourceWarning would fail whichever test collects garbage next."""
+    create, adopt = KafkaNetSocket.socket, KafkaTCPTransport.__init__
+
+    def created(*arguments, **options):
+        return sockets.enter_context(create(*arguments, **options))
+
+    def adopted(transport, net, sock, **options):
+        adopt(transport, net, sockets.enter_context(sock), **options)
+
+    with ExitStack() as sockets, pytest.MonkeyPatch.context() as patch:
+        patch.setattr(KafkaNetSocket, "socket", created)
+        patch.setattr(KafkaTCPTransport, "__init__", adopted)
+        yield
 
 
 @pytest.fixture

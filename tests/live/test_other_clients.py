@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import shutil
+import socket
 import subprocess
+from types import SimpleNamespace
 
 import aiokafka
 import kafka
 import pytest
+from kafka.net.inet import create_connection
 
 from tests.live.cluster import Cluster
 from tests.live.conftest import COMMAND_S, Command
@@ -25,6 +29,16 @@ def create(quorate: Command, topic: str) -> None:
 
 def consumed(quorate: Command, topic: str) -> list[str]:
     return quorate.succeeds("consume", topic, "--until-end").splitlines()
+
+
+def test_a_connect_that_kafka_python_abandons_fails_no_later_test(recwarn):
+    selector = SimpleNamespace(wait_write=lambda *_, **__: asyncio.sleep(0))
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        connecting = create_connection(selector, *server.getsockname())
+        connecting.send(None)
+        connecting.close()
+    gc.collect()
+    assert [str(warning.message) for warning in recwarn] == []
 
 
 def test_kafka_python(common_quorate: Command, common_cluster: Cluster) -> None:
