@@ -35,6 +35,7 @@ try:
         keep_heap,
         memory_used,
         trim_heap,
+        use_one_arena,
     )
     from raftlog.system.processes import Process, can_preload, describe, exit_descriptor, start_time
     from raftlog.system.service_manager import NotifySocket, notify
@@ -87,5 +88,6 @@ __all__ = [
     "tells_owners",
     "trim_heap",
     "unacknowledged_s",
+    "use_one_arena",
     "write_at",
 ]

@@ -1,7 +1,8 @@
-"""A broker process in which something fails that nobody foresaw."""
+"""A broker's process: failures that nobody foresaw, and the memory of its threads."""
 
 from __future__ import annotations
 
+import platform
 import subprocess
 import sys
 from pathlib import Path
@@ -15,17 +16,11 @@ from raftlog.disk.properties import Properties, Voter, write_properties
 ROOT = Path(__file__).resolve().parents[4]
 DIRECTORY = b"d" * 16
 
-BREAK = """
+BROKER = """
 import sys
 from metadata.settings import load_settings
 from partitions.server.host import process
-
-def fault(*args):
-    raise {error}
-
-def start(self, reactor, stands):
-    {how}
-
+{hook}
 process.Notifier.watch = start
 settings = {{
     "node.id": "1", "log.dirs": sys.argv[1], "wal.part.bytes": "1048576",
@@ -33,6 +28,46 @@ settings = {{
 }}
 process.run_broker(load_settings(flags=settings))
 """
+BREAK = """
+def fault(*args):
+    raise {error}
+
+def start(self, reactor, stands):
+    {how}
+"""
+READ_IN_THREADS = """
+import os, threading
+from raftlog.system import memory_used, trim_heap
+
+def read(together):
+    data = b"x" * (4 << 20)
+    together.wait()
+
+def start(self, reactor, stands):
+    before, together = memory_used().resident, threading.Barrier(8)
+    threads = [threading.Thread(target=read, args=[together]) for _ in range(8)]
+    for each in threads:
+        each.start()
+    for each in threads:
+        each.join()
+    trim_heap()
+    print((memory_used().resident - before) >> 20, file=sys.stderr, flush=True)
+    os._exit(0)
+"""
+
+
+def run_broker(tmp_path, hook):
+    voter = Voter(1, DIRECTORY, "127.0.0.1", 1)
+    properties = Properties("test", 1, DIRECTORY, (voter,), formatting=b"f" * 16)
+    write_properties(OsFileSystem(tmp_path), properties)
+    return subprocess.run(
+        [sys.executable, "-c", BROKER.format(hook=hook), str(tmp_path)],
+        capture_output=True,
+        text=True,
+        cwd=ROOT,
+        timeout=60,
+        check=False,
+    )
 
 
 @pytest.mark.parametrize(
@@ -43,17 +78,13 @@ process.run_broker(load_settings(flags=settings))
     ],
 )
 def test_it_ends_and_says_why(tmp_path: Path, how: str, error: str) -> None:
-    voter = Voter(1, DIRECTORY, "127.0.0.1", 1)
-    properties = Properties("test", 1, DIRECTORY, (voter,), formatting=b"f" * 16)
-    write_properties(OsFileSystem(tmp_path), properties)
-    done = subprocess.run(
-        [sys.executable, "-c", BREAK.format(how=how, error=error), str(tmp_path)],
-        capture_output=True,
-        text=True,
-        cwd=ROOT,
-        timeout=60,
-        check=False,
-    )
+    done = run_broker(tmp_path, BREAK.format(how=how, error=error))
     assert done.returncode == EXIT_BROKEN, done.stderr
     assert "broker stops" in done.stdout
     assert "in fault" in done.stdout, "the traceback"
+
+
+@pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="the allocator is not glibc's")
+def test_threads_do_not_keep_the_memory_of_their_largest_read(tmp_path):
+    kept_mib = int(run_broker(tmp_path, READ_IN_THREADS).stderr)
+    assert kept_mib < 12
