@@ -20,10 +20,16 @@ FORMATS = ("text", "json")
 
 
 def configure(form: str, stream: str = "stdout") -> None:
-    """Write log lines in the format `form`, one of FORMATS, to standard output or to `stderr`."""
+    """Write log lines in the format `form`, one of FORMATS, to standard output or to `stderr`.
+
+    Every server begins here, and the log's writer is its first thread. So this is the last moment
+    at which all threads can be kept to one arena of the allocator.
+    """
     structlog = _import_structlog()
     from partitions.loggers import LOGGERS
+    from raftlog.system import use_one_arena
 
+    use_one_arena()
     structlog.configure(
         logger_factory=structlog.WriteLoggerFactory(_output(stream)),
         processors=[

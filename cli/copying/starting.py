@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from typing import Final
 
 from cli.logs import configure
-from raftlog.system.memory import keep_heap, use_one_arena
+from raftlog.system.memory import keep_heap
 
 HEAP_BLOCK_BYTES: Final = 32 * 1024 * 1024
 HEAP_SPARE_BYTES: Final = 64 * 1024 * 1024
@@ -30,5 +30,4 @@ def importing() -> Iterator[None]:
 
 def keep_buffers() -> None:
     """Let the allocator reuse the memory of batches, in place of giving it back to the system."""
-    use_one_arena()
     keep_heap(HEAP_BLOCK_BYTES, HEAP_SPARE_BYTES)

@@ -11,14 +11,15 @@ import pytest
 
 PROGRAM = """
 import threading
-from cli.copying.starting import keep_buffers
+import trio
+from cli.copying.running import run
 from raftlog.system import memory_used, trim_heap
 
 def upload():
     part = b"x" * (8 << 20)
     together.wait()
 
-keep_buffers()
+run(trio.lowlevel.checkpoint)
 before, together = memory_used().resident, threading.Barrier(4)
 threads = [threading.Thread(target=upload) for _ in range(4)]
 for each in threads:

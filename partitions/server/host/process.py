@@ -90,7 +90,6 @@ HEAP_SPARE_BYTES = 12 * 1024 * 1024
 
 def run_broker(settings: BrokerSettings) -> None:
     """Serve until SIGTERM or SIGINT. Raises Misconfigured before anything is served."""
-    system.use_one_arena()
     root = Path(settings.text("log.dirs"))
     if not root.is_dir():
         raise Misconfigured(

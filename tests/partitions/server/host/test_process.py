@@ -17,8 +17,8 @@ ROOT = Path(__file__).resolve().parents[4]
 DIRECTORY = b"d" * 16
 
 BROKER = """
-import sys
-from metadata.settings import load_settings
+import os, sys
+from cli.commands import broker
 from partitions.server.host import process
 {hook}
 process.Notifier.watch = start
@@ -26,7 +26,9 @@ settings = {{
     "node.id": "1", "log.dirs": sys.argv[1], "wal.part.bytes": "1048576",
     "listeners": "PLAINTEXT://127.0.0.1:0", "peer.listener": "127.0.0.1:0",
 }}
-process.run_broker(load_settings(flags=settings))
+os.dup2(os.pipe()[0], 0)
+overrides = ["--set=" + "=".join(each) for each in settings.items()]
+broker.start(["--stop-with-stdin", *overrides])
 """
 BREAK = """
 def fault(*args):
@@ -36,7 +38,7 @@ def start(self, reactor, stands):
     {how}
 """
 READ_IN_THREADS = """
-import os, threading
+import ctypes, threading
 from raftlog.system import memory_used, trim_heap
 
 def read(together):
@@ -52,6 +54,7 @@ def start(self, reactor, stands):
         each.join()
     trim_heap()
     print((memory_used().resident - before) >> 20, file=sys.stderr, flush=True)
+    ctypes.CDLL(None).malloc_stats()
     os._exit(0)
 """
 
@@ -86,5 +89,6 @@ def test_it_ends_and_says_why(tmp_path: Path, how: str, error: str) -> None:
 
 @pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="the allocator is not glibc's")
 def test_threads_do_not_keep_the_memory_of_their_largest_read(tmp_path):
-    kept_mib = int(run_broker(tmp_path, READ_IN_THREADS).stderr)
-    assert kept_mib < 12
+    kept_mib, statistics = run_broker(tmp_path, READ_IN_THREADS).stderr.split("\n", 1)
+    assert statistics.count("Arena ") == 1
+    assert int(kept_mib) < 12
