@@ -51,6 +51,21 @@ def test_growth_is_told_from_other_shapes(name):
 
 
 @pytest.mark.parametrize(
+    ("measure", "sixths", "status"),
+    [
+        (FILES, (470, 730, 690, 650, 720, 760), "steady"),
+        (BYTES, (470, 690, 730, 650, 720, 760), "steady"),
+        (HEAP, (470, 730, 690, 650, 720, 760), "grows"),
+        (FILES, (470, 730, 690, 650, 740, 830), "grows"),
+        (FILES, (900, 570, 610, 650, 690, 730), "grows"),
+    ],
+)
+def test_files_may_return_to_their_level_after_a_dip(measure, sixths, status):
+    points = [(at, sixths[at // 150]) for at in range(0, 900, 10)]
+    assert growth.judge(Series(measure, "brokers, waiting room"), points, 900).status == status
+
+
+@pytest.mark.parametrize(
     ("measure", "folder", "status"),
     [
         (BYTES, "1/wal", "grows"),

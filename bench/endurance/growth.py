@@ -3,6 +3,9 @@
 That half is cut into three windows. A measurement grows if its median rises from each window to the
 next, in all by more than its tolerance. So neither a sawtooth nor a burst counts, and a single step
 only if it ends far above the whole first half.
+
+The files that retention keeps follow the pace of the workloads, which wait for their responses. The
+end of a dip is no growth, so their rise is also measured from the two windows before the half.
 """
 
 from __future__ import annotations
@@ -82,10 +85,11 @@ class Trend(NamedTuple):
 def judge(series: Series, points: Points, seconds: float) -> Trend:
     """Judge a series of a run whose load has lasted so long."""
     half = seconds / 2
-    windows = [
-        [value for at, value in points if (at - half) * WINDOWS // half == number]
-        for number in range(WINDOWS)
-    ]
+
+    def window(number: int) -> list[float]:
+        return [value for at, value in points if (at - half) * WINDOWS // half == number]
+
+    windows = [window(number) for number in range(WINDOWS)]
     if min(map(len, windows)) < SAMPLES_MIN:
         return Trend("too few samples")
     first, middle, last = medians = tuple(map(median, windows))
@@ -95,7 +99,10 @@ def judge(series: Series, points: Points, seconds: float) -> Trend:
         return Trend("grows" if most > limit else "steady", medians, reason)
     share, amount = TOLERANCES[series.measure]
     tolerance = max(share * first, amount)
-    rises = last - first > tolerance and min(middle - first, last - middle) > tolerance / 4
+    level = first
+    if series.measure in (BYTES, FILES):
+        level = max(median(values) for number in (-2, -1, 0) if (values := window(number)))
+    rises = last - level > tolerance and min(middle - first, last - middle) > tolerance / 4
     peak = max((value for at, value in points if at < half), default=0)
     if not rises and last <= STEP_FACTOR * peak + amount:
         return Trend("steady", medians)
