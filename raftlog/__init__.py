@@ -89,7 +89,7 @@ if TYPE_CHECKING:
         SnapshotMeta,
     )
 
-__version__ = "0.4.0"
+__version__ = "0.5.0"
 """Of both wheels."""
 
 __all__ = [

@@ -27,6 +27,7 @@ Until then, brokers only write what the release of the present level reads.
 | | `WishSet`, `PartitionRecreated`, the dynamic settings of moves for space |
 | | `StopReserved` |
 | | updates of the states of share groups |
+| 10 | `format.version=7` in `meta.properties` |
 
 A new format belongs to a new level, unless the newest level was never in use. A new level
 needs a new `directory_version`.
@@ -43,7 +44,7 @@ from metadata.cluster.records import FeatureRange
 LEVEL_FEATURE: Final = "quorate.version"
 """The feature whose level is the cluster's feature level."""
 LEVEL_MIN: Final = 1
-LEVEL_MAX: Final = 9
+LEVEL_MAX: Final = 10
 """The level of new clusters."""
 FEATURES: Final = (FeatureRange(LEVEL_FEATURE, LEVEL_MIN, LEVEL_MAX),)
 """What this release supports."""
@@ -79,9 +80,9 @@ SHARE_UPDATES: Final = 9
 
 def directory_version(level: int) -> int:
     """The `format.version` of `meta.properties` that releases below `level` refuse; 0 if there is
-    none. The releases of levels 1 to 4 read versions up to 3, those of 5 to 7 up to 4, and that
-    of level 8 up to 5."""
-    return 6 if level >= 9 else 5 if level >= 8 else 4 if level >= 5 else 0
+    none. The releases of levels 1 to 4 read versions up to 3, those of 5 to 7 up to 4. From
+    level 8 on, each level has a version of its own."""
+    return level - 3 if level >= 8 else 4 if level >= 5 else 0
 
 
 def require_level(image: MetadataImage, level: int, what: str) -> None:

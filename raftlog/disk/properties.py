@@ -17,7 +17,7 @@ and, since format.version=3, drawn anew by each formatting (see `raftlog.disk.kn
 
     formatting=<32 hexadecimal digits>
 
-format.version=4 to 6 have the same keys. They are marks (`mark_directory`): an application sets
+format.version=4 to 7 have the same keys. They are marks (`mark_directory`): an application sets
 one before it writes formats that earlier releases would take for damage, so that these refuse the
 directory and leave it intact.
 
@@ -58,7 +58,7 @@ FORMATTING_VERSION: Final = 3
 """The version of a directory with a `formatting`, which all new directories have."""
 UPGRADED_VERSION: Final = 4
 """The first of the marks."""
-VERSION_MAX: Final = 6
+VERSION_MAX: Final = 7
 DIRECTORY_ID_BYTES: Final = 16
 FILE_BYTES_MAX: Final = 256 * 1024
 NODE_ID_MAX: Final = 2**31 - 1
