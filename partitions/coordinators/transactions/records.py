@@ -15,7 +15,7 @@ from partitions.wire import transaction_records as schema
 
 _WRITTEN = 1
 _KEY_VERSION = bytes(2)
-_OVERHEAD_BYTES = 96
+_OVERHEAD_BYTES = 100
 _PARTITION_BYTES = 8
 """Upper limit for a partition, without its topic's name."""
 
@@ -60,6 +60,7 @@ def encode_value(value: Transaction | None) -> bytes | None:
         previous_producer_id=value.previous_producer_id,
         next_producer_id=value.next_producer_id,
         client_version=value.version,
+        last_epoch=value.last_epoch,
     )
     return encode_data(record, _WRITTEN)
 
@@ -95,4 +96,5 @@ def _decode_value(data: bytes) -> Transaction:
         value.previous_producer_id,
         value.next_producer_id,
         value.client_version,
+        value.last_epoch,
     )

@@ -56,7 +56,7 @@ class Transaction(NamedTuple):
     """The transaction version that the client used to end it."""
     last_epoch: int = NONE
     """The epoch of the client that asked for the present one with InitProducerId. It may repeat its
-    request. Not in the log."""
+    request, also to the next coordinator."""
 
     @property
     def is_ending(self) -> bool:

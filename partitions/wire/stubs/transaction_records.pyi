@@ -14,6 +14,7 @@ class TransactionValue(Message):
     previous_producer_id: int = ...  # 1-1
     next_producer_id: int = ...  # 1-1
     client_version: int = ...  # 1-1
+    last_epoch: int = ...  # 1-1
 
 class TopicPartitions(Message):
     topic: str = ...

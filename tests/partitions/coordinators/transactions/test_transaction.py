@@ -156,6 +156,20 @@ def test_nobody_goes_on_with_the_epoch_that_excluded_the_last_one(version: int) 
         assert begin_producer(done, 60_000, expected, 99, 40)[:2] == (99, 0)
 
 
+@pytest.mark.parametrize("epoch", [3, LAST_EPOCH])
+def test_the_next_coordinator_recognizes_a_repeated_request_for_an_epoch(epoch: int) -> None:
+    def stored(state):
+        key = records.encode_key(TransactionKey("t"))
+        return records.decode(key, records.encode_value(state)).value
+
+    asking = Producer(7, epoch)
+    begun = stored(begin_producer(Transaction(7, epoch, 60_000), 60_000, asking, 99, 10))
+    assert begin_producer(begun, 60_000, asking, 100, 20) == begun
+    replaced = stored(begin_producer(begun, 60_000, NOBODY, 100, 30))
+    late = partial(begin_producer, replaced, 60_000, asking, 100, 40)
+    assert refused(late) is ErrorCode.PRODUCER_FENCED
+
+
 TRANSACTIONS = st.builds(
     Transaction,
     producer_id=st.integers(0, 2**63 - 1),
@@ -170,7 +184,7 @@ TRANSACTIONS = st.builds(
     previous_producer_id=st.integers(-1, 2**63 - 1),
     next_producer_id=st.integers(-1, 2**63 - 1),
     version=st.sampled_from([0, 2]),
-    last_epoch=st.just(-1),
+    last_epoch=st.integers(-1, LAST_EPOCH),
 )
 
 
