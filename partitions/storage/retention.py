@@ -24,9 +24,9 @@ def retention_target(
 ) -> int | None:
     """The new log start by these limits, or None if there is no change.
 
-    Only whole segments with committed entries are removed, oldest first. The newest segment is
-    removed by age only. `by_last_write`: no timestamp makes a file younger than its last write.
-    The bytes `beside` a segment count as its own.
+    Only whole segments with committed entries are removed, oldest first, and as in Kafka also the
+    newest one. `by_last_write`: no timestamp makes a file younger than its last write. The bytes
+    `beside` a segment count as its own.
     """
     beside = beside or {}
     excess = (
@@ -34,13 +34,12 @@ def retention_target(
     )
     target = log_start
     for segment in segments:
-        newest = segment is segments[-1]
-        if segment.end_offset > high_watermark or (newest and not segment.size):
+        if segment.end_offset > high_watermark:
             break
         if not segment.size:
-            continue  # a compacted file without batches
+            continue  # It is a new segment, or a compacted file without batches.
         size = segment.size + beside.get(segment, 0)
-        too_much = config.retention_bytes >= 0 and excess >= size and not newest
+        too_much = config.retention_bytes >= 0 and excess >= size
         if not too_much and not _too_old(segment, config, now_ms, by_last_write):
             break
         excess -= size

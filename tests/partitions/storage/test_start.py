@@ -46,7 +46,7 @@ def test_retention_by_time() -> None:
 
 
 def test_retention_by_size() -> None:
-    for limit_segments, target in ((3, None), (2, 3), (1, 6), (0, 6)):
+    for limit_segments, target in ((3, None), (2, 3), (1, 6), (0, 9)):
         size = by_time(SMALL).log.size_bytes // 3
         config = LogConfig(
             segment_bytes=600, retention_ms=-1, retention_bytes=limit_segments * size
