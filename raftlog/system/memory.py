@@ -5,6 +5,7 @@ from __future__ import annotations
 import resource
 from collections.abc import Iterator
 from contextlib import suppress
+from itertools import product
 from pathlib import Path
 from typing import NamedTuple
 
@@ -55,14 +56,15 @@ def use_one_arena() -> None:
 
 
 def cgroup_memory_limits(root: Path = Path("/")) -> Iterator[tuple[int, str]]:
-    """Bytes and name of the limits of this process's cgroup and its ancestors: version 1 or 2."""
+    """Bytes and name of the limits of this process's cgroup and its ancestors: version 1 or 2.
+    Above `memory.high`, the kernel slows a process down until it hardly runs."""
     for line in kernel.read(root / "proc/self/cgroup").splitlines():
         _, controllers, path = line.split(":", 2)
         if controllers not in ("", "memory"):
             continue
-        name = "memory.limit_in_bytes" if controllers else "memory.max"
+        names = ("memory.limit_in_bytes",) if controllers else ("memory.max", "memory.high")
         own = Path(path.lstrip("/"))
-        for group in (own, *own.parents):
+        for group, name in product((own, *own.parents), names):
             size = kernel.read(root / "sys/fs/cgroup" / controllers / group / name).strip()
             if size.isdecimal():  # else it is not mounted here, or "max"
                 yield int(size), name

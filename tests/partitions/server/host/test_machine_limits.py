@@ -27,6 +27,7 @@ def machine(root: Path, cgroups: str, files: dict[str, object]) -> Path:
     [
         ("0::/", {"memory.max": 512 * MIB}),
         ("0::/a/b", {"a/b/memory.max": "max", "a/memory.max": 512 * MIB, "memory.max": 900 * MIB}),
+        ("0::/a", {"a/memory.max": 900 * MIB, "a/memory.high": "max", "memory.high": 512 * MIB}),
         ("5:cpu:/x\n4:memory:/not/mounted\n0::/", {"memory/memory.limit_in_bytes": 512 * MIB}),
     ],
 )
