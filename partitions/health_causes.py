@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import Enum
+from typing import NamedTuple
+
+from metadata.input.partition_names import HIDDEN, not_described, shortened, some_of
 
 
 class Cause(Enum):
@@ -26,6 +30,8 @@ class Cause(Enum):
     ROOM_KEEPS = "waiting_room_keeps_records"
     ROOM_SPLITS_KEYS = "waiting_room_splits_keys"
     ROOM = "waiting_room_stuck"
+    DISK_FILLING = "disk_filling"
+    TWO_REPLICAS = "two_replicas"
 
 
 OUTAGES = frozenset({Cause.WRITES_REFUSED, Cause.NO_GROUPS})
@@ -34,3 +40,54 @@ DEGRADATIONS = frozenset(
     {Cause.DISK_FULL, Cause.DISK, Cause.SHARED_ADDRESS, Cause.MOVE, Cause.TOO_FEW_REPLICAS}
 )
 """With one of these it is `degraded`. The other causes do not change it."""
+OF_LAYOUT = frozenset({Cause.DISK_FILLING, Cause.TWO_REPLICAS})
+"""These warnings only say what DESCRIBE on the cluster reveals anyway, so that right is enough."""
+
+
+class HealthWarning(NamedTuple):
+    """Brokers that find the same thing have the same text, so that it is shown once."""
+
+    cause: Cause
+    text: str
+    topics: Sequence[str] = ()
+    """All topics that the text names. A user has to be allowed to describe them."""
+    reworded: Callable[[Callable[[str], bool]], str] | None = None
+    """For a text with a list: makes it for a user who may describe only some topics."""
+
+
+def told(
+    node: int, warnings: Iterable[HealthWarning], allows: Callable[[str], bool]
+) -> Iterator[tuple[Cause, str]]:
+    """Yield the warnings of a broker as a user may read them. Those about hidden topics become a
+    count for each cause, so no cause is lost."""
+    hidden: dict[Cause, set[str]] = {}
+    for each in warnings:
+        if each.reworded is not None:
+            yield each.cause, each.reworded(allows)
+        elif topics := {topic for topic in each.topics if not allows(topic)}:
+            hidden.setdefault(each.cause, set()).update(topics)
+        else:
+            yield each.cause, each.text
+    for cause, topics in hidden.items():
+        yield cause, f"broker {node} finds {cause.value} for {not_described(len(topics), 'topic')}"
+
+
+def of_partitions(cause: Cause, what: str, places: Sequence[tuple[str, int]]) -> HealthWarning:
+    """Make a warning that ends with a list of these partitions."""
+
+    def text(allows: Callable[[str], bool]) -> str:
+        names = [f"{topic if allows(topic) else HIDDEN}-{number}" for topic, number in places]
+        return f"{what}: {some_of(names)}"
+
+    return HealthWarning(cause, text(lambda _: True), reworded=text)
+
+
+def two_replicas_text(topics: Iterable[str], allows: Callable[[str], bool] = lambda _: True) -> str:
+    """Explain why these topics need a third replica."""
+    ordered = sorted(topics, key=lambda name: (name.startswith("__"), name))
+    known = [name for name in ordered if allows(name)]
+    names = shortened(known, len(ordered) - len(known), "topic")
+    return (
+        f"two replicas tolerate no failure, because a write needs both: {names}; "
+        "`quorate topic reassign TOPIC --brokers A,B,C` adds a third"
+    )

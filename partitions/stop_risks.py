@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Final
 
-NAMED_MAX: Final = 5
-"""Partitions and quorums that one line names."""
+from metadata.input.partition_names import NAMED_MAX, some_of
+
+__all__ = ["NAMED_MAX", "by_reason", "some_of"]
 
 
 def by_reason(risks: Iterable[tuple[str, int, str]]) -> list[str]:
@@ -16,9 +16,3 @@ def by_reason(risks: Iterable[tuple[str, int, str]]) -> list[str]:
         names.setdefault(reason, []).append(f"{topic}-{partition}")
     commonest = sorted(names.items(), key=lambda each: -len(each[1]))
     return [f"{reason}: {some_of(found)}" for reason, found in commonest]
-
-
-def some_of(names: list[str]) -> str:
-    """The first few names, and the number of the others."""
-    more = f" and {len(names) - NAMED_MAX} more" if len(names) > NAMED_MAX else ""
-    return ", ".join(names[:NAMED_MAX]) + more

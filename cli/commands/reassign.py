@@ -147,7 +147,17 @@ def reassign(
     else:
         chosen = [place for place in plan if moves or file is None or place in there.leaving]
         run(target, moving.reassign, {p: plan[p] if moves else None for p in chosen})
+        _warn_of_two_replicas(plan if moves else {}, target)
         _finish(set(plan), target, wait_s, output)
+
+
+def _warn_of_two_replicas(plan: Mapping[Place, Sequence[int]], target: Target) -> None:
+    from cli.kafka import two_replicas
+    from cli.kafka.connecting import run
+
+    topics = sorted({topic for (topic, _), nodes in plan.items() if len(nodes) == 2})
+    if topics and (warning := run(target, two_replicas.warning, topics, 2)):
+        note(f"quorate: warning: {warning}")
 
 
 def _check_names(name: str | None, file: Path | None, *, has_plan: bool, needs_name: bool) -> None:

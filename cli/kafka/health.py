@@ -10,10 +10,10 @@ from cli.kafka.connecting import told
 from cli.kafka.survey import TELLS_LAG, TELLS_OUTAGES, Found, View
 from metadata.cluster.feature_levels import STORE_MEMBERS
 from metadata.cluster.racks import has_majority_in_one_rack
+from metadata.input.partition_names import HIDDEN, in_order, some_of
 from partitions import wire
 from partitions.client import ClientError
 from partitions.client.cluster import QUORUM_TOPIC, STORE_TOPIC
-from partitions.stop_risks import some_of
 from raftlog.addresses import Address
 
 Partitions = list[tuple[str, wire.metadata.MetadataResponsePartition]]
@@ -48,6 +48,7 @@ def summarize(found: Found) -> dict[str, Any]:
     """The document of `cluster status`, from at least one view. `reasons` is empty when healthy.
 
     Topics and partitions are as the controller sees them, or else the first broker that answered.
+    Those that the user may not describe count too, as partitions of the topic `HIDDEN`.
     """
     brokers = _addresses(found)
     views = {n: v for n, a in sorted(brokers.items()) if isinstance(v := found.get(a), View)}
@@ -56,8 +57,9 @@ def summarize(found: Found) -> dict[str, Any]:
     main = _most_reliable(views, found)
     voters = next((view.voters for view in [*views.values(), *_all(found)] if view.voters), None)
     partitions = [(t.name or "", p) for t in main.topics for p in t.partitions]
+    partitions += [(HIDDEN, p) for p in main.hidden]
     rows = [_row(node, brokers[node], found, main, partitions) for node in sorted(brokers)]
-    rows += [_absent(node, voters or (), partitions) for node in _gone(brokers, voters, partitions)]
+    rows += [_absent(node, partitions) for node in _gone(brokers, voters, partitions)]
     rows += [_unknown(address) for address in _nobodys(found, brokers)]
     leaderless = _leaderless(main, rows, partitions)
     for row in rows:
@@ -103,10 +105,11 @@ def summarize(found: Found) -> dict[str, Any]:
         "unchecked": unchecked,
         "voters": None if voters is None else list(voters),
         "feature_level": None if main.levels is None else main.levels._asdict(),
-        "topics": len(main.topics),
+        "topics": len(main.topics) + main.hidden_topics,
+        "hidden_topics": main.hidden_topics,
         "partitions": len(partitions),
-        "leaderless": sorted(leaderless),
-        "under_replicated": sorted(lagging.union(missing)),
+        "leaderless": in_order(leaderless),
+        "under_replicated": in_order(lagging.union(missing)),
         "behind": sorted(behind),
         "brokers": rows,
         "store": store.document(store.best(store_views(found))),
@@ -261,11 +264,12 @@ def _row(
 ) -> dict[str, Any]:
     answer = found.get(address)
     view = answer if isinstance(answer, View) else None
+    reason = f"down or unreachable, {told(answer)}" if isinstance(answer, ClientError) else None
     return {
         "id": node,
         "address": str(address),
         "reachable": view is not None,
-        "reason": f"unreachable, {told(answer)}" if isinstance(answer, ClientError) else None,
+        "reason": reason,
         "controller": node == main.controller,
         "names_controller": None if view is None else view.controller,
         "draining": None if view is None else view.draining,
@@ -284,17 +288,14 @@ def _gone(
     return sorted(holders.union(voters or ()) - set(brokers))
 
 
-def _absent(node: int, voters: tuple[int, ...], partitions: Partitions) -> dict[str, Any]:
-    if node in voters:
-        reason = "a voter that the others do not list: stopped, or not registered yet"
-    else:
-        reason = "has replicas, and the others do not list it: stopped, or lost"
+def _absent(node: int, partitions: Partitions) -> dict[str, Any]:
+    replicas = sum(node in p.replica_nodes for _, p in partitions)
     return {
         **_unknown(None),
         "id": node,
-        "reason": reason,
+        "reason": "down" if replicas else "down, or never started",
         "leads": sum(p.leader_id == node for _, p in partitions),
-        "replicas": sum(node in p.replica_nodes for _, p in partitions),
+        "replicas": replicas,
     }
 
 

@@ -69,6 +69,10 @@ class View:
     """A sentence for each thing that the broker would refuse its clients."""
     degradations: tuple[str, ...] = ()
     """A sentence for each thing that is missing although clients are served."""
+    hidden_topics: int = 0
+    """The number of topics that the user may not describe."""
+    hidden: tuple[wire.metadata.MetadataResponsePartition, ...] = ()
+    """The partitions of these topics."""
 
 
 Found = Mapping[Address, View | ClientError]
@@ -173,6 +177,20 @@ async def _with_findings(client: Client, address: Address, view: View) -> View:
         degradations=tuple([each.message for each in found.degradations]),
         faults=tuple([each.message for each in found.faults]),
         warnings=tuple([each.message for each in found.warnings]),
+        hidden_topics=found.hidden_topics,
+        hidden=tuple(map(_as_in_metadata, found.hidden_partitions)),
+    )
+
+
+def _as_in_metadata(
+    hidden: wire.describe_health.HiddenPartition,
+) -> wire.metadata.MetadataResponsePartition:
+    return wire.metadata.MetadataResponsePartition(
+        partition_index=hidden.number,
+        leader_id=hidden.leader_id,
+        replica_nodes=hidden.replica_nodes,
+        isr_nodes=hidden.isr_nodes,
+        offline_replicas=hidden.offline_replicas,
     )
 
 

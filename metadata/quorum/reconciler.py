@@ -80,20 +80,21 @@ class Reconciler:
         """What the last look has seen, as far as a change of it calls for a turn."""
         self._history = History()
         self._plan: Plan | None = None
-        self._problems = Durations[str]()
+        self._problems = Durations[tuple[str, str]]()
         controller.serve_decisions(ALTER_WISHES, self._alter)
         controller.serve_decisions(LIST_WISHES, self._list)
         app.watch(self._changed)
         app.watch_leadership(self._leadership)
 
-    def stuck(self) -> list[str]:
-        """A sentence for each wish or move that cannot end; empty except on the controller."""
-        return sorted(self._problems.at_least(STUCK_US, self._reactor.now_us()))
+    def stuck(self) -> dict[str, str]:
+        """A sentence for each wish or move that cannot end, with the topic that it names, if any.
+        It is empty except on the controller."""
+        return dict(sorted(self._problems.at_least(STUCK_US, self._reactor.now_us())))
 
-    def incomplete(self) -> list[str]:
-        """A sentence for each partition that has fewer replicas than wanted, on the controller."""
+    def incomplete(self) -> dict[str, str]:
+        """The same for each partition that has fewer replicas than wanted."""
         found = too_few_replicas(self._controller.wishes.image) if self._is_active else ()
-        return list(islice(found, WARNINGS_MAX))
+        return dict(islice(found, WARNINGS_MAX))
 
     def connected(self, node: int) -> None:
         """Another broker has connected, which may have lost the wishes that it had in memory."""
@@ -258,7 +259,8 @@ class Reconciler:
         self._plan = plan
         rows = listed(self._controller.wishes.image, plan)
         stuck = (row for row in rows if row.problem and row.kind != SPACE)
-        self._problems.update([row.sentence() for row in islice(stuck, WARNINGS_MAX)], now_us)
+        found = [(row.sentence(), row.blamed()[0]) for row in islice(stuck, WARNINGS_MAX)]
+        self._problems.update(found, now_us)
         if moves.is_even and not self._has_news:
             self._may_be_uneven = False
         self._end_turn(has_work=plan.has_work)

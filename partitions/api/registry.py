@@ -292,7 +292,7 @@ ADMIN: list[Api[AdminServices]] = [
     _api(ApiKey.DROP_REFUSED, 0, 0, delays.drop_refused),
     _api(ApiKey.DESCRIBE_ROOM_STATE, 0, 0, delays.describe_state),
     _api(ApiKey.IMPORT_ROOM_STATE, 0, 0, delays.import_state),
-    _api(ApiKey.DESCRIBE_HEALTH, 0, 0, health.describe),
+    _api(ApiKey.DESCRIBE_HEALTH, 0, 1, health.describe),
 ]
 SECURITY: list[Api[SecurityServices]] = [
     _api(ApiKey.DESCRIBE_ACLS, 1, 3, acls.describe),

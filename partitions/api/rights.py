@@ -156,9 +156,13 @@ RIGHTS: Final[Mapping[ApiKey, tuple[Right, ...]]] = {
     ApiKey.DESCRIBE_ROOM_STATE: ((Op.READ, Kind.TOPIC),),
     ApiKey.IMPORT_ROOM_STATE: ((Op.ALTER, Kind.CLUSTER), (Op.WRITE, Kind.TOPIC)),
     ApiKey.CANCEL_DELAYED: ((Op.DELETE, Kind.TOPIC),),
-    ApiKey.DESCRIBE_HEALTH: ((Op.DESCRIBE, Kind.CLUSTER), (Op.DESCRIBE_CONFIGS, Kind.CLUSTER)),
+    ApiKey.DESCRIBE_HEALTH: (
+        (Op.DESCRIBE, Kind.CLUSTER),
+        (Op.DESCRIBE_CONFIGS, Kind.CLUSTER),
+        (Op.DESCRIBE, Kind.TOPIC),
+    ),
     ApiKey.ALTER_WISHES: ((Op.ALTER, Kind.CLUSTER),),
-    ApiKey.LIST_WISHES: ((Op.DESCRIBE, Kind.CLUSTER),),
+    ApiKey.LIST_WISHES: ((Op.DESCRIBE, Kind.CLUSTER), (Op.DESCRIBE, Kind.TOPIC)),
     ApiKey.COMPACT_TOPIC: ((Op.ALTER_CONFIGS, Kind.TOPIC),),
     ApiKey.DESCRIBE_COMPACTION: ((Op.DESCRIBE_CONFIGS, Kind.TOPIC),),
 }

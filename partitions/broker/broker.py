@@ -47,11 +47,11 @@ from partitions.broker.store import BrokerStore
 from partitions.broker.watchdog import Watchdog
 from partitions.delays.index import Indexes
 from partitions.delays.room import Rooms
+from partitions.health_causes import HealthWarning
 from partitions.ops import outages
 from partitions.ops.health import CertificateExpiry
 from partitions.ops.high_watermarks import HighWatermarks
 from partitions.ops.warnings import (
-    HealthWarning,
     of_addresses,
     of_certificates,
     of_disk,
@@ -60,9 +60,11 @@ from partitions.ops.warnings import (
     of_refusals,
     of_room_contents,
     of_rooms,
+    of_space,
+    of_two_replicas,
 )
 from partitions.replicas.compaction import Compactor
-from partitions.replicas.disk_reports import serve_disk_reports
+from partitions.replicas.disk_reports import own_disk, serve_disk_reports
 from partitions.replicas.draining import Draining
 from partitions.replicas.isr import IsrTracker
 from partitions.replicas.manager import ReplicaManager
@@ -402,6 +404,8 @@ class Broker:
             *of_disk(
                 node, hangs=self.slow_disk.hangs, is_behind=self.engine.write_back.is_held_back
             ),
+            *self._filling(),
+            *(of_two_replicas(self.metadata.image) if self.control.is_controller() else ()),
             *of_moves(self.control.reconciler.stuck(), self.control.reconciler.incomplete()),
             *of_idle_delays(
                 self.services.for_data.idle_delays.topics(
@@ -413,6 +417,14 @@ class Broker:
             *of_rooms(self.rooms.problems()),
             *of_room_contents(self.rooms.keeping(), self.rooms.lacking_partitions()),
         ]
+
+    def _filling(self) -> list[HealthWarning]:
+        try:
+            disk = own_disk(self.manager)
+        except OSError:
+            return []  # Its replicas go offline, which health reports.
+        percent_max = self.live.integer("auto.replica.rebalance.disk.percent.max")
+        return list(of_space(self.me.node, disk, percent_max))
 
     def _outages(self) -> list[HealthWarning]:
         image, replicas = self.metadata.image, self.manager.replicas.values()

@@ -63,9 +63,9 @@ from partitions.coordinators.transactions.coordinator import TransactionSettings
 from partitions.coordinators.transactions.coordinators import TransactionCoordinators
 from partitions.coordinators.transactions.markers import MarkerSender, MarkerWriter
 from partitions.errors import ErrorCode
+from partitions.health_causes import HealthWarning
 from partitions.loggers import LOGGERS
 from partitions.object_stores.seam import ObjectStore
-from partitions.ops.warnings import HealthWarning
 from partitions.replicas.compaction import CompactedPartition, Compactions
 from partitions.replicas.interface import Replica
 from partitions.replicas.leadership_transfers import LeadershipTransfers
@@ -198,9 +198,9 @@ class ConfigAccess:
         url = self._objects.url
         return None if url is None else self._objects.at(url)
 
-    def warnings(self) -> list[tuple[str, str]]:
+    def warnings(self) -> list[HealthWarning]:
         """See `Broker.warnings`."""
-        return [(each.cause.value, each.text) for each in self._warnings()]
+        return self._warnings()
 
     def resume_tiering(self, topic: str, partition: int, stop_id: str) -> bool:
         """See `Tiering.resume`."""

@@ -228,11 +228,11 @@ class Rooms:
         """The partitions that this broker delivers."""
         return [room for room in self._rooms.values() if room.delivery is not None]
 
-    def problems(self) -> Iterator[tuple[str, str]]:
-        """The topics whose records are not delivered, with the reasons."""
+    def problems(self) -> Iterator[tuple[str, str, str]]:
+        """The topics whose records are not delivered, with their targets and the reasons."""
         for room in self.led():
             if problem := room.leading().problem:
-                yield room.replica.topic, problem
+                yield room.replica.topic, room.replica.config.delay_target_topic, problem
 
     def keeping(self) -> set[str]:
         """Return the names of the rooms that keep refused records."""

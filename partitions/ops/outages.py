@@ -5,12 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 
 from metadata.cluster.image import MetadataImage
-from partitions.health_causes import Cause
+from partitions.health_causes import Cause, HealthWarning, of_partitions
 from partitions.internal_topics import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
-from partitions.ops.warnings import HealthWarning
 from partitions.replicas.min_insync import above_majority
 from partitions.replicas.replica import PartitionReplica
-from partitions.stop_risks import some_of
 from raftlog.addresses import is_loopback, join
 from raftlog.types import ReplicaId
 
@@ -30,8 +28,8 @@ def of_storage(
         text = f"broker {node}: its disk is nearly full (log.dirs.free.bytes.min)"
         yield HealthWarning(Cause.DISK_FULL, text)
     if (is_low or is_blocked) and (led := [each for each in replicas if each.is_leader]):
-        text = f"broker {node} refuses writes because of its disk: {_names(led)}"
-        yield HealthWarning(Cause.WRITES_REFUSED, text)
+        text = f"broker {node} refuses writes because of its disk"
+        yield of_partitions(Cause.WRITES_REFUSED, text, _places(led))
 
 
 def of_minimums(
@@ -49,8 +47,8 @@ def of_minimums(
             if len(serving.difference(out_of_sync(replica.group))) < wanted:
                 short.append(replica)
     if short:
-        text = f"writes with acks=all fail below min.insync.replicas: {_names(short)}"
-        yield HealthWarning(Cause.WRITES_REFUSED, text)
+        text = "writes with acks=all fail below min.insync.replicas"
+        yield of_partitions(Cause.WRITES_REFUSED, text, _places(short))
 
 
 def of_coordinators(image: MetadataImage, setting: Callable[[str], int]) -> Iterator[HealthWarning]:
@@ -81,6 +79,5 @@ def of_listeners(image: MetadataImage) -> Iterator[HealthWarning]:
             )
 
 
-def _names(replicas: list[PartitionReplica]) -> str:
-    places = sorted([(each.topic, each.partition) for each in replicas])
-    return some_of([f"{topic}-{partition}" for topic, partition in places])
+def _places(replicas: list[PartitionReplica]) -> list[tuple[str, int]]:
+    return [(each.topic, each.partition) for each in replicas]

@@ -13,11 +13,11 @@ from partitions.coordinators.groups.share.leader import ShareLeader
 from partitions.coordinators.groups.share.state_coordinators import ShareStateCoordinators
 from partitions.coordinators.transactions.coordinators import TransactionCoordinators
 from partitions.delays.room import Rooms
+from partitions.health_causes import HealthWarning
 from partitions.ops.health import CertificateExpiry, ReadinessFacts
 from partitions.ops.high_watermarks import HighWatermarks
 from partitions.ops.requests import RequestCounters
 from partitions.ops.stored_data import ScrubStatistics
-from partitions.ops.warnings import HealthWarning
 from partitions.replicas.compaction import Compactions
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.redundancy import is_in_sync

@@ -4,23 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import UTC, datetime
-from typing import NamedTuple
+from functools import partial
 
+from metadata.cluster.image import MetadataImage
+from metadata.cluster.reconciling.situation import Disk
+from metadata.cluster.records import WishKind
 from metadata.input.text import shell_word
-from partitions.health_causes import Cause
+from partitions.health_causes import Cause, HealthWarning, two_replicas_text
 from partitions.ops.health import CertificateExpiry
 from raftlog.engine.network.certificates import EXPIRES_SOON
 from raftlog.engine.network.identities import Refusal
 
 ROOMS_MAX = 20
 """Warnings about waiting rooms that a broker tells."""
-
-
-class HealthWarning(NamedTuple):
-    """Brokers that find the same thing have the same text, so that it is shown once."""
-
-    cause: Cause
-    text: str
 
 
 def of_idle_delays(topics: Iterable[str]) -> Iterator[HealthWarning]:
@@ -30,6 +26,7 @@ def of_idle_delays(topics: Iterable[str]) -> Iterator[HealthWarning]:
             Cause.IDLE_DELAY,
             f"{topic} gets records with a delay, but is no waiting room, so they are not "
             "delivered; save them, delete the topic, and run `quorate delay create`",
+            [topic],
         )
 
 
@@ -72,10 +69,41 @@ def of_disk(node: int, *, hangs: bool, is_behind: bool) -> Iterator[HealthWarnin
         )
 
 
-def of_rooms(problems: Iterable[tuple[str, str]]) -> Iterator[HealthWarning]:
-    """For the waiting rooms that cannot deliver, by name, with the reasons."""
-    for topic, problem in sorted(set(problems))[:ROOMS_MAX]:
-        yield HealthWarning(Cause.ROOM, f"the records of {topic} wait, because {problem}")
+def of_space(node: int, disk: Disk, percent_max: int) -> Iterator[HealthWarning]:
+    """For a disk that automatic balancing would relieve. A full one has a cause of its own."""
+    if disk.room(percent_max) < 0 and not disk.is_full and disk.total > 0:
+        used = 100 - 100 * disk.free // disk.total
+        limit = f"auto.replica.rebalance.disk.percent.max={percent_max}"
+        if used <= percent_max:
+            limit = "log.dirs.free.bytes.min is near"
+        yield HealthWarning(
+            Cause.DISK_FILLING,
+            f"broker {node}: its disk is {used}% full ({limit}); enlarge it, add a broker, or "
+            "lower the retention",
+        )
+
+
+def of_two_replicas(image: MetadataImage) -> Iterator[HealthWarning]:
+    """For the topics that are meant to have two replicas, unlike those that are being refilled."""
+    topics = [
+        topic.name
+        for topic in image.topics.values()
+        if any(
+            len(image.wishes.get((WishKind.REPLICAS, each.group)) or each.replicas) == 2
+            for each in topic.partitions
+            if len(each.replicas) <= 2
+        )
+    ]
+    if topics:
+        text = partial(two_replicas_text, topics)
+        yield HealthWarning(Cause.TWO_REPLICAS, text(), reworded=text)
+
+
+def of_rooms(problems: Iterable[tuple[str, str, str]]) -> Iterator[HealthWarning]:
+    """For the waiting rooms that cannot deliver, each with its target and the reason."""
+    for topic, target, problem in sorted(set(problems))[:ROOMS_MAX]:
+        text = f"the records of {topic} wait, because {problem}"
+        yield HealthWarning(Cause.ROOM, text, [topic, target])
 
 
 def of_room_contents(keeping: Iterable[str], narrow: Iterable[str]) -> Iterator[HealthWarning]:
@@ -85,19 +113,23 @@ def of_room_contents(keeping: Iterable[str], narrow: Iterable[str]) -> Iterator[
             Cause.ROOM_KEEPS,
             f"{topic} keeps records that its target has refused; see them with `quorate delay list "
             f"{shell_word(topic)} --refused`, and retry or drop them",
+            [topic],
         )
     for topic in sorted(narrow)[:ROOMS_MAX]:
         yield HealthWarning(
             Cause.ROOM_SPLITS_KEYS,
             f"{topic} has fewer partitions than its target, so a key's delayed records reach "
             f"another partition than its others; add partitions to {topic}",
+            [topic],
         )
 
 
-def of_moves(stuck: Iterable[str], incomplete: Iterable[str]) -> Iterator[HealthWarning]:
-    """For the moves that cannot end, and the partitions with fewer replicas than wanted."""
-    yield from [HealthWarning(Cause.MOVE, text) for text in stuck]
-    yield from [HealthWarning(Cause.TOO_FEW_REPLICAS, text) for text in incomplete]
+def of_moves(stuck: Mapping[str, str], incomplete: Mapping[str, str]) -> Iterator[HealthWarning]:
+    """For the moves that cannot end, and the partitions with fewer replicas than wanted. Both have
+    sentences, with the topic that each names, if any."""
+    for cause, found in (Cause.MOVE, stuck), (Cause.TOO_FEW_REPLICAS, incomplete):
+        for text, topic in found.items():
+            yield HealthWarning(cause, text, [topic] if topic else [])
 
 
 def of_refusals(refusals: Iterable[tuple[int, Refusal]]) -> Iterator[HealthWarning]:

@@ -21,7 +21,7 @@ def serve_disk_reports(
     def serve(sender: ReplicaId, index: int | None, on_answer: OnAnswer) -> None:
         def answer() -> None:
             try:
-                disk = _disk(manager)
+                disk = own_disk(manager)
             except OSError as error:
                 on_answer(Answer(error=UNREACHABLE, message=str(error)))
                 return
@@ -40,7 +40,8 @@ def serve_disk_reports(
     rpc.serve(DISK_REPORT, QUESTION, serve)
 
 
-def _disk(manager: ReplicaManager) -> Disk:
+def own_disk(manager: ReplicaManager) -> Disk:
+    """Raises OSError if the file system cannot be read."""
     space = manager.disk_space()
     return Disk(
         space.total,

@@ -16,6 +16,7 @@ from metadata.cluster.decisions.stops import others_stopping
 from metadata.cluster.image import MetadataImage
 from metadata.quorum.groups import STORE_GROUP
 from metadata.rpc import UNREACHABLE, UNSUPPORTED, Answer, OnAnswer, Rpc
+from partitions.replicas.expected import expected_replicas
 from partitions.replicas.interface import Replica
 from raftlog.cbor_schema import Int, Items, tuple_of
 from raftlog.core.progress import ProgressState
@@ -117,11 +118,10 @@ class Redundancy:
         rpc.serve(OPERATION, _NODES, self._serve)
 
     def lagging(self) -> list[Lag]:
-        """Of the groups that this broker leads. A replica that is being added counts too."""
+        """Of the groups that this broker leads. See `expected_replicas` for those that move."""
         image, found = self._image(), []
         for group in self._led():
-            assigned = image.group(group.id)
-            members = group.node.configuration.voters if assigned is None else assigned[2].replicas
+            members = expected_replicas(image, group.id, group.node.configuration.voters)
             behind = [each for each in members if not is_in_sync(self._engine, group, each)]
             if behind and (name := _name(image, group.id)):
                 found.append(Lag(*name, tuple(behind)))

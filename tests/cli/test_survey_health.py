@@ -5,8 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cli.kafka import survey
-from partitions.health_causes import Cause
-from partitions.ops.warnings import HealthWarning
+from partitions.health_causes import Cause, HealthWarning
 from raftlog.boundary import watching
 from tests.partitions.sim.test_imports import started
 

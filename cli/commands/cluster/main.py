@@ -70,6 +70,9 @@ def health(ctx: click.Context, output: str, target: Target) -> None:
     leader is missing; 3 or 4 when no broker responds at all. unknown (1): the brokers want another
     login. Warnings, such as what the user may not check, do not change the exit code. The check
     writes nothing, and gives elections 3 seconds to end. `cluster status` shows details.
+
+    A partition that moves is healthy while its former replicas are in sync. Topics that you may
+    not describe count for the verdict, but are not named.
     """
     from cli.kafka.health import DEGRADED, OK, UNAVAILABLE, UNKNOWN, verdict
 
@@ -238,6 +241,7 @@ def _store_text(store: dict[str, Any]) -> str:
 
 def _emit_table(summary: dict[str, Any]) -> None:
     from cli.kafka.health import UNSUPPORTED
+    from metadata.input.partition_names import some_of
 
     apart = ("brokers", "reasons", "warnings", "unchecked", "behind")
     record = {key: value for key, value in summary.items() if key not in apart}
@@ -250,9 +254,9 @@ def _emit_table(summary: dict[str, Any]) -> None:
         record["feature_level"] = f"{text}, once all brokers are upgraded" if is_mixed else text
     for key in ("leaderless", "under_replicated"):
         places = summary[key]
-        more = len(places) - SOME_PLACES
-        rest = f" and {more} more" if more > 0 else ""
-        record[key] = f"{len(places)} {', '.join(places[:SOME_PLACES])}{rest}".strip()
+        record[key] = f"{len(places)} {some_of(places, SOME_PLACES)}".strip()
+    if hidden := record.pop("hidden_topics"):
+        record["topics"] = f"{record['topics']}, of which you may not describe {hidden}"
     if summary["reasons"]:
         record["healthy"] = "no: " + "; ".join(summary["reasons"])
     emit_record("table", record)

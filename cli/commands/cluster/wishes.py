@@ -7,7 +7,7 @@ import click
 from cli.errors import Invalid
 from cli.input.completion import complete_brokers, complete_topics
 from cli.shared_options import Target, dry_run_option, output_option, target_options
-from cli.terminal.output import emit_rows
+from cli.terminal.output import emit_rows, note
 
 _SUBJECT = {key: key.upper() for key in ("kind", "broker", "topic", "partition", "brokers")}
 _STATE = {"state": "STATE", "partitions_left": "PARTITIONS LEFT", "problem": "PROBLEM"}
@@ -26,12 +26,19 @@ def list_wishes(output: str, target: Target) -> None:
 
     The kinds decommission, replace and refill are those commands. replicas: a partition gets these
     brokers again, after the deletion of a damaged replica. move and space: a partition cannot move,
-    or a filling disk cannot be relieved.
+    or a filling disk cannot be relieved. stop: `quorate container can-stop` has reserved the stop
+    of this broker, so no other may stop until it has restarted, or for two minutes.
+
+    A topic that you may not describe is shown as (hidden).
     """
     from cli.kafka.connecting import run
     from cli.kafka.reassignments.wishes import rows
+    from metadata.input.partition_names import HIDDEN, not_described
 
-    emit_rows(output, run(target, rows), _SUBJECT | _STATE)
+    found = run(target, rows)
+    emit_rows(output, found, _SUBJECT | _STATE)
+    if hidden := sum(row["topic"] == HIDDEN for row in found):
+        note(f"quorate: {HIDDEN} stands for {not_described(hidden, 'partition')}")
 
 
 @wishes.command(epilog="Example: quorate cluster wishes cancel 4")

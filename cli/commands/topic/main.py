@@ -93,9 +93,10 @@ def create(
 ) -> None:
     """Create topics; returns when the cluster has accepted them.
 
-    Each topic's outcome is reported, also when others fail.
+    Each topic's outcome is reported, also when others fail. Use one replica or at least three: a
+    write needs a majority, so two tolerate no failure.
     """
-    from cli.kafka import topics
+    from cli.kafka import topics, two_replicas
     from cli.kafka.configs import TOPIC, plain_value
     from cli.kafka.connecting import failure, run
     from partitions.errors import ErrorCode
@@ -106,6 +107,9 @@ def create(
     harmless = {ErrorCode.TOPIC_ALREADY_EXISTS: "exists already"} if if_not_exists else {}
     if len(errors) == 1 and (error := errors[names[0]]) and error.code not in harmless:
         raise failure(error, f"creating topic {names[0]!r}")
+    created = [name for name in errors if errors[name] is None]
+    if created and (warning := run(target, two_replicas.warning, created, sizes[1])):
+        note(f"quorate: warning: {warning}")
     _report(output, errors, "creating", "created", harmless)
 
 

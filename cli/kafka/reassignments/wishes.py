@@ -8,9 +8,12 @@ from typing import Any, NamedTuple
 from cli.errors import Failed, NotFound, TimedOut
 from cli.kafka.reassignments import moving, without_wishes
 from cli.kafka.reassignments.progress import ProgressNotes
+from cli.kafka.topic_partitions import PartitionSelection, existing
 from cli.terminal.output import note
 from metadata.cluster.decisions.balance import Place
+from metadata.cluster.reconciling.listing import MOVE, SPACE, STOP
 from metadata.cluster.reconciling.moves import NO_MAJORITY
+from metadata.input.partition_names import HIDDEN
 from partitions.client import Client, ClientError, wishes
 from partitions.client.errors import unless_lacking
 from partitions.wire import list_wishes
@@ -20,6 +23,12 @@ COUNTING_S = 3.0
 """However short the wait is, the controller gets so long to find that nothing has to move."""
 HOPELESS_S = 5.0
 """A refill fails when all that is left has had no majority for so long."""
+_ENDS = {
+    STOP: "its reservation for stopping ends when it has restarted, or after two minutes",
+    SPACE: "its row ends when its disk has room again",
+    MOVE: "`quorate topic reassign TOPIC --cancel` ends its move",
+}
+"""How the rows end that are no wishes."""
 
 
 class Outcome(NamedTuple):
@@ -36,7 +45,7 @@ async def rows(client: Client) -> list[dict[str, Any]]:
             "kind": each.kind,
             "broker": None if each.topic else each.broker_id,
             "topic": each.topic or None,
-            "partition": each.partition if each.topic else None,
+            "partition": each.partition if each.topic not in ("", HIDDEN) else None,
             "brokers": list(each.brokers),
             "state": "done" if each.is_done else "stuck" if each.problem else "working",
             "partitions_left": None if each.partitions_left < 0 else each.partitions_left,
@@ -49,15 +58,14 @@ async def rows(client: Client) -> list[dict[str, Any]]:
 
 async def cancel(client: Client, subject: int | Place, *, dry_run: bool) -> list[dict[str, Any]]:
     """Take back the wishes for a broker or a partition, and return their rows."""
-    found = [
-        row
-        for row in await rows(client)
-        if subject in (row["broker"], (row["topic"], row["partition"]))
-        and row["kind"] in (DECOMMISSION, REPLACE, REFILL, moving.REPLICAS)
-    ]
+    own = [x for x in await rows(client) if subject in (x["broker"], (x["topic"], x["partition"]))]
+    found = [row for row in own if row["kind"] in (DECOMMISSION, REPLACE, REFILL, moving.REPLICAS)]
     if not found:
+        if not isinstance(subject, int):
+            await existing(client, [PartitionSelection(subject[0], (subject[1],))])
         name = f"broker {subject}" if isinstance(subject, int) else f"{subject[0]}-{subject[1]}"
-        raise NotFound(f"there is no wish for {name}", "see `quorate cluster wishes list`")
+        advice = _ENDS[own[0]["kind"]] if own else "see `quorate cluster wishes list`"
+        raise NotFound(f"there is no wish for {name}", advice)
     if dry_run:
         return found
     if isinstance(subject, int):

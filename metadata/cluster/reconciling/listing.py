@@ -13,6 +13,8 @@ from metadata.cluster.records import WishKind
 
 MOVE, SPACE = "move", "space"
 """These kinds are no wishes. They are only listed while they have a problem."""
+STOP = "stop"
+"""A broker holds the reservation for stopping."""
 
 
 class Listed(NamedTuple):
@@ -27,6 +29,14 @@ class Listed(NamedTuple):
     partitions_stuck: int = 0
     problem: str = ""
     is_done: bool = False
+
+    def blamed(self) -> tuple[str, str]:
+        """Return the topic that the row names, if any, and the problem without that name. The
+        problem of a broker with stuck partitions begins with the first: `orders-3: `."""
+        if self.topic or not self.partitions_stuck:
+            return self.topic, self.problem
+        place, _, why = self.problem.partition(": ")
+        return place.rpartition("-")[0], why
 
     def sentence(self) -> str:
         """Says what is stuck, and why."""
@@ -57,10 +67,10 @@ def listed(image: MetadataImage, plan: Plan | None) -> Iterator[Listed]:
             yield Listed(MOVE, -1, *place, nodes, problem=problem)
 
 
-def too_few_replicas(image: MetadataImage) -> Iterator[str]:
-    """A sentence for each partition whose damaged replica has no successor yet."""
+def too_few_replicas(image: MetadataImage) -> Iterator[tuple[str, str]]:
+    """A sentence and the topic for each partition whose damaged replica has no successor yet."""
     for (kind, group), nodes in image.wishes.items():
         if kind is WishKind.REPLICAS and (found := image.group(group)):
             topic, number, partition = found
             if (count := len(partition.replicas)) < len(nodes):
-                yield f"{topic.name}-{number} has {count} of {len(nodes)} replicas"
+                yield f"{topic.name}-{number} has {count} of {len(nodes)} replicas", topic.name

@@ -61,7 +61,7 @@ def handle(
                 raise KafkaError(ErrorCode.INVALID_REQUEST, text)
             room -= cost
             result.configs = [shown[entry] for entry in entries]
-            result.configs += _as_settings(_former_settings(services, resource))
+            result.configs += _as_settings(_former_settings(services, context, resource))
         except KafkaError as error:
             result.error_code = error.code.value
             result.error_message = error.message
@@ -99,13 +99,14 @@ class _Shown(dict[ConfigEntry, schema.DescribeConfigsResourceResult]):
 
 
 def _former_settings(
-    services: AdminServices, resource: schema.DescribeConfigsResource
+    services: AdminServices, context: RequestContext, resource: schema.DescribeConfigsResource
 ) -> Mapping[str, str]:
     kind, name = resource.resource_type, resource.resource_name
     asked = health.FORMER_SETTINGS.intersection(resource.configuration_keys or ())
     if kind == ResourceKind.TOPIC and REMOTE_STATE in asked:
         return tiering_as_settings.states(services, name)
-    found = health.as_settings(services) if kind == ResourceKind.BROKER and name and asked else {}
+    is_wanted = kind == ResourceKind.BROKER and name and asked
+    found = health.as_settings(services, context) if is_wanted else {}
     return {key: text for key, text in found.items() if text and key in asked}
 
 

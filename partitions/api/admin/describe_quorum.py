@@ -36,9 +36,9 @@ def handle(
         return store_quorum.response(view, services.reactor.wall_ms())
     match asked:
         case [(redundancy.LAGGING, [0])]:
-            return redundancy.lagging(services)
+            return redundancy.lagging(services, context)
         case [(redundancy.NEEDING, [node])] if node >= 0:
-            return redundancy.needing(services, node)
+            return redundancy.needing(services, context, node)
     pending: CancellablePending[schema.DescribeQuorumResponse] = CancellablePending()
 
     def replied(reply: QuorumReply) -> None:

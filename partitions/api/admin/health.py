@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Set
+from collections.abc import Iterator, Set
 
+from metadata.cluster.image import Topic
+from metadata.input.partition_names import hidden_number
 from metadata.settings.table import CONTAINED_EXCEPTIONS, HEALTH_WARNINGS
 from metadata.settings.tiering import REMOTE_STATE
+from partitions.api.admin.hidden_topics import TopicFilter
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import RequestContext
-from partitions.health_causes import DEGRADATIONS, OUTAGES, Cause
+from partitions.health_causes import DEGRADATIONS, OF_LAYOUT, OUTAGES, Cause, told
 from partitions.security import CLUSTER, Operation
 from partitions.wire import describe_health as schema
 from raftlog.boundary import boundary_of
@@ -20,18 +23,25 @@ FORMER_SETTINGS = frozenset({REMOTE_STATE, CONTAINED_EXCEPTIONS, HEALTH_WARNINGS
 def describe(
     services: AdminServices, context: RequestContext, request: schema.DescribeHealthRequest
 ) -> schema.DescribeHealthResponse:
-    """Answer from what this broker knows, without asking another."""
-    if services.access.is_allowed(context, Operation.DESCRIBE_CONFIGS, CLUSTER):
-        return _health(services)
-    services.access.require(context, Operation.DESCRIBE, CLUSTER)
-    health = _health(services)
-    health.faults, health.warnings, health.tiering_problem = [], [], None
+    """Answer from what this broker knows, without asking another. Missing rights take away names
+    and details, but nothing that the verdict depends on."""
+    sees_details = services.access.is_allowed(context, Operation.DESCRIBE_CONFIGS, CLUSTER)
+    if not sees_details:
+        services.access.require(context, Operation.DESCRIBE, CLUSTER)
+    shown = TopicFilter(services, context)
+    health = _health(services, shown)
+    if not sees_details:
+        _remove_details(health)
+    if context.api_version >= 1:
+        hidden = _hidden_topics(services, shown)
+        health.hidden_topics = len(hidden)
+        health.hidden_partitions = list(_partitions(services, hidden))
     return health
 
 
-def as_settings(services: AdminServices) -> dict[str, str]:
+def as_settings(services: AdminServices, context: RequestContext) -> dict[str, str]:
     """Return the values of `FORMER_SETTINGS`."""
-    health = _health(services)
+    health = _health(services, TopicFilter(services, context))
     findings = [*health.outages, *health.degradations, *health.warnings]
     return {
         REMOTE_STATE: health.tiering_problem or "",
@@ -40,14 +50,21 @@ def as_settings(services: AdminServices) -> dict[str, str]:
     }
 
 
-def _health(services: AdminServices) -> schema.DescribeHealthResponse:
+def _health(services: AdminServices, shown: TopicFilter) -> schema.DescribeHealthResponse:
     faults = [each for each in boundary_of(services.reactor).faults() if each.is_recent]
-    warnings = services.configs.warnings()
+    warnings = list(told(services.node_id, services.configs.warnings(), shown.allows))
 
     def among(causes: Set[Cause]) -> list[schema.HealthFinding]:
-        found = [(cause, text) for cause, text in warnings if Cause(cause) in causes]
-        return [schema.HealthFinding(cause=cause, message=text) for cause, text in found]
+        found = [(cause, text) for cause, text in warnings if cause in causes]
+        return [schema.HealthFinding(cause=cause.value, message=text) for cause, text in found]
 
+    tiering_problem = services.configs.tiering_problem() or None
+    if tiering_problem and _hidden_topics(services, shown):
+        # It may quote the object store, whose keys have the names of topics.
+        tiering_problem = (
+            "tiered storage fails; `quorate topic describe` says why, for the topics that you may "
+            "describe"
+        )
     return schema.DescribeHealthResponse(
         node_id=services.node_id,
         stores_nothing=bool(among({Cause.DISK})) or not services.partitions.has_room_to_follow,
@@ -55,5 +72,34 @@ def _health(services: AdminServices) -> schema.DescribeHealthResponse:
         degradations=among(DEGRADATIONS),
         faults=[schema.HealthFinding(cause=each.place, message=each.sentence()) for each in faults],
         warnings=among(set(Cause) - OUTAGES - DEGRADATIONS),
-        tiering_problem=services.configs.tiering_problem() or None,
+        tiering_problem=tiering_problem,
     )
+
+
+def _remove_details(health: schema.DescribeHealthResponse) -> None:
+    more = "details take the right DESCRIBE_CONFIGS on the cluster"
+    health.warnings = [each for each in health.warnings if Cause(each.cause) in OF_LAYOUT]
+    if health.faults:
+        text = f"an unexpected exception was contained; {more}"
+        health.faults = [schema.HealthFinding(cause="", message=text)]
+    if health.tiering_problem:
+        health.tiering_problem = f"tiered storage fails; {more}"
+
+
+def _hidden_topics(services: AdminServices, shown: TopicFilter) -> list[Topic]:
+    return [topic for topic in services.image().topics.values() if not shown.allows(topic.name)]
+
+
+def _partitions(services: AdminServices, topics: list[Topic]) -> Iterator[schema.HiddenPartition]:
+    """Yield what a Metadata response would say about these topics, without their names."""
+    live = services.leadership.live_replicas()
+    for topic in topics:
+        for partition in topic.partitions:
+            state = services.leadership.partition_state(live, partition)
+            yield schema.HiddenPartition(
+                number=hidden_number(partition.group),
+                leader_id=-1 if state.leader is None else state.leader.node,
+                replica_nodes=state.nodes,
+                isr_nodes=state.in_sync,
+                offline_replicas=sorted(state.offline),
+            )

@@ -8,6 +8,8 @@ The response lists the groups that the answer is about, in place of the name tha
   broker has stopped. Each has an error code of `CODES`, and a sentence. Its `observers` are the
   brokers that are down or behind.
 
+A topic that the user may not describe is called `(hidden)`.
+
 Apache Kafka and earlier releases answer both with UNKNOWN_TOPIC_OR_PARTITION.
 """
 
@@ -16,10 +18,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
+from partitions.api.admin.hidden_topics import TopicFilter
 from partitions.api.admin.services import AdminServices
-from partitions.api.framework.context import CancellablePending
+from partitions.api.framework.context import CancellablePending, RequestContext
 from partitions.errors import ErrorCode
-from partitions.replicas.redundancy import Cause, Risk
+from partitions.replicas.redundancy import QUORUMS, Cause, Risk
 from partitions.wire import describe_quorum as schema
 from raftlog.types import ReplicaId
 
@@ -34,21 +37,23 @@ CODES: Final = {
 _UNKNOWN: Final = -1
 
 
-def lagging(services: AdminServices) -> schema.DescribeQuorumResponse:
+def lagging(services: AdminServices, context: RequestContext) -> schema.DescribeQuorumResponse:
     """The answer for `__lagging`."""
     found = services.partitions.redundancy.lagging()
-    return _response([(lag.topic, _partition(lag.partition, lag.behind)) for lag in found])
+    partitions = [(lag.topic, _partition(lag.partition, lag.behind)) for lag in found]
+    return _response(TopicFilter(services, context), partitions)
 
 
 def needing(
-    services: AdminServices, node: int
+    services: AdminServices, context: RequestContext, node: int
 ) -> CancellablePending[schema.DescribeQuorumResponse]:
     """The answer for `__needing`, once all brokers have been asked."""
     pending: CancellablePending[schema.DescribeQuorumResponse] = CancellablePending()
 
     def found(risks: list[Risk]) -> None:
         if not pending.done:
-            pending.resolve_with(lambda: _response([(r.topic, _at_risk(r)) for r in risks]))
+            shown = TopicFilter(services, context)
+            pending.resolve_with(lambda: _response(shown, [(r.topic, _at_risk(r)) for r in risks]))
 
     services.partitions.redundancy.risks([node], found)
     return pending
@@ -80,10 +85,13 @@ def _partition(
 
 
 def _response(
-    partitions: list[tuple[str, schema.ResponsePartitionData]],
+    shown: TopicFilter, partitions: list[tuple[str, schema.ResponsePartitionData]]
 ) -> schema.DescribeQuorumResponse:
     by_topic: dict[str, list[schema.ResponsePartitionData]] = {}
     for topic, partition in partitions:
-        by_topic.setdefault(topic, []).append(partition)
+        name = topic
+        if topic not in QUORUMS.values():
+            name, partition.partition_index = shown.place(topic, partition.partition_index)
+        by_topic.setdefault(name, []).append(partition)
     topics = [schema.ResponseTopicData(topic_name=t, partitions=p) for t, p in by_topic.items()]
     return schema.DescribeQuorumResponse(error_message=None, topics=topics, nodes=[])

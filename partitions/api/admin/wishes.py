@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from typing import Any
 
+from metadata.cluster.reconciling.listing import STOP, Listed
 from metadata.cluster.records import WishKind
 from metadata.quorum.controller_operations import ALTER_WISHES, LIST_WISHES, RECREATE_LOST
+from partitions.api.admin.hidden_topics import TopicFilter
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.framework.controller_calls import Items
@@ -57,8 +60,26 @@ def show(
     body, items = list_wishes.ListWishesResponse(), Items[list_wishes.ListWishesResponse]()
     items.ask(body, {}, "")
     unaudited = {"validate_only": True}
-    return services.calls.forward(context, LIST_WISHES, unaudited, items, body, TIMEOUT_MS, _fill)
+    fill = partial(_fill, services, TopicFilter(services, context))
+    return services.calls.forward(context, LIST_WISHES, unaudited, items, body, TIMEOUT_MS, fill)
 
 
-def _fill(body: list_wishes.ListWishesResponse, values: Mapping[str, Any]) -> None:
-    body.wishes = [list_wishes.Wish(**row) for row in values.get("wishes", ())]
+def _fill(
+    services: AdminServices,
+    shown: TopicFilter,
+    body: list_wishes.ListWishesResponse,
+    values: Mapping[str, Any],
+) -> None:
+    rows = [Listed(STOP, each.node) for each in services.image().stop_reservation.holders]
+    rows += [_without_hidden_names(Listed(**row), shown) for row in values.get("wishes", ())]
+    body.wishes = [list_wishes.Wish(**row._asdict()) for row in rows]
+
+
+def _without_hidden_names(row: Listed, shown: TopicFilter) -> Listed:
+    topic, why = row.blamed()
+    if not topic or shown.allows(topic):
+        return row
+    if not row.topic:
+        return row._replace(problem=f"a partition that you may not describe: {why}")
+    topic, number = shown.place(topic, row.partition)
+    return row._replace(topic=topic, partition=number)

@@ -14,6 +14,7 @@ from metadata.settings import ConfigEntry
 from partitions.api.framework.authorization import Access
 from partitions.coordinators.groups.share.share_partition import Limits
 from partitions.errors import ErrorCode
+from partitions.health_causes import HealthWarning
 from partitions.loggers import Loggers
 from partitions.object_stores.seam import ObjectStore
 from partitions.replicas.compaction import CompactedPartition
@@ -233,8 +234,8 @@ class Configs(Protocol):
     def compactions(self, topic_id: bytes) -> Sequence[CompactedPartition]:
         """The compaction of a topic's replicas on this broker."""
 
-    def warnings(self) -> list[tuple[str, str]]:
-        """The cause and a sentence for each thing that this broker finds wrong while it works."""
+    def warnings(self) -> Sequence[HealthWarning]:
+        """What this broker finds wrong while it works."""
 
     def resume_tiering(self, topic: str, partition: int, stop_id: str) -> bool:
         """End the stop of a partition that is led here; False unless it has this id."""

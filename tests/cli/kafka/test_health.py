@@ -66,7 +66,7 @@ def test_a_dead_broker_that_is_still_listed_is_seen_to_be_dead() -> None:
     found = summarize(asked(WELL, WELL, REFUSED))
     assert not found["healthy"]
     assert found["reasons"] == [
-        "broker 3 at host:9003: unreachable, connection refused",
+        "broker 3 at host:9003: down or unreachable, connection refused",
         "the leader is out of reach: t-2",
     ]
     assert [row["reachable"] for row in found["brokers"]] == [True, True, False]
@@ -96,7 +96,7 @@ def test_an_observer_that_is_not_listed_any_more_is_missed_by_its_replicas() -> 
     left = replace(WELL, brokers=listed, topics=(topic(1, live=(1, 2)),), voters=(1, 2))
     found = summarize({AT[1]: left, AT[2]: left})
     assert found["reasons"] == [
-        "broker 3: has replicas, and the others do not list it: stopped, or lost",
+        "broker 3: down",
         "1 partition without all replicas",
     ]
     row = found["brokers"][2]
@@ -121,7 +121,7 @@ def test_a_voter_that_is_not_listed_any_more_is_missed() -> None:
     left = replace(WELL, brokers=listed, topics=(topic(1, live=(1, 2)),))
     found = summarize({AT[1]: left, AT[2]: left})
     assert found["brokers"][2]["id"] == 3
-    assert any(reason.startswith("broker 3: a voter that") for reason in found["reasons"])
+    assert "broker 3: down" in found["reasons"]
     assert any("1 partition without all replicas" in reason for reason in found["reasons"])
 
 

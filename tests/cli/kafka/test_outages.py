@@ -89,7 +89,7 @@ def test_what_the_reconciler_cannot_reach_degrades_health(quorate, simulated, mo
     wait(simulated, US)
     assert health(quorate) == ("ok", "")
     reconciler = simulated.controller().broker.control.reconciler
-    monkeypatch.setattr(reconciler, finding, lambda: ["t-0 waits"])
+    monkeypatch.setattr(reconciler, finding, lambda: {"t-0 waits": "t"})
     assert health(quorate) == ("degraded", "t-0 waits")
 
 

@@ -121,7 +121,7 @@ def test_many_partitions_with_one_cause_are_one_line_that_names_the_broker(quora
     down, other = sorted({1, 2, 3} - {simulated.controller().node})
     simulated.brokers[down].kill()
     assert quorate("broker", "can-stop", str(other), "--wait", "15s").out == (
-        f"broker {down} is down: __cluster_metadata-0, t-0, t-1, t-2, t-3 and 8 more\n"
+        f"broker {down} is down: t-0, t-1, t-2, t-3, t-4 and 8 more\n"
     )
 
 

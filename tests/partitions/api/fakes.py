@@ -549,7 +549,7 @@ class FakeServices(BrokerServices):
     def compactions(self, topic_id: bytes) -> list:
         return []
 
-    def warnings(self) -> list[tuple[str, str]]:
+    def warnings(self):
         return []
 
     def resume_tiering(self, topic: str, partition: int, stop_id: str) -> bool:

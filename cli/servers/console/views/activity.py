@@ -79,11 +79,15 @@ async def abort(visit: Visit, name: str) -> Done:
 
 @routes.page("/reassignments", "reassignments.html")
 async def reassignments(visit: Visit) -> Data:
-    """The partitions that move, and how far they are."""
+    """The partitions that move, and how far they are. Kafka's request lists those of all topics,
+    so the ones that the user may not describe are only counted here."""
     moving = await visit.shared(("moving",), partial(topics.reassignments, visit.client))
-    places = forms.searched(visit, sorted(moving), lambda place: place.topic)
+    allowed = {topic.name for topic in (await visit.metadata()).topics}
+    known = [place for place in moving if place.topic in allowed]
+    known.sort(key=lambda place: (place.topic.startswith("__"), place))
+    places, hidden = forms.searched(visit, known, lambda x: x.topic), len(moving) - len(known)
     if not places:
-        return {"reassignments": visit.paged(places)}
+        return {"reassignments": visit.paged(places), "hidden": hidden}
     adding: dict[Place, list[int]] = {x: list(moving[x].adding_replicas) for x in places}
     now = await visit.shared(("copied", *adding), partial(progress.sample, visit.client, adding))
     older, newer = _samples.get(visit.user, (None, None))
@@ -91,7 +95,7 @@ async def reassignments(visit: Visit) -> Data:
         older, newer = newer, now
     _samples[visit.user] = older, newer
     rows = [_move(place, moving[place], older or newer, now) for place in places]
-    return {"reassignments": visit.paged(rows, keys={"progress": _share_copied})}
+    return {"reassignments": visit.paged(rows, keys={"progress": _share_copied}), "hidden": hidden}
 
 
 def _share_copied(row: Data) -> float | None:

@@ -8,7 +8,7 @@ from functools import partial
 from itertools import accumulate
 from typing import Any, Final, NamedTuple
 
-from cli.kafka import configs, log_dirs
+from cli.kafka import configs, log_dirs, two_replicas
 from cli.kafka.configs import TOPIC, Change, Owner, plain_value
 from cli.kafka.connecting import told
 from cli.kafka.tiering.states import State, states, tiered
@@ -331,14 +331,17 @@ async def create(visit: Visit) -> Done:
     """Empty numbers are the cluster's defaults."""
     name = forms.required(visit, "name", "the topic a name").strip()
     count, factor = visit.text("partitions"), visit.text("replication_factor")
+    replicas = forms.whole(factor, "The number of replicas", 1, 32767) if factor else -1
     await topics.create(
         visit.client,
         name,
         forms.whole(count, "The number of partitions", 1, PARTITIONS_MAX) if count else -1,
-        forms.whole(factor, "The number of replicas", 1, 32767) if factor else -1,
+        replicas,
         {k: plain_value(TOPIC, k, text.strip()) for k, text in forms.pairs(visit, "settings")},
     )
-    return Done(f"Topic {name} is created.", url("/topics/{}", name))
+    warning = await two_replicas.warning(visit.client, [name], replicas)
+    text = f"Topic {name} is created." + (f" Warning: {warning}." if warning else "")
+    return Done(text, url("/topics/{}", name))
 
 
 @routes.action("/topics/{topic}/settings")

@@ -1,0 +1,34 @@
+"""Keeps the names of topics that a user may not describe out of our own responses."""
+
+from __future__ import annotations
+
+from metadata.input.partition_names import HIDDEN, hidden_number
+from partitions.api.admin.services import AdminServices
+from partitions.api.framework.context import RequestContext
+from partitions.security import Operation, topic_resource
+
+
+class TopicFilter:
+    """Decides for one request, and asks the authorizer once for each topic."""
+
+    def __init__(self, services: AdminServices, context: RequestContext) -> None:
+        self._services = services
+        self._context = context
+        self._allowed: dict[str, bool] = {}
+
+    def allows(self, topic: str) -> bool:
+        """May the user describe this topic?"""
+        if topic not in self._allowed:
+            self._allowed[topic] = self._services.access.is_allowed(
+                self._context, Operation.DESCRIBE, topic_resource(topic)
+            )
+        return self._allowed[topic]
+
+    def place(self, topic: str, number: int) -> tuple[str, int]:
+        """Return the topic and the number by which the user may know this partition."""
+        if self.allows(topic):
+            return topic, number
+        found = self._services.image().topic(topic)
+        if found is None or number >= len(found.partitions):
+            return HIDDEN, 0
+        return HIDDEN, hidden_number(found.partitions[number].group)

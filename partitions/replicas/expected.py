@@ -1,0 +1,26 @@
+"""Which replicas of a group have to be in sync for the cluster to be healthy; pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from metadata.cluster.image import MetadataImage
+from metadata.cluster.records import WishKind
+from raftlog.types import ReplicaId
+
+
+def expected_replicas(
+    image: MetadataImage, group: int, voters: Collection[ReplicaId]
+) -> Collection[ReplicaId]:
+    """A partition that moves is as safe as before while its present voters are in sync, so the
+    replicas that are being copied do not count. They do if they make up for a replica that has
+    been lost or deleted."""
+    assigned = image.group(group)
+    if assigned is None:
+        return voters
+    partition = assigned[2]
+    if not partition.former:
+        return partition.replicas
+    wish = image.wishes.get((WishKind.REPLICAS, group))
+    needed = len(wish) if wish else min(len(partition.former), len(partition.replicas))
+    return voters if len(voters) >= needed else sorted({*voters, *partition.replicas})

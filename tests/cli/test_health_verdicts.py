@@ -1,0 +1,142 @@
+"""Health fails when a person is needed, and names only the topics that the user may describe."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from metadata.input.partition_names import some_of
+from partitions.client import Client, configs, wishes
+from partitions.health_causes import Cause, HealthWarning, of_partitions, told
+from raftlog.boundary import watching
+from tests.cli.test_failures import RULES
+from tests.cli.test_wishes import level, scene
+from tests.partitions.kit import batch_of
+
+__all__ = ["level", "scene"]
+
+OPEN_UNLESS_RULED = {**RULES, "allow.everyone.if.no.acl.found": "true"}
+with_rules = pytest.mark.parametrize("simulated", [OPEN_UNLESS_RULED], indirect=True)
+
+
+def health(quorate):
+    return json.loads(quorate("cluster", "health", "-o", "json").out)
+
+
+def slow_down_copies(scene):
+    for _ in range(6):
+        scene.cluster.run(scene.client.produce("t", 0, batch_of(bytes(600_000))))
+    scene.ask("topic alter t -c leader.replication.throttled.replicas=*")
+    scene.ask("config set --cluster leader.replication.throttled.rate=1000")
+
+
+def test_lists_begin_with_the_topics_of_users():
+    names = ["(hidden)-7", "__consumer_offsets-0", "orders-10", "orders-9", "(hidden)-8"]
+    hidden = "2 partitions that you may not describe"
+    assert some_of(names, 2) == f"orders-9, orders-10 and 1 more and {hidden}"
+
+
+def test_a_hidden_topic_takes_no_cause_away():
+    warnings = [
+        HealthWarning(Cause.ROOM, "the target secret of open is gone", ["open", "secret"]),
+        HealthWarning(Cause.MOVE, "open-0 cannot move", ["open"]),
+        of_partitions(Cause.WRITES_REFUSED, "writes fail", [("secret", 0), ("open", 1)]),
+    ]
+    assert dict(told(2, warnings, lambda topic: topic == "open")) == {
+        Cause.ROOM: "broker 2 finds waiting_room_stuck for 1 topic that you may not describe",
+        Cause.MOVE: "open-0 cannot move",
+        Cause.WRITES_REFUSED: "writes fail: open-1 and 1 partition that you may not describe",
+    }
+
+
+def test_a_move_is_healthy_while_the_former_replicas_are(scene, quorate):
+    slow_down_copies(scene)
+    scene.cluster.run(scene.client.reassign("t", 0, [1, 2, 4]))
+    scene.wait(3)
+    assert json.loads(scene.ask("cluster status -o json").out)["under_replicated"] == []
+    assert scene.partition().former
+    scene.damage(3)
+    scene.wait(1)
+    assert health(quorate)["verdict"] == "degraded"
+
+
+def test_a_refill_is_degraded_until_its_copy_is_complete(scene, quorate):
+    slow_down_copies(scene)
+    scene.damage(3)
+    scene.cluster.run(wishes.state(scene.client, "refill", 3))
+    scene.until(lambda: [each.node for each in scene.partition().adding] == [3])
+    scene.wait(2)
+    assert "broker 3 has not caught up with 1 partition" in health(quorate)["reasons"]
+
+
+def test_a_filling_disk_is_a_warning(scene, quorate):
+    assert health(quorate)["warnings"] == []
+    disk = scene.brokers[4].disk
+    scene.ask("config set --cluster auto.replica.rebalance.disk.percent.max=20")
+    scene.leave_room(4, disk.root.used_bytes())
+    found = health(quorate)
+    (warning,) = found["warnings"]
+    assert found["verdict"] == "ok" and warning.startswith("broker 4: its disk is")
+
+
+def test_two_replicas_are_a_warning(quorate, simulated):
+    assert quorate("topic", "create", "three", "-r", "3").err == ""
+    assert "tolerate no failure" in quorate("topic", "create", "two", "-r", "2").err
+    found = health(quorate)
+    (warning,) = found["warnings"]
+    assert found["verdict"] == "ok" and ": two;" in warning
+    assert quorate("topic", "reassign", "two", "--brokers", "1,2,3").code == 0
+    assert health(quorate)["warnings"] == []
+    assert "tolerate no failure" in quorate("topic", "reassign", "two", "--brokers", "1,2").err
+
+
+@pytest.mark.parametrize("simulated", [{"default.replication.factor": "2"}], indirect=True)
+def test_two_replicas_by_default_are_a_warning_too(quorate, simulated):
+    assert "tolerate no failure" in quorate("topic", "create", "t").err
+
+
+@with_rules
+def test_hidden_topics_count_without_their_names(quorate, simulated):
+    client = simulated.client()
+    for name, brokers in (("payroll", "3"), ("salaries", "1,2")):
+        simulated.run(client.create_topic(name, 1, 1))
+        assert quorate("topic", "reassign", name, "--brokers", brokers).code == 0
+        assert quorate("acl", "create", "alice", "--produce", name).code == 0
+    refusal = quorate("broker", "can-stop", "3")
+    assert refusal.code == 1 and "1 partition that you may not describe" in refusal.out
+    simulated.brokers[3].kill()
+    simulated.run(simulated.network().sleep(12))
+    simulated.run(wishes.state(client, "decommission", 3))
+    simulated.run(simulated.network().sleep(6))
+
+    found = health(quorate)
+    assert found["verdict"] == "unavailable"
+    assert {"broker 3: down", "1 partition without a leader"} <= set(found["reasons"])
+    assert "move_stuck for 1 topic that you may not describe" in " ".join(found["reasons"])
+    said = ""
+    for words in ("cluster health", "cluster status", "cluster wishes list", "broker can-stop 1"):
+        for output in ("table", "json"):
+            result = quorate(*words.split(), "-o", output)
+            said += result.out + result.err
+    for node, address in enumerate(simulated.bootstrap[:2], 1):
+        kind, keys = configs.ResourceType.BROKER, ["health.warnings"]
+        said += repr(
+            simulated.run(
+                configs.describe(
+                    Client(simulated.network(), [address]), kind, [str(node)], keys, address
+                )
+            )
+        )
+    assert "it has no majority" in said and "two replicas" in said
+    assert "payroll" not in said and "salaries" not in said
+
+
+@with_rules
+def test_the_verdict_needs_no_right_to_details(quorate, simulated):
+    words = "acl create ANONYMOUS --operation describe --cluster"
+    assert quorate(*words.split()).code == 0
+    with watching(expected="duty test"):
+        simulated.brokers[1].broker.engine.boundary.contain("duty test", KeyError())
+    found = health(quorate)
+    assert found["verdict"] == "degraded" and "KeyError" not in str(found)
