@@ -8,7 +8,8 @@
 A broker holds one replica of a partition, so a damaged one has to go before the new one can come.
 The entry that removes it also records the partition's brokers as a wish.
 
-A move that cannot end has a problem, and takes none of the MOVES_MAX places.
+A move that cannot end has a problem, and takes none of the MOVES_MAX places. One that no operator
+has asked for stays within `repair_space`.
 """
 
 from __future__ import annotations
@@ -27,7 +28,9 @@ from metadata.cluster.decisions.balance import (
     balance,
     has_majority,
 )
+from metadata.cluster.decisions.wishes import leaving_brokers
 from metadata.cluster.image import Partition
+from metadata.cluster.reconciling.repair_space import TO_BEGIN, TO_GO_ON, RepairSpace
 from metadata.cluster.reconciling.situation import LedPartition, Situation
 from metadata.cluster.records import WishKind
 from raftlog.thresholds import threshold
@@ -43,6 +46,11 @@ the replica would soon have to leave again."""
 REFILLS_MAX = 3
 """After so many refills of a partition within a short time, the fault is not in the files."""
 NO_MAJORITY = "it has no majority of its replicas"
+NO_TAKER = "every other broker has a replica, or is down, drained or too full"
+BLOCKED = (
+    f"automatic repair is blocked, as it fills no disk beyond {TO_GO_ON.percent}%: "
+    "add a broker, or free some space"
+)
 
 
 def nodes_of(replicas: Iterable[ReplicaId]) -> Nodes:
@@ -76,6 +84,9 @@ class Moves:
         """The partitions that lose a damaged replica."""
         self.lacking = defaultdict[int, dict[int, int]](dict)
         """The bytes that each broker has yet to receive, by group."""
+        self._space = RepairSpace(situation, self.lacking)
+        self._emptied = leaving_brokers(self._image)
+        """The brokers that operators want empty."""
         self.is_even = not (self._settings.is_enabled and situation.may_be_uneven)
         self.has_work = False
         """A later plan may differ, even if the metadata and the disks stay as they are."""
@@ -188,6 +199,15 @@ class Moves:
             for node in nodes_of(partition.removing)
         )
 
+    def _is_asked(self, partition: Partition) -> bool:
+        """Does an operator want its replicas changed? An automatic move has a wish."""
+        if partition.former and self._wish(partition) is None:
+            return True
+        return any(
+            node in self._emptied or (self._is_refilled(node) and self.lacks(node, partition))
+            for node in (*self.wanted(partition), *nodes_of(partition.former))
+        )
+
     # --- room
 
     @cached_property
@@ -210,10 +230,20 @@ class Moves:
 
     def _fits(self, node: int, partition: Partition, percent: int = 100) -> bool:
         disk, lacking = self._situation.disks.get(node), self.lacking[node].get(partition.group)
+        if not self._leaves_space(node, partition):
+            return False
         if disk is not None and lacking is not None:
             return lacking <= disk.room(percent)
         room = self._room(node, percent)
         return room is None or self._situation.size(partition.group) <= room
+
+    def _leaves_space(self, node: int, partition: Partition) -> bool:
+        """May the partition be copied there, as far as the limits of automatic moves go?"""
+        if self._is_asked(partition):
+            return True
+        if partition.group in self.lacking[node]:
+            return self._space.allows(node, 0, TO_GO_ON)
+        return self._space.allows(node, self._situation.size(partition.group), TO_BEGIN)
 
     def _members(self, percent: int) -> list[Member]:
         members = []
@@ -221,7 +251,9 @@ class Moves:
             disk, own = self._situation.disks.get(node), broker.registration
             takes = node in self._situation.takers and not (disk and disk.is_full)
             share = Share.FAIR if takes else Share.PRESENT
-            members.append(Member(node, own.peer_host, own.rack, share, self._room(node, percent)))
+            rooms = self._room(node, percent), self._space.room(node, TO_BEGIN)
+            room = min([each for each in rooms if each is not None], default=None)
+            members.append(Member(node, own.peer_host, own.rack, share, room))
         return members
 
     @cached_property
@@ -364,6 +396,7 @@ class Moves:
     def _replace_brokers(self, place: Place, partition: Partition) -> None:
         """Assign the wanted brokers, with others for those that cannot have the partition."""
         nodes = list(self.wanted(partition))
+        is_asked = self._is_asked(partition)
         for node in sorted(nodes, key=self._situation.live.__contains__):  # The dead go first.
             if not (cause := self._why_unfit(node, partition)):
                 continue
@@ -371,6 +404,10 @@ class Moves:
             if successor is not None:
                 self._layout.move(place, node, successor)
                 nodes[nodes.index(node)] = successor
+                self.lacking[node].pop(partition.group, None)
+            elif self._overfills(node, partition):
+                self._give_up(place, node)
+                return
         fresh = [
             node
             for node in nodes
@@ -381,8 +418,30 @@ class Moves:
             return
         if tuple(nodes) != nodes_of(partition.replicas) or self._has_directory_to_refill(partition):
             self._assign(place, tuple(nodes))
-            if self._wish(partition):
+            if self._wish(partition) or not (is_asked or self._situation.earlier):
                 self.wishes[place] = tuple(nodes)
+
+    def _overfills(self, node: int, partition: Partition) -> bool:
+        """Is an automatic copy under way that this disk has no space for any more?"""
+        is_copied = partition.group in self.lacking[node] and partition.group in self._situation.led
+        return is_copied and not self._leaves_space(node, partition)
+
+    def _give_up(self, place: Place, node: int) -> None:
+        """End the copy to `node`, which deletes what it has. The replica that was to leave stays
+        in its place. If there is none, the wish keeps the number of replicas for a later try."""
+        partition = self.partitions[place]
+        nodes = list(nodes_of(partition.replicas))
+        left = [
+            n for n in nodes_of(partition.former) if n not in nodes and self._holds(n, partition)
+        ]
+        if left:
+            nodes[nodes.index(node)] = left[0]
+            self.wishes[place] = tuple(nodes)
+        else:
+            nodes.remove(node)
+        if nodes:
+            del self.lacking[node][partition.group]
+            self.assignments[place] = tuple(nodes)
 
     def _can_receive(self, node: int, partition: Partition) -> bool:
         return node in self._image.brokers and self._fits(node, partition)
@@ -419,9 +478,8 @@ class Moves:
         if chosen is None and node in self._awaited(self.partitions[place]):
             chosen = self._damaged_source(self.partitions[place], takers)
         if chosen is None:
-            self.problems[place] = (
-                f"{cause}, and every other broker has a replica, or is down, drained or too full"
-            )
+            is_limited = not all(self._leaves_space(n, self.partitions[place]) for n in takers)
+            self.problems[place] = f"{cause}, and {BLOCKED if is_limited else NO_TAKER}"
         return chosen
 
     def _damaged_source(self, partition: Partition, takers: Iterable[int]) -> int | None:
@@ -512,13 +570,16 @@ class Moves:
         is_tight = all(disk.room(self._easy_percent) < 0 for disk in situation.disks.values())
         free = [100 * disk.free / max(1, disk.total) for disk in situation.disks.values()]
         is_shared = bool(free) and max(free) - min(free) < 0.1
+        percent = 100 if is_tight and is_shared else self._easy_percent
         members = [
             each._replace(share=Share.PRESENT) if each.node in situation.stalled else each
-            for each in self._members(100 if is_tight and is_shared else self._easy_percent)
+            for each in self._members(percent)
         ]
         plan = balance(members, loads, by_load=False)
         copied = [place for place, nodes in plan.items() if {*nodes} != {*loads[place].replicas}]
         self.is_even = not plan
         for place in copied[:MOVES_MAX] or list(plan)[:CHANGES_MAX]:
-            if not self._why_fixed(self.partitions[place]):
+            partition, new = self.partitions[place], {*plan[place]} - {*loads[place].replicas}
+            fits = all(self._leaves_space(node, partition) for node in new)
+            if fits and not self._why_fixed(partition):
                 self._move_unasked(place, plan[place])

@@ -119,6 +119,60 @@ def test_missing_brokers_stop_only_the_moves_for_space():
     assert model.step(lost=frozenset({4})).keys() == {("t", 1), ("t", 2)}
 
 
+def losing_a_broker(used):
+    """Broker 5 is lost, and only broker 4 can take its ten replicas."""
+    return Model([(1, 2, 5)] * 10, [30] * 10, down=(5,), used={3: TOTAL, 4: used})
+
+
+@pytest.mark.parametrize("is_mutant", [False, True])
+def test_automatic_repair_stops_below_90_percent_and_reports_the_rest(is_mutant, monkeypatch):
+    if is_mutant:
+        monkeypatch.setattr(moves.RepairSpace, "room", lambda *arguments: None)
+    model = losing_a_broker(750)
+    for _ in range(4):
+        model.step(lost=frozenset({5}))
+        model.settle()
+    assert TOTAL - model.free(4) == (960 if is_mutant else 870)
+    problems = model.plan(lost=frozenset({5})).moves.problems.values()
+    assert sum(moves.BLOCKED in each for each in problems) == (0 if is_mutant else 6)
+    model.wish(r.WishKind.DECOMMISSION, 5)
+    assert len(model.step()) == (0 if is_mutant else 3), "an operator may use the rest"
+
+
+@pytest.mark.parametrize("is_mutant", [False, True])
+def test_copies_are_given_up_when_clients_have_taken_their_space(is_mutant, monkeypatch):
+    if is_mutant:
+        monkeypatch.setattr(moves.Moves, "_overfills", lambda *arguments: False)
+    model = losing_a_broker(750)
+    assert len(model.step(lost=frozenset({5}))) == 4
+    model.used[4] = 780
+    assert not model.step(lost=frozenset({5}))
+    model.used[4] = 830
+    assert [*model.step(lost=frozenset({5})).values()] == ([] if is_mutant else [(1, 2, 5)] * 2)
+    assert not model.step(lost=frozenset({5}))
+
+
+def test_a_refill_that_is_given_up_is_made_up_for():
+    model = Model([(1, 2, 3)], [100], used={4: TOTAL, 5: TOTAL})
+    model.damaged = {3}
+    assert model.step() == {FIRST: (1, 2)}
+    model.settle()
+    model.damaged = set()
+    assert model.step() == {FIRST: (1, 2, 3)}
+    model.used[3] = 850
+    assert model.step() == {FIRST: (1, 2)}
+    model.settle()
+    assert "no room" in model.plan().moves.problems[FIRST]
+    model.used[3] = 0
+    assert model.step() == {FIRST: (1, 2, 3)}
+
+
+def test_the_reassignment_of_an_operator_is_not_given_up():
+    model = losing_a_broker(900)
+    model.apply(r.PartitionAssigned(TOPIC, 0, 1, tuple(map(replica, (1, 2, 4))), 1))
+    assert not model.step(lost=frozenset({5}))
+
+
 def test_a_lost_replica_is_replaced_before_one_that_is_only_to_leave():
     model = Model([(2, 1, 4)], down=(4, 5))
     model.wish(r.WishKind.DECOMMISSION, 2)
@@ -172,7 +226,7 @@ def test_a_damaged_source_is_refilled_if_its_move_has_no_destination_left(fate):
         model.apply(r.BrokerFenced(4, 4))
     else:
         model.used[4] = TOTAL
-    assert not model.step(is_enabled=False, lost=lost)
+    assert not (lost and model.step(is_enabled=False, lost=lost))
     assert model.step(lost=lost) == {FIRST: (1, 2, 3)}
     assert model.step(lost=lost) == {FIRST: (2, 3)}
     model.settle()
