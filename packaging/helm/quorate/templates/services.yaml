@@ -22,6 +22,8 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
 spec:
+  # Disks fill together. Then no pod is ready, and clients must still read, and delete topics.
+  publishNotReadyAddresses: true
   selector: {{- include "quorate.selector" . | nindent 4 }}
   ports:
     - {name: tcp-clients, port: 9092}
