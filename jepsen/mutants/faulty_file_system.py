@@ -18,6 +18,7 @@ from jepsen.disks.unsynced_pages import UndoLog
 from jepsen.mutants.table import Patch
 from raftlog.disk.fs import OsFile, OsFileSystem
 from raftlog.types import Buffer
+from raftlog.volumes import Volume
 
 CACHED_BYTES = 512
 
@@ -82,16 +83,17 @@ class FaultyFile(OsFile):
 def replace_disk(patch: Patch, directory: Path) -> None:
     """Put all files that this process opens from now on onto the disk of a `disk.Disk`."""
     flags, notes = map_flags(directory / "flags"), directory / "notes"
-    free_bytes = OsFileSystem.free_bytes
+    volume = OsFileSystem.volume
 
     def open_(self: OsFileSystem, path: str, *, create: bool = False) -> OsFile:
         return FaultyFile(self._resolve(path), create, notes, flags)
 
-    def free(self: OsFileSystem) -> int:
+    def measure(self: OsFileSystem, path: str) -> Volume:
         if not flags[FULL]:
-            return free_bytes(self)
+            return volume(self, path)
         flags[MET + FULL] = 1
-        return 0
+        return volume(self, path)._replace(free_bytes=0)
 
     patch.setattr(OsFileSystem, "open", open_)
-    patch.setattr(OsFileSystem, "free_bytes", free)
+    patch.setattr(OsFileSystem, "volume", measure)
+    patch.setattr(OsFileSystem, "free_bytes", lambda self: measure(self, "").free_bytes)

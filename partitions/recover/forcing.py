@@ -12,7 +12,7 @@ from partitions.recover.copies import Copy, Opened, opened
 from partitions.recover.object_store import NO_BUCKET, Bucket
 from partitions.recover.salvage import Rebuild, Salvage, remains_of, set_aside, survey
 from partitions.recover.store import NO_COPY, recovered_state, replace_log
-from partitions.replicas.creation import Creation
+from partitions.replicas.creation import PARTITIONS_DIRECTORY, Creation
 from raftlog.addresses import split
 from raftlog.core.membership import members_of, voters_of
 from raftlog.disk.forced_recovery import (
@@ -39,6 +39,7 @@ from raftlog.errors import Misconfigured
 from raftlog.seams import FileSystem
 from raftlog.storage import Checkpoint
 from raftlog.types import METADATA_GROUP, HardState, ReplicaId
+from raftlog.volumes import usable_bytes
 
 
 class Forced(NamedTuple):
@@ -78,10 +79,10 @@ def plan_salvages(
     finally:
         found.close(clean=False)
     needed = sum(each.size_bytes for each in salvages)
-    if needed > fs.free_bytes():
+    if needed > (free := usable_bytes(fs, PARTITIONS_DIRECTORY)):
         raise Misconfigured(
             f"the new logs need {needed} bytes beside the damaged ones, and the disk has "
-            f"{fs.free_bytes()} free: make room, or recover fewer partitions at once"
+            f"{free} free: make room, or recover fewer partitions at once"
         )
     return salvages
 

@@ -9,10 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from partitions.replicas.creation import PARTITIONS_DIRECTORY
 from partitions.replicas.interface import NO_OFFSET, DiskUsage, ReplicaOnDisk
 from partitions.replicas.offline import OfflineReplica
 from partitions.replicas.replica import PartitionReplica
 from raftlog.seams import FileSystem
+from raftlog.volumes import volume_of
 
 SEGMENT_SUFFIX = ".log"
 
@@ -23,9 +25,10 @@ def disk_usage(
     offline: Iterable[OfflineReplica],
 ) -> DiskUsage:
     """The disk usage of all replicas. Raises OSError if the file system cannot be read."""
+    volume = volume_of(fs, PARTITIONS_DIRECTORY)
     return DiskUsage(
-        fs.total_bytes(),
-        fs.free_bytes(),
+        volume.total_bytes,
+        volume.free_bytes,
         (*map(_running, replicas), *map(_offline, offline)),
     )
 

@@ -7,7 +7,8 @@ stops at its part of a minimum of free space:
 - at half of it: followers, and the creation of replicas. Their groups continue with the others;
 - at a quarter: compactions, short snapshots and the store's, which free more than they take.
 
-Votes, the metadata and trims are small, and are never refused.
+Votes, the metadata and trims are small, and are never refused. The same parts apply to a reserve of
+`inodes`. If the broker's folders are on several file systems, the one with the least left counts.
 
 Free space is read every second, and when half of the room that was seen has been taken: an entry
 may grow both the write-ahead log and a segment. Bytes that are not durable yet count as written.
@@ -15,19 +16,24 @@ may grow both the write-ahead log and a segment. Bytes that are not durable yet 
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import suppress
 from functools import partial
 from typing import NamedTuple
 
 import structlog
 
+from metadata.quorum.groups import STATE_DIRECTORIES
 from partitions.errors import ErrorCode, KafkaError
+from partitions.replicas.creation import PARTITIONS_DIRECTORY
+from partitions.replicas.inodes import InodeBudget
 from raftlog.boundary import boundary_of
 from raftlog.engine import Engine
 from raftlog.engine.network.frames import has_data
 from raftlog.engine.pacing.write_back import Backlog
 from raftlog.messages import Message, SnapshotChunk
 from raftlog.seams import FileSystem, Reactor
+from raftlog.volumes import one_per_volume, volume_of
 
 log = structlog.get_logger()
 
@@ -41,10 +47,14 @@ _STEPS = 32
 """Writes on their way to the disk are counted in steps of this part of the minimum."""
 _CLEARLY_MORE = 8
 """Writes are accepted again at the minimum plus this part of it (hysteresis)."""
+_FOLDERS = (PARTITIONS_DIRECTORY, "wal", *STATE_DIRECTORIES.values())
+"""Other folders of a data directory are not the broker's, and may well be full."""
+_NEW_REPLICAS, _CLIENTS, _FOLLOWERS, _UPKEEP = 2.0, 1.0, 0.5, 0.25
+"""The share of the reserve of inodes that each writer leaves free."""
 
 
 class DiskSpace(NamedTuple):
-    """The file system of a data directory, in bytes."""
+    """A file system of a data directory, in bytes."""
 
     total: int
     free: int
@@ -80,6 +90,11 @@ class DiskGuard:
         self._after_durable: Callable[[Callable[[], None]], None] = lambda callback: callback()
         self._backlog = Backlog()
         self._checks = 0
+        self._inodes = InodeBudget()
+        self._paths: list[str] = []
+        """A path on each file system. The first check finds them."""
+        self._fullest = ""
+        """That of the one with the fewest free bytes."""
         self.full = False
         """Less than half of the minimum is free: entries of other leaders are refused as well."""
         self.low = False
@@ -87,7 +102,7 @@ class DiskGuard:
         self.on_room: Callable[[], None] = lambda: None
         """Called every second while there is enough space."""
         self.on_low: Callable[[], None] = lambda: None
-        """Called when `low` changed."""
+        """Called when `low` or `full` changed."""
         self.check()
 
     def attach(self, engine: Engine) -> None:
@@ -109,9 +124,11 @@ class DiskGuard:
         """Return the bytes that clients have to leave free."""
         return self._free_bytes_min
 
-    def space(self) -> DiskSpace:
-        """Raises OSError if the file system cannot be read."""
-        return DiskSpace(self._fs.total_bytes(), self._fs.free_bytes(), self._free_bytes_min)
+    def space(self, path: str | None = None) -> DiskSpace:
+        """The file system of `path`, or else the one with the fewest free bytes. Raises OSError if
+        it cannot be read."""
+        volume = volume_of(self._fs, self._fullest if path is None else path)
+        return DiskSpace(volume.total_bytes, volume.free_bytes, self._free_bytes_min)
 
     def take(self, size: int) -> None:
         """Account for a client's write of `size` bytes; raises KAFKA_STORAGE_ERROR if it must be
@@ -125,6 +142,11 @@ class DiskGuard:
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, self._nearly_full())
 
     def _nearly_full(self) -> str:
+        if not self._inodes.admits_write(_CLIENTS + 1 / _CLEARLY_MORE):
+            return (
+                f"the disk of {self._directory} is nearly full: fewer than "
+                f"{self._inodes.reserve} inodes would stay free"
+            )
         return (
             f"the disk of {self._directory} is nearly full: less than "
             f"{self._free_bytes_min} bytes (log.dirs.free.bytes.min) would stay free"
@@ -137,7 +159,7 @@ class DiskGuard:
     def _admits(self, size: int) -> bool:
         """Account for a client's write. Refusals can keep a disk just above its minimum for good,
         so it counts as low there too."""
-        if not self.low and self._allows(size, self._free_bytes_min):
+        if not self.low and self._allows(size, self._free_bytes_min, _CLIENTS):
             return True
         if self.is_tight and not self._pending_bytes:
             self._set_low(True)
@@ -147,7 +169,7 @@ class DiskGuard:
         """Account for an entry of the store's leader; False if it must wait. Other brokers may have
         admitted its writes. Small ones go on for longer, so that keys can still be deleted."""
         if size <= _TRIM_BYTES_MAX:
-            return self._allows(size, self.upkeep_floor())
+            return self._allows(size, self.upkeep_floor(), _UPKEEP)
         return not self._backlog.is_full and self.takes_replicated(size)
 
     def upkeep_floor(self) -> int:
@@ -158,45 +180,60 @@ class DiskGuard:
         """Account for a leader's append or chunk; False if it must be dropped. `is_new`: it is for
         a replica that is being copied to this broker."""
         half = self._free_bytes_min // 2
-        if not (self.low or is_new) and self._allows(size, half + size):
+        if not (self.low or is_new) and self._allows(size, half + size, _FOLLOWERS):
             return True
         is_whole = type(message) is SnapshotChunk and message.done and not message.cursor
         if not has_data(message):
-            return size <= _TRIM_BYTES_MAX or self._allows(size, half // 2)
+            return size <= _TRIM_BYTES_MAX or self._allows(size, half // 2, _UPKEEP)
         if is_new:
             # The last one passes the minimum, so that the broker reports why the copy stands.
             return not self.low and self._allows(
-                size, max(half + size, self._free_bytes_min - size)
+                size, max(half + size, self._free_bytes_min - size), _CLIENTS
             )
-        return self._allows(size, half // 2) if is_whole else self.takes_replicated(size)
+        if is_whole:
+            return self._allows(size, half // 2, _UPKEEP)
+        return self.takes_replicated(size)
 
     def takes_replicated(self, size: int) -> bool:
         """Account for a follower's entries, or the files of a replica; False if they must wait.
         There has to be room for the copy in the write-ahead log too."""
-        if not self.full and self._allows(size, self._free_bytes_min // 2 + size):
+        if not self.full and self._allows(size, self._free_bytes_min // 2 + size, _FOLLOWERS):
             return True
         if self.low and not self._pending_bytes:
             self._set_full(True)
         return False
 
+    def has_inodes_for_replica(self) -> bool:
+        """May the directory of another replica be created?"""
+        if self._inodes.reserve:
+            self.check()
+        return not self._inodes.is_below(_NEW_REPLICAS)
+
     def has_room_to_roll(self) -> bool:
         """May a duty begin a new segment, so that the last one can be compacted or deleted?"""
         if self.low:
             self.check()
-        return self._free_bytes - self._taken_bytes >= self.upkeep_floor() + REPLICA_BYTES
+        has_bytes = self._free_bytes - self._taken_bytes >= self.upkeep_floor() + REPLICA_BYTES
+        return has_bytes and self._allows(0, 0, _UPKEEP)
 
     @property
     def is_tight(self) -> bool:
         """Is the disk at its minimum, or so close that nothing can be compacted above it?"""
         return self._free_bytes < self._free_bytes_min + self._free_bytes_min // _CLEARLY_MORE
 
-    def _allows(self, size: int, floor: int) -> bool:
-        """Take `size` bytes, if `floor` bytes stay free."""
+    def _allows(self, size: int, floor: int, inode_share: float) -> bool:
+        """Take `size` bytes, if `floor` bytes and this share of the reserved inodes stay free."""
+        inodes = self._inodes
+        if inodes.writes >= inodes.unchecked_until:
+            self.check()
+            if not inodes.admits_write(inode_share):
+                return False
         unseen = self._taken_bytes + size
         if unseen > CHECK_BYTES or 2 * (unseen + self._pending_bytes) > self._free_bytes - floor:
             self.check()
             if size + 2 * self._pending_bytes > self._free_bytes - floor:
                 return False
+        inodes.writes += 1
         self._taken_bytes += size
         self._step_bytes += size
         if self._step_bytes * _STEPS >= self._free_bytes_min:
@@ -211,9 +248,10 @@ class DiskGuard:
             self._taken_bytes += size  # The last check may have come before the write.
 
     def check(self) -> None:
-        """Read the free space from the file system."""
+        """Read the free space from the file systems."""
         try:
-            free = self._fs.free_bytes()
+            self._paths = self._paths or one_per_volume(self._fs, self._folders)
+            volumes = {path: volume_of(self._fs, path) for path in self._paths}
         except OSError as error:
             self.low = True
             self._fail(
@@ -221,11 +259,25 @@ class DiskGuard:
                 "removed or moved away, or its disk unmounted?"
             )
             return
+        free, self._fullest = min([(each.free_bytes, path) for path, each in volumes.items()])
         self._free_bytes, self._taken_bytes = free, 0
+        inodes = self._inodes
+        inodes.update(volumes.values())
+        if inodes.has_unseen_writes:
+            self._after_durable(partial(inodes.are_durable, inodes.writes))
         self._checks += 1
         margin = self._free_bytes_min // _CLEARLY_MORE if self.low else 0
-        self._set_low(free < self._free_bytes_min + margin)
-        self._set_full(free < (self._free_bytes_min if self.full else self._free_bytes_min // 2))
+        lacks_inodes = inodes.is_below(_CLIENTS + (1 / _CLEARLY_MORE if self.low else 0))
+        self._set_low(free < self._free_bytes_min + margin or lacks_inodes)
+        floor = self._free_bytes_min if self.full else self._free_bytes_min // 2
+        self._set_full(free < floor or inodes.is_below(_CLIENTS if self.full else _FOLLOWERS))
+
+    def _folders(self) -> Iterator[str]:
+        """Each of them, and each partition's, may be a mount point or a link."""
+        yield from _FOLDERS
+        with suppress(OSError):  # The start reports that.
+            for name in self._fs.listdir(PARTITIONS_DIRECTORY):
+                yield f"{PARTITIONS_DIRECTORY}/{name}"
 
     def _set_low(self, low: bool) -> None:
         if low is not self.low:
@@ -237,9 +289,14 @@ class DiskGuard:
         if full is not self.full:
             self.full = full
             self._stop_replication(full)
+            self.on_low()
 
     def _tell(self, free: int) -> None:
-        facts = {"directory": self._directory, "free_bytes": free}
+        facts: dict[str, object] = {"directory": self._directory, "free_bytes": free}
+        if self._fullest:
+            facts["fullest"] = self._fullest
+        if self._inodes.reserve:
+            facts |= {"free_inodes": self._inodes.free, "reserved_inodes": self._inodes.reserve}
         if self.low:
             log.error("disk nearly full, refusing writes", minimum=self._free_bytes_min, **facts)
         else:

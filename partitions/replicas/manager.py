@@ -67,6 +67,7 @@ _UNMOUNTED = (
     "it and restart. If it is lost, remove the offline replicas with `quorate broker refill`"
 )
 _NEARLY_FULL = "the disk is nearly full (log.dirs.free.bytes.min)"
+_FEW_INODES = "the disk has too few free inodes (`df -i`)"
 LOG_CONFIGS_KEPT = 256
 """Partitions with the same settings share one object."""
 
@@ -206,8 +207,8 @@ class ReplicaManager:
         return disk_usage(self._fs, self.replicas.values(), self.offline.values())
 
     def disk_space(self) -> DiskSpace:
-        """Raises OSError if the file system cannot be read."""
-        return self._guard.space()
+        """The file system of the partitions. Raises OSError if it cannot be read."""
+        return self._guard.space(PARTITIONS_DIRECTORY)
 
     @property
     def offline_version(self) -> int:
@@ -225,7 +226,7 @@ class ReplicaManager:
         self.preferred.start()
 
     def watch_disk(self, changed: Callable[[], None]) -> None:
-        """Call `changed` when `disk_nearly_full` changes."""
+        """Call `changed` when `disk_nearly_full` changes, or `disk.full`."""
         self._guard.on_low = changed
 
     @property
@@ -374,6 +375,8 @@ class ReplicaManager:
             self._guard.check()
             if self._guard.full:
                 raise OSError(errno.ENOSPC, _NEARLY_FULL)
+        if was_never_written(recovered) and not self._guard.has_inodes_for_replica():
+            raise OSError(errno.ENOSPC, _FEW_INODES)
         log_config = self._starting_log_config(creation.topic, config)
         partition_log = creation.open_log(self._fs, group, recovered, log_config, self._files)
         return self._add(creation, partition_log, config)
@@ -516,6 +519,9 @@ class ReplicaManager:
         creation, config, hard_state = wanted
         if self.is_unmounted:
             self._postpone(group, wanted, _UNMOUNTED)
+            return False
+        if not self._guard.has_inodes_for_replica():
+            self._postpone(group, wanted, _FEW_INODES)
             return False
         if not self._guard.takes_replicated(REPLICA_BYTES):
             self._postpone(group, wanted, _NEARLY_FULL)

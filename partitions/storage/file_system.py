@@ -11,6 +11,7 @@ from __future__ import annotations
 import errno
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from threading import Lock
 from typing import cast
 
@@ -21,6 +22,7 @@ from raftlog.errors import CorruptLog, Inaccessible
 from raftlog.seams import DirectFile, File, FileSystem
 from raftlog.thresholds import threshold
 from raftlog.types import Buffer
+from raftlog.volumes import volume_of
 
 CACHED_AFTER_READ = threshold(64, tiny=(1,))
 """After a read of a file, so many of its large appends go to the page cache: a follower may have
@@ -174,6 +176,7 @@ class PartitionFileSystem:
         self._fs = fs
         self.free_bytes = fs.free_bytes
         self.total_bytes = fs.total_bytes
+        self.volume = partial(volume_of, fs)
         self._late: LateTruncations | None = None
         self.queues: dict[str, WriteQueue] = {}
         """By path, for the active segments that have had direct writes."""

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 from metadata.cluster.image import MetadataImage, Topic
 from metadata.input.text import hint
 from metadata.settings import TopicConfig
+from partitions.replicas.creation import PARTITIONS_DIRECTORY
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.offline import offline_if_damaged
 from partitions.replicas.replica import PartitionReplica
@@ -23,6 +24,7 @@ from partitions.tiering.local_copies import LocalCopies
 from partitions.tiering.scheduler import Job
 from partitions.tiering.surroundings import Surroundings
 from raftlog.boundary import boundary_of
+from raftlog.volumes import usable_bytes
 
 REPLICAS_PER_PASS: Final = 100
 ROLL_BYTES: Final = 8 * 1024 * 1024
@@ -159,7 +161,7 @@ class Tiering:
     def _has_room(self) -> bool:
         """A new segment's files must fit, since a failed write ends the process."""
         try:
-            return self._around.fs.free_bytes() >= ROLL_BYTES
+            return usable_bytes(self._around.fs, PARTITIONS_DIRECTORY) >= ROLL_BYTES
         except OSError:
             return False
 

@@ -23,6 +23,7 @@ from raftlog.system.direct_writes import write_direct
 from raftlog.system.files import start_write_back
 from raftlog.system.page_cache import CachedReader, uncached
 from raftlog.types import Buffer
+from raftlog.volumes import Volume
 
 _FLAGS = os.O_RDWR | os.O_CLOEXEC
 
@@ -241,6 +242,20 @@ class OsFileSystem:
         """Bytes of the file system as a whole."""
         usage = os.statvfs(self.root)
         return usage.f_blocks * usage.f_frsize
+
+    @only_reads
+    def volume(self, path: str) -> Volume:
+        """The file system that holds `path`, or its parent if `path` is missing or out of reach."""
+        try:
+            usage, device = os.statvfs(self._resolve(path)), os.stat(self._resolve(path)).st_dev
+        except OSError:
+            if not path:
+                raise
+            return self.volume(path.rpartition("/")[0])
+        total_bytes, free_bytes = usage.f_blocks * usage.f_frsize, usage.f_bavail * usage.f_frsize
+        if usage.f_files <= 0 or usage.f_favail < 0:  # btrfs has no total, and CephFS no free ones
+            return Volume(total_bytes, free_bytes, 0, 0, device)
+        return Volume(total_bytes, free_bytes, usage.f_files, usage.f_favail, device)
 
 
 def replace_file(fs: FileSystem, name: str, data: bytes) -> None:

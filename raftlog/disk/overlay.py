@@ -15,6 +15,7 @@ from typing import Final
 
 from raftlog.seams import File, FileSystem
 from raftlog.types import Buffer
+from raftlog.volumes import Volume, volume_of
 
 PAGE_BYTES: Final = 64 * 1024
 
@@ -245,6 +246,10 @@ class OverlayFileSystem:
     def total_bytes(self) -> int:
         """Size of the underlying file system."""
         return self._below.total_bytes()
+
+    def volume(self, path: str) -> Volume:
+        """The underlying file system that holds `path`."""
+        return volume_of(self._below, path)
 
     def _seen_below(self, path: str) -> bool:
         parts = path.split("/")

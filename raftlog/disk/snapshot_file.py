@@ -21,6 +21,7 @@ from raftlog.disk.segment_format import (
 from raftlog.errors import CorruptLog
 from raftlog.seams import File, FileSystem
 from raftlog.types import SnapshotMeta
+from raftlog.volumes import usable_bytes
 from raftlog.wal.spare_files import NO_SPACE
 
 SNAPSHOT_BYTES_MAX: Final = 2**31
@@ -75,7 +76,7 @@ class SnapshotWriter:
 
     def _append(self, file: File, parts: Sequence[bytes], last: bool) -> None:
         least = self.free_bytes_min
-        if least and self._fs.free_bytes() - sum(map(len, parts)) < least:
+        if least and usable_bytes(self._fs, self._directory) - sum(map(len, parts)) < least:
             raise OSError(errno.ENOSPC, "the rest of the disk is reserved")
         config_bytes = len(self._configuration)
         end = SNAPSHOT_HEADER_BYTES + config_bytes + self.data_bytes

@@ -10,6 +10,7 @@ from random import Random
 
 from raftlog.errors import CorruptLog, DiskFailed
 from raftlog.seams import FileSystem
+from raftlog.volumes import usable_bytes
 from raftlog.wal.format import PartHeader, new_epoch
 from raftlog.wal.recovered_groups import ScannedGroups
 from raftlog.wal.recovery import SUFFIX, Listing, Scan, file_name, list_files, scan
@@ -151,7 +152,10 @@ def _make_room(fs: FileSystem, directory: str, listing: Listing, result: Scan) -
     replaces are removed afterwards, so there is room for new ones."""
     for name in listing.unfinished:
         fs.unlink(f"{directory}/{name}")
-    if listing.spares and fs.free_bytes() < (len(result.parts) + 1) * listing.spares[0][1]:
+    if (
+        listing.spares
+        and usable_bytes(fs, directory) < (len(result.parts) + 1) * listing.spares[0][1]
+    ):
         while listing.spares:
             fs.unlink(f"{directory}/{listing.spares.pop()[0]}")
 

@@ -17,6 +17,7 @@ from contextlib import closing
 from typing import Final
 
 from raftlog.seams import File, FileSystem
+from raftlog.volumes import usable_bytes
 from raftlog.wal.closed_file import close_part
 from raftlog.wal.format import SPARE, encode_part_header
 from raftlog.wal.recovery import file_name
@@ -100,7 +101,7 @@ class Spares:
         released = [part for number, part in self._retired if number <= durable]
         surplus = self._surplus = [self._ready.pop() for _ in range(len(self._ready) - keep)]
         lacking = self._wanted - len(self._ready) if allocate else 0
-        if self.failed and self._fs.free_bytes() < 2 * self._part_bytes:
+        if self.failed and usable_bytes(self._fs, self._directory) < 2 * self._part_bytes:
             lacking = 0
         if not released and not surplus and lacking <= 0:
             return None
@@ -168,7 +169,10 @@ class Spares:
 
     def _fill(self, file: File, start: int) -> None:
         """A spare leaves room for one part: a start needs that for its copy of the last one."""
-        if start < self._part_bytes and self._fs.free_bytes() < 2 * self._part_bytes - start:
+        if (
+            start < self._part_bytes
+            and usable_bytes(self._fs, self._directory) < 2 * self._part_bytes - start
+        ):
             raise OSError(errno.ENOSPC, "the rest of the disk is needed for a start")
         for at in range(start, self._part_bytes, len(ZEROS)):
             file.pwrite([memoryview(ZEROS)[: self._part_bytes - at]], at)

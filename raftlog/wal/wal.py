@@ -35,6 +35,7 @@ from raftlog.errors import DiskFailed, Reason, cause_of
 from raftlog.seams import File, FileSystem
 from raftlog.storage import Checkpoint, PinnedFile
 from raftlog.types import Buffer, Entry, HardState, SnapshotMeta
+from raftlog.volumes import usable_bytes
 from raftlog.wal import opening
 from raftlog.wal.closed_file import OPEN_PARTS, close_part
 from raftlog.wal.format import (
@@ -731,14 +732,14 @@ class Wal:
         copied = [part for part in parts if part.sequence >= referring[0]]
         size = sum([part.end + part.referenced_bytes for part in copied])
         try:
-            return (self._fs.free_bytes() - self._part_bytes - 2 * size) // 4
+            return (usable_bytes(self._fs, self._directory) - self._part_bytes - 2 * size) // 4
         except OSError:
             return self.bound_bytes
 
     def may_grow(self) -> bool:
         """Has the disk so much space that files which only save work will not be missed?"""
         try:
-            return self._fs.free_bytes() >= self.bound_bytes
+            return usable_bytes(self._fs, self._directory) >= self.bound_bytes
         except OSError:
             return False
 

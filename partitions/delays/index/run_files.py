@@ -12,6 +12,7 @@ from partitions.storage.files import FileCache
 from partitions.storage.removal import Garbage
 from raftlog.errors import CorruptLog, DiskFailed
 from raftlog.seams import Reactor
+from raftlog.volumes import usable_bytes
 
 Done = Callable[[BaseException | None], None]
 
@@ -53,7 +54,7 @@ class RunFiles:
 
     def _write(self, path: str, pieces: list[tuple[int, bytes]], needed_bytes: int) -> None:
         fs = self._files.fs
-        if fs.free_bytes() < needed_bytes:
+        if usable_bytes(fs, path) < needed_bytes:
             raise OSError(errno.ENOSPC, f"the disk has less than {needed_bytes} bytes free")
         with closing(fs.open(path, create=True)) as file:
             for position, data in pieces:

@@ -68,7 +68,7 @@ class _Rounds:
         self._job = job
         self._sources, self._dirty_from = job.sources, job.dirty_from
         self._end = job.sources[-1].end
-        self._pace = Pace(fs, job.bytes_per_second, job.free_bytes_min, sleep)
+        self._pace = Pace(fs, job.directory, job.bytes_per_second, job.free_bytes_min, sleep)
         self._reader = Reader(self._fs, self._pace)
         self._aborted = AbortedTransactions(job.aborted)
         self._writers: list[Writer] = []

@@ -6,6 +6,7 @@ import errno
 from collections.abc import Callable
 
 from raftlog.seams import FileSystem
+from raftlog.volumes import usable_bytes
 
 
 class Pace:
@@ -14,12 +15,14 @@ class Pace:
     def __init__(
         self,
         fs: FileSystem,
+        path: str,
         bytes_per_second: float,
         free_bytes_min: int,
         sleep: Callable[[float], object],
     ) -> None:
         self.bytes_read = 0
         self._fs = fs
+        self._path = path
         self._bytes_per_second = bytes_per_second
         self._free_bytes_min = free_bytes_min
         self._sleep = sleep
@@ -31,7 +34,7 @@ class Pace:
 
     def write(self, size: int) -> None:
         """`size` bytes will be written. Raises OSError if the broker needs this space."""
-        if self._fs.free_bytes() < self._free_bytes_min + size:
+        if usable_bytes(self._fs, self._path) < self._free_bytes_min + size:
             raise OSError(
                 errno.ENOSPC,
                 "too little disk space for the new files: less than log.dirs.free.bytes.min would "

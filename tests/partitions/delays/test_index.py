@@ -12,6 +12,7 @@ from partitions.delays.progress import STEPS_MAX
 from partitions.records import Codec
 from partitions.storage import PartitionLog
 from raftlog.errors import DiskFailed
+from raftlog.volumes import Volume
 from tests.partitions.delays.index_kit import CONFIG, NOW, SMALL, Room
 from tests.partitions.storage.kit import CREATION
 
@@ -209,7 +210,7 @@ def test_no_run_is_written_into_the_last_half_of_the_reserve():
 def test_memory_is_bounded_while_files_cannot_be_written_and_nothing_is_lost(monkeypatch):
     room = Room()
     with monkeypatch.context() as patch:
-        patch.setattr(room.log.files.fs, "free_bytes", lambda: 0)
+        patch.setattr(room.log.files.fs, "volume", lambda path: Volume(1, 0))
         for _ in range(100):
             room.produce([NOW + room.random.randrange(1000) for _ in range(10)])
         room.settle()

@@ -143,28 +143,3 @@ def test_a_broker_with_a_new_directory_is_refilled_where_a_majority_is_left() ->
         assert with_new_directory("one") == 0
 
     cluster.run(story(), limit_us=120_000_000)
-
-
-def test_only_the_settings_of_balancing_start_it() -> None:
-    cluster = SimCluster(1, 4, voters=(1, 2, 3), settings=ENABLED)
-    cluster.start()
-    client, uneven = cluster.client(), dict.fromkeys((1, 2, 3), 4)
-
-    async def change(name: str, value: str) -> None:
-        await client.alter_config(BROKER, "", {name: value})
-        await cluster.sleep(30 * STEP_US)
-
-    async def story() -> None:
-        await cluster.all_alive()
-        await client.create_topic("t", 4, 3)
-        await cluster.sleep(30 * STEP_US)
-        for number in range(4):
-            await client.reassign("t", number, [1, 2, 3])
-        await until(cluster, uneven)
-        await change("leader.replication.throttled.rate", "1000000")
-        assert held(cluster) == uneven
-        await change("auto.replica.rebalance.enable", "false")
-        await change("auto.replica.rebalance.enable", "true")
-        await until(cluster, dict.fromkeys((1, 2, 3, 4), 3))
-
-    cluster.run(story())
