@@ -108,7 +108,7 @@ class _Writer:
             "faults": _faults(done.faults),
             "damage": damage,
             "differences": [*comparison.differences, *self._selection.unmatched(names)],
-            "notices": [*done.notices, *notices],
+            "notices": [*done.notices, *[str(f) for f in done.faults if f.is_cured], *notices],
             "left_out": survey.left_out,
             "compared": comparison.counts(),
         }
@@ -182,7 +182,7 @@ async def points(location: Location, limit: int) -> list[Document]:
     def visit(key: str, point: Point | Damaged) -> None:
         is_read = isinstance(point, Point)
         problems = (
-            [*map(str, point.faults), *point.survey.denied]
+            [*[str(f) for f in point.faults if not f.is_cured], *point.survey.denied]
             if isinstance(point, Point)
             else [str(point)]
         )

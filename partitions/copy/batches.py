@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final
 
 from crc32c import crc32c
 
+from partitions import wire
 from partitions.copy.model import Chunk
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import (
     HEADER_BYTES,
     crc_matches,
+    parse_header,
     with_visibility,
 )
-from partitions.records.header import LENGTH_PREFIX_BYTES
+from partitions.records.header import LENGTH_PREFIX_BYTES, MAX_TIMESTAMP_AT
 from partitions.records.imported import cut_batch
 from raftlog.types import Buffer
+
+_TIMESTAMPS: Final = slice(MAX_TIMESTAMP_AT - 8, MAX_TIMESTAMP_AT + 8)
 
 
 def whole(records: Buffer) -> memoryview:
@@ -36,7 +41,7 @@ def chunk_of(
     `with_visibility`, and `epoch` is that before `start`. Raises KafkaError."""
     kept: list[Buffer] = []
     times: list[int] = []
-    at, is_compacted = start, False
+    at, is_compacted, last = start, False, None
     for header, batch, is_visible in with_visibility(records, aborted):
         after = header.next_offset
         if after <= start:
@@ -46,20 +51,36 @@ def chunk_of(
             raise KafkaError(ErrorCode.CORRUPT_MESSAGE, text)
         is_compacted |= header.base_offset > at or header.records_count < header.span
         if header.base_offset >= end:
-            at = end
+            at, last = end, None
             break
         if is_visible and header.records_count:
             is_inside = start <= header.base_offset and after <= end
             if part := batch if is_inside else cut_batch(header, batch, start, end):
                 kept.append(part)
                 times.append(header.max_timestamp)
-        at, epoch = min(after, end), header.leader_epoch
+        at, epoch, last = min(after, end), header.leader_epoch, batch
         if at == end:
             break
     extremes = (min(times), max(times)) if times else (-1, -1)
-    return Chunk(start, at, b"".join(kept), epoch, is_compacted, extremes)
+    last_batch = None if last is None else last_batch_of(last, at)
+    return Chunk(start, at, b"".join(kept), epoch, is_compacted, extremes, last_batch)
+
+
+def fetched_chunk(part: wire.fetch.PartitionData, start: int, end: int, epoch: int = -1) -> Chunk:
+    """Return the chunk in the response to a fetch with `read_committed`. Raises KafkaError."""
+    aborted = [(each.first_offset, each.producer_id) for each in part.aborted_transactions or ()]
+    return chunk_of(whole(part.records or b""), start, end, aborted, epoch)
+
+
+def last_batch_of(batch: Buffer, end: int) -> tuple[int, int] | None:
+    """Return `Position.last_batch` for a copy that ends at `end`, if this batch proves that."""
+    header = parse_header(batch)
+    is_proof = header.records_count and header.next_offset == end
+    return (header.base_offset, fingerprint(batch)) if is_proof else None
 
 
 def fingerprint(batch: Buffer) -> int:
-    """A checksum of a batch's records, which is the same in the source and in a target."""
-    return int(crc32c(memoryview(batch)[HEADER_BYTES:]))
+    """A checksum of a batch's timestamps and records, which is the same in the source and in a
+    target."""
+    view = memoryview(batch)
+    return int(crc32c(view[HEADER_BYTES:], crc32c(view[_TIMESTAMPS])))

@@ -188,6 +188,7 @@ class Copier:
         unlisted = await self._report_unlisted(survey)
         topics = [t for t in survey.topics if t.id not in self.stopped and t.id not in refused]
         tasks = {place: task for topic in topics for place, task in self._tasks(topic, survey)}
+        await self._leave_out_idle(tasks, survey)
         registry = survey.registry
         await self._copy({p: t for p, t in tasks.items() if t.topic.name == registry}, survey)
         has_schemas = all(
@@ -257,12 +258,31 @@ class Copier:
                 continue
             position = known or Position(span.start, span.start, self._network.wall_ms())
             self.progress.left[topic.name, place.partition] = max(0, span.end - position.offset)
-            if known and known.offset == span.end:
-                self._caught_up(place, survey)
-            else:
-                is_new = known is None
-                tasks.append((place, _Task(topic, span.start, span.end, position, is_new)))
+            tasks.append((place, _Task(topic, span.start, span.end, position, known is None)))
         return tasks
+
+    async def _leave_out_idle(self, tasks: dict[Place, _Task], survey: Survey) -> None:
+        """A log that ends where its copy does may still have gone back and grown again."""
+        known = {place: task for place, task in tasks.items() if not task.is_new}
+        await self._check(known, tasks)
+        for place, task in known.items():
+            if place not in tasks or task.is_new:
+                continue
+            if self._target.keeps_generations and task.start < task.reading.first:
+                text = f"the source has {offsets_text(task.start, task.reading.first)} again"
+                self._taken(place, Cause(Kind.TRUNCATED, task.reading.offset, -1, text), tasks)
+            elif task.reading.offset == task.end:
+                self._caught_up(place, survey)
+                del tasks[place]
+
+    async def _check(self, some: Mapping[Place, _Task], tasks: dict[Place, _Task]) -> None:
+        """Make sure that the source continues these copies, which have all that was read."""
+        positions = {place: task.reading for place, task in some.items()}
+        for place, found in (await self._source.check(positions, self._target.read_back)).items():
+            if isinstance(found, Cause):
+                self._taken(place, found, tasks, of_copy=True)
+            else:
+                tasks[place].reading = self.positions[place] = found
 
     def _caught_up(self, place: Place, survey: Survey) -> None:
         position = self.positions[place]
@@ -283,7 +303,9 @@ class Copier:
         moved_s = self._network.now_s()
         while tasks:
             unread = (p for p, t in tasks.items() if p not in chunks or t.reading.offset < t.end)
-            reading = self._read({p: tasks[p] for p in islice(unread, READ_PARTITIONS)})
+            chosen = {p: tasks[p] for p in islice(unread, READ_PARTITIONS)}
+            await self._check({p: t for p, t in chosen.items() if p not in chunks}, tasks)
+            reading = self._read({p: t for p, t in chosen.items() if p in tasks})
             read, failed = await self._both(reading, self._write(chunks, tasks))
             self._written(chunks, failed, tasks, survey)
             is_idle = not chunks and not read
@@ -350,8 +372,10 @@ class Copier:
                 self._caught_up(place, survey)
                 del tasks[place]
 
-    def _taken(self, place: Place, read: Chunk | Cause, tasks: dict[Place, _Task]) -> Chunk | None:
-        """The chunk, if it continues the copy."""
+    def _taken(
+        self, place: Place, read: Chunk | Cause, tasks: dict[Place, _Task], *, of_copy: bool = False
+    ) -> Chunk | None:
+        """The chunk, if it continues the copy. With `of_copy`, damage may be the copy's own."""
         task = tasks[place]
         if isinstance(read, Chunk):
             cause = self._may_lack_tombstones(task, read)
@@ -361,7 +385,7 @@ class Copier:
             if cause is None:
                 task.is_new = False
                 task.reading = task.reading._replace(
-                    offset=read.end, epoch=read.epoch, last_batch=None
+                    offset=read.end, epoch=read.epoch, last_batch=read.last_batch
                 )
                 return read
             read = cause
@@ -379,8 +403,8 @@ class Copier:
                 **read._asdict(),
             )
         elif not (task.is_new and read.kind is Kind.OVERTAKEN):
-            is_cured = self._target.keeps_generations and read.kind in _CURED_BY_A_NEW_COPY
-            is_cured = is_cured and task.anew < ANEW_MAX
+            is_cured = read.kind in _CURED_BY_A_NEW_COPY or (of_copy and read.kind is Kind.DAMAGED)
+            is_cured = is_cured and self._target.keeps_generations and task.anew < ANEW_MAX
             self._report(task.topic, place.partition, read, is_copied_anew=is_cured)
             if not is_cured:
                 del tasks[place]

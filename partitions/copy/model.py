@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping
 from enum import StrEnum
 from fnmatch import fnmatchcase
 from typing import Final, NamedTuple, Protocol, TypeVar
@@ -256,7 +256,8 @@ class Position(NamedTuple):
     generation: int = 0
     """Tells apart the copies of a partition that had to be copied anew."""
     last_batch: tuple[int, int] | None = None
-    """In place of the epoch: the first offset and the `fingerprint` of the last copied batch."""
+    """The first offset and the `fingerprint` of the source's batch that ends at `offset`. While
+    the source has this batch, no records need to be compared with the copy's."""
 
 
 class Wanted(NamedTuple):
@@ -278,6 +279,8 @@ class Chunk(NamedTuple):
     """The source has removed records between these offsets."""
     times: tuple[int, int] = (-1, -1)
     """The lowest and the highest of its batches' latest timestamps."""
+    last_batch: tuple[int, int] | None = None
+    """As in the `Position` after it."""
 
 
 class Kind(StrEnum):
@@ -307,6 +310,12 @@ class Cause(NamedTuple):
     text: str
 
 
+Read = Callable[[int, int], Awaitable[Chunk | Cause]]
+"""Reads one partition from an offset on: at least one offset, and at most to before an end."""
+ReadBack = Callable[[Place, Position], Read]
+"""Gives the `Read` of a copy that has come as far as this position."""
+
+
 class Fault(Struct, frozen=True, kw_only=True):
     """A `Cause`, with its topic. `str` gives a sentence."""
 
@@ -324,6 +333,11 @@ class Fault(Struct, frozen=True, kw_only=True):
         where = self.topic if self.partition is None else f"{self.topic}-{self.partition}"
         anew = "; the partition is copied anew" if self.is_copied_anew else ""
         return f"{where}: {self.text}{anew}"
+
+    @property
+    def is_cured(self) -> bool:
+        """The new copy makes up for it, so users only get a notice."""
+        return self.is_copied_anew and self.kind in (Kind.TOMBSTONES, Kind.TRUNCATED)
 
 
 def pages(items: Iterable[T], size: int = 200) -> list[list[T]]:
@@ -346,11 +360,18 @@ class Source(Protocol):
     async def hidden(self, names: Collection[str]) -> list[str]:
         """Those of these topics of which this user may not know whether they exist."""
 
+    async def check(
+        self, positions: Mapping[Place, Position], read_back: ReadBack
+    ) -> Mapping[Place, Position | Cause]:
+        """Compare copies with the source, unless it is known to be the log that they were made of.
+        Each that is compared gets its position with `last_batch`, or why it cannot go on."""
+
     async def read(
         self, wanted: Mapping[Place, Wanted], bytes_max: int
     ) -> Mapping[Place, Chunk | Cause]:
         """The next chunk of some of these partitions, the first ones by preference, with about
-        `bytes_max` in all. A position beyond its end gets an empty chunk, if the source has it."""
+        `bytes_max` in all. A position beyond its end gets an empty chunk, if the source has it.
+        A partition that needs a `check` gets no chunk."""
 
 
 class Target(Protocol):
@@ -365,6 +386,9 @@ class Target(Protocol):
 
     async def held(self) -> Collection[str]:
         """After `begin`: the names of the topics that earlier rounds have copied."""
+
+    def read_back(self, place: Place, position: Position) -> Read:
+        """See `ReadBack`."""
 
     async def write(
         self, chunks: Mapping[Place, Chunk], positions: Mapping[Place, Position]

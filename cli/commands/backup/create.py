@@ -137,7 +137,8 @@ def create(
 
 def _tell(made: Document, told: list[str]) -> int:
     """Print the notices that are not `told` yet, and the problems. Returns how many these are."""
-    problems = [*[each["message"] for each in made["faults"]], *made["damage"]]
+    faults = [each["message"] for each in made["faults"]]
+    problems = [*[each for each in faults if each not in made["notices"]], *made["damage"]]
     named = {text.partition(": ")[0] for text in problems}
     problems += [each for each in made["differences"] if each.partition(": ")[0] not in named]
     notices = [each for each in (*made["omitted"], *made["notices"]) if each not in problems]

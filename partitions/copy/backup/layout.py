@@ -55,6 +55,7 @@ class Copy(Struct, frozen=True, array_like=True):
     first: int
     epoch: int
     since_ms: int
+    last_batch: tuple[int, int] | None = None
 
 
 class File(Struct, frozen=True):

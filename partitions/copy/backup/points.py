@@ -34,7 +34,9 @@ def make_point(
         for topic in (*survey.topics, *hidden.values())
     ]
     copies = {
-        topic.id: [_copy_of(positions[place]) if span else None for place, span in topic.spans()]
+        topic.id: [
+            _copy_of(positions[place], span) if span else None for place, span in topic.spans()
+        ]
         for topic in topics
     }
     point = Point(
@@ -99,7 +101,9 @@ def setbacks(before: Point, before_key: str, after: Point, oldest_key: str = "")
 def positions_of(point: Point) -> dict[Place, Position]:
     """How far a recovery point has each partition."""
     return {
-        place: Position(copy.first, span.end, copy.since_ms, copy.epoch, copy.generation)
+        place: Position(
+            copy.first, span.end, copy.since_ms, copy.epoch, copy.generation, copy.last_batch
+        )
         for _, place, copy, span in point.partitions()
     }
 
@@ -140,5 +144,6 @@ def _as_copied(
     return replace(topic, partitions=spans, rooms=rooms)
 
 
-def _copy_of(at: Position) -> Copy:
-    return Copy(at.generation, at.first, at.epoch, at.since_ms)
+def _copy_of(at: Position, span: Span) -> Copy:
+    last_batch = at.last_batch if at.offset == span.end else None
+    return Copy(at.generation, at.first, at.epoch, at.since_ms, last_batch)

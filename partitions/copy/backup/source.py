@@ -10,7 +10,18 @@ from partitions.copy.backup.layout import Segment
 from partitions.copy.backup.packed import Packed
 from partitions.copy.backup.repository import Repository
 from partitions.copy.batches import chunk_of
-from partitions.copy.model import Cause, Chunk, Damaged, Kind, Place, Survey, Wanted, offsets_text
+from partitions.copy.model import (
+    Cause,
+    Chunk,
+    Damaged,
+    Kind,
+    Place,
+    Position,
+    ReadBack,
+    Survey,
+    Wanted,
+    offsets_text,
+)
 from partitions.errors import KafkaError
 from raftlog.thresholds import threshold
 
@@ -44,6 +55,12 @@ class BackupSource:
     async def hidden(self, names: Collection[str]) -> list[str]:
         """See `Source`."""
         return []
+
+    async def check(
+        self, positions: Mapping[Place, Position], read_back: ReadBack
+    ) -> dict[Place, Position | Cause]:
+        """See `Source`. A recovery point never changes."""
+        return {}
 
     async def read(
         self, wanted: Mapping[Place, Wanted], bytes_max: int

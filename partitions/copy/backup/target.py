@@ -16,6 +16,7 @@ from partitions.copy.backup.layout import Audited, Point
 from partitions.copy.backup.points import make_point, positions_of
 from partitions.copy.backup.repository import Repository, cover
 from partitions.copy.backup.rounds import Outdated, Rounds
+from partitions.copy.backup.tail import Tail
 from partitions.copy.model import (
     Cause,
     Chunk,
@@ -23,6 +24,7 @@ from partitions.copy.model import (
     Kind,
     Place,
     Position,
+    Read,
     Span,
     Survey,
     offsets_text,
@@ -54,6 +56,10 @@ class BackupTarget:
         self._first_generation = 0
         self._full_point = ""
         self._audited = Audited()
+        self._published = 0
+        self._listed: set[Place] = set()
+        """These partitions have no segments beyond their positions. A round that makes no recovery
+        point may leave some, which nothing of another history may be written beside."""
 
     async def begin(self, survey: Survey, positions: dict[Place, Position]) -> dict[str, Cause]:
         """Continue each partition's newest copy that is neither condemned nor incomplete."""
@@ -62,6 +68,8 @@ class BackupTarget:
         if rounds.has_lost_objects:
             positions.clear()
             rounds.has_lost_objects = False
+        if rounds.number != self._published + 1:
+            self._listed.clear()
         spans = {place: span for topic in survey.topics for place, span in topic.spans()}
         offers = [positions, *map(positions_of, await self._bases(survey))]
         highest = max(
@@ -83,7 +91,7 @@ class BackupTarget:
             known = [_with_sane_time(own[place], now_ms) for own in offers if place in own]
             usable = [at for at in known if self._is_usable(place, at, span, lowest)]
             best = max(usable, key=lambda at: (at.generation, at.offset, at.since_ms), default=None)
-            if span is None or (best and place in positions):
+            if span is None or (best and place in positions and place in self._listed):
                 return best
             first = Position(span.start, span.start, now_ms)
             if best or (not known and self._is_usable(place, first, span, lowest)):
@@ -157,12 +165,17 @@ class BackupTarget:
         segments = await self._repository.segments(
             folder, start if known else 0, only_nested=is_nested
         )
+        self._listed.add(place)
         for segment in cover(segments, start, span.end):
             if not segment.key:
                 break
             known = known or Position(start, start, segment.modified_ms)
-            known = known._replace(offset=segment.end, epoch=segment.epoch)
+            known = known._replace(offset=segment.end, epoch=segment.epoch, last_batch=None)
         return known
+
+    def read_back(self, place: Place, position: Position) -> Read:
+        """See `Target`."""
+        return Tail(self._repository, layout.folder_of(place, position.generation)).read
 
     async def write(
         self, chunks: Mapping[Place, Chunk], positions: Mapping[Place, Position]
@@ -195,6 +208,7 @@ class BackupTarget:
         files = await self._files.write(rounds.number, survey.users, store, before)
         point = make_point(survey, positions, faults, (rounds.key, rounds.point), rounds.decided)
         await rounds.publish(replace(point, files=files, audited=self._audited))
+        self._published = rounds.number
 
 
 def _with_sane_time(position: Position, now_ms: int) -> Position:

@@ -1,8 +1,14 @@
-"""A live cluster, Kafka or quorate, as the source of a copy. It only reads."""
+"""A live cluster, Kafka or quorate, as the source of a copy. It only reads.
+
+A log only goes back if its broker stops, or if its leader changes. So a copy is compared with the
+source once for each connection to its leader, and only that connection may continue it. An unclean
+election of Kafka may return to the same connection, and shows in the leader epochs.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
+from functools import partial
 from typing import Final
 
 from partitions import wire
@@ -10,26 +16,31 @@ from partitions.client import (
     Address,
     Client,
     ClientError,
+    Connection,
     Leader,
     TopicPartition,
     by_topic,
     offsets,
-    records,
 )
-from partitions.copy.batches import chunk_of, fingerprint, whole
+from partitions.copy.batches import fetched_chunk, last_batch_of, whole
 from partitions.copy.cluster.registry_topic import RegistryFinder
 from partitions.copy.cluster.survey import HIDDEN_GROUPS, group_positions, hidden, survey
 from partitions.copy.comparison import is_purge, overtaken_text, purge_text
+from partitions.copy.continuity import diverged, truncated
 from partitions.copy.model import (
     Cause,
     Chunk,
+    CopyError,
     Kind,
     Place,
     Position,
+    ReadBack,
+    Span,
     Survey,
     Topic,
     Wanted,
     offsets_text,
+    pages,
 )
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import parse_header, split_batches
@@ -38,6 +49,8 @@ from raftlog.thresholds import threshold
 PARTITION_BYTES = threshold(4 * 1024 * 1024, tiny=(2000,))
 """The size of a chunk, unless one batch is larger."""
 WAIT_MS: Final = 250
+CHECKS_AT_ONCE: Final = 16
+CHECK_BYTES: Final = 1024 * 1024
 _FETCH_VERSIONS: Final = range(4, 14)
 Fetched = wire.fetch.PartitionData
 
@@ -59,6 +72,8 @@ class ClusterSource:
         self._topics: dict[str, Topic] = {}
         self._finder = RegistryFinder(client)
         self._sees_all_groups = False
+        self._checked: dict[Place, tuple[Connection, int, int]] = {}
+        """The connection that has the log of a copy, and that copy's generation and end."""
 
     async def survey(self) -> Survey:
         """See `Source`."""
@@ -67,6 +82,7 @@ class ClusterSource:
         )
         self._sees_all_groups = HIDDEN_GROUPS not in found.omitted
         self._topics = {topic.id: topic for topic in found.topics}
+        self._checked = {p: c for p, c in self._checked.items() if p.topic_id in self._topics}
         return found
 
     async def hidden(self, names: Collection[str]) -> list[str]:
@@ -77,25 +93,35 @@ class ClusterSource:
         self, wanted: Mapping[Place, Wanted], bytes_max: int
     ) -> dict[Place, Chunk | Cause]:
         """See `Source`. One fetch from each leader."""
-        places = {TopicPartition(self._topics[p.topic_id].name, p.partition): p for p in wanted}
+        places = {self._partition(place): place for place in wanted}
+        connections: dict[TopicPartition, Connection] = {}
 
         async def fetch(
             leader: Address, own: list[TopicPartition]
         ) -> dict[TopicPartition, Fetched | ClientError]:
             asked = {each: (places[each], wanted[places[each]].position.offset) for each in own}
-            return await self._fetch(leader, asked, max(1, bytes_max * len(own) // len(places)))
+            connection = await self._client.connect(leader)
+            fetched = await self._fetch(leader, asked, max(1, bytes_max * len(own) // len(places)))
+            if connection is not await self._client.connect(leader):
+                raise ClientError.of(ErrorCode.NETWORK_EXCEPTION, address=leader)
+            connections.update(dict.fromkeys(own, connection))
+            return fetched
 
         found: dict[Place, Chunk | Cause] = {}
         for partition, fetched in (await self._client.per_leader(places, fetch)).items():
-            want = wanted[places[partition]]
+            place = places[partition]
+            want, at = wanted[place], wanted[place].position
             try:
-                if result := await self._result(partition, want, fetched):
-                    found[places[partition]] = result
+                result = await self._result(partition, want, fetched)
             except (ClientError, KafkaError) as error:
                 kind = Kind.UNAVAILABLE if isinstance(error, ClientError) else Kind.DAMAGED
-                start = want.position.offset
-                text = f"{offsets_text(start, want.end)} cannot be read: {error}"
-                found[places[partition]] = Cause(kind, start, want.end, text)
+                text = f"{offsets_text(at.offset, want.end)} cannot be read: {error}"
+                result = Cause(kind, at.offset, want.end, text)
+            if isinstance(result, Cause):
+                found[place] = result
+            elif result and self._is_checked(place, at, connections[partition]):
+                self._checked[place] = connections[partition], at.generation, result.end
+                found[place] = result
         return found | await self._purges(found)
 
     async def _purges(self, read: Mapping[Place, Chunk | Cause]) -> dict[Place, Cause]:
@@ -110,7 +136,7 @@ class ClusterSource:
             return {}
         groups, found = await group_positions(self._client), {}
         for place, (_, start, end, _) in overtaken.items():
-            partition = TopicPartition(self._topics[place.topic_id].name, place.partition)
+            partition = self._partition(place)
             readers = [
                 own[partition].offset for own in groups.positions.values() if partition in own
             ]
@@ -169,9 +195,9 @@ class ClusterSource:
         if position.offset >= wanted.end:
             is_there = fetched.high_watermark >= position.offset
             empty = Chunk(position.offset, position.offset, b"", position.epoch)
+            empty = empty._replace(last_batch=position.last_batch)
             return empty if is_there else await self._out_of_range(partition, position.offset)
-        aborted = [(e.first_offset, e.producer_id) for e in fetched.aborted_transactions or ()]
-        chunk = chunk_of(data, position.offset, wanted.end, aborted, position.epoch)
+        chunk = fetched_chunk(fetched, position.offset, wanted.end, position.epoch)
         return chunk if chunk.end > chunk.start else None
 
     async def _out_of_range(self, partition: TopicPartition, offset: int) -> Cause | None:
@@ -180,10 +206,13 @@ class ClusterSource:
         if offset < start:
             return Cause(Kind.OVERTAKEN, offset, start, overtaken_text(offset, start))
         end = await self._offset(partition, offsets.LATEST)
-        return _truncated(end, offset) if offset > end else None
+        return truncated(end, offset) if offset > end else None
 
-    async def _offset(self, partition: TopicPartition, time: int) -> int:
-        found = (await offsets.list_offsets(self._client, {partition: time}))[partition]
+    async def _offset(
+        self, partition: TopicPartition, time: int, *, committed: bool = False
+    ) -> int:
+        listed = await offsets.list_offsets(self._client, {partition: time}, committed=committed)
+        found = listed[partition]
         if isinstance(found, ClientError):
             raise found
         return found.offset
@@ -192,8 +221,6 @@ class ClusterSource:
         self, partition: TopicPartition, position: Position, data: memoryview
     ) -> Cause | None:
         """Has the source lost copied records, and given their offsets to others (KIP-320)?"""
-        if position.last_batch is not None:
-            return await self._compared(partition, *position.last_batch, position.offset)
         if position.epoch < 0 or position.epoch == parse_header(data).leader_epoch:
             return None
         schema = wire.offset_for_leader_epoch
@@ -207,28 +234,114 @@ class ClusterSource:
         response = await self._client.request(Leader(*partition), request)
         ends = [each.end_offset for topic in response.topics for each in topic.partitions]
         if ends and 0 <= ends[0] < position.offset:
-            return _truncated(ends[0], position.offset)
+            return truncated(ends[0], position.offset)
         if parse_header(data).leader_epoch < position.epoch:
-            return _truncated(position.offset - 1, position.offset)
+            return truncated(position.offset - 1, position.offset)
         return None
+
+    # --- the check of a copy's end
+
+    async def check(
+        self, positions: Mapping[Place, Position], read_back: ReadBack
+    ) -> dict[Place, Position | Cause]:
+        """See `Source`."""
+        places = {self._partition(p): p for p, at in positions.items() if at.first < at.offset}
+
+        async def connect(
+            leader: Address, own: list[TopicPartition]
+        ) -> dict[TopicPartition, Connection]:
+            return dict.fromkeys(own, await self._client.connect(leader))
+
+        found: dict[Place, Position | Cause] = {}
+        doubted = []
+        for partition, connection in (await self._client.per_leader(places, connect)).items():
+            place = places[partition]
+            if isinstance(connection, ClientError):
+                found[place] = _unchecked(positions[place], connection)
+            elif not self._is_checked(place, positions[place], connection):
+                doubted.append(place)
+        for some in pages(doubted, CHECKS_AT_ONCE):
+            works = [self._check(place, positions[place], read_back) for place in some]
+            for place, result in zip(some, await self._client.network.gather(works), strict=True):
+                if isinstance(result, CopyError):
+                    raise result
+                found[place] = result
+        return found
+
+    def _is_checked(self, place: Place, at: Position, connection: Connection) -> bool:
+        is_empty = at.first == at.offset
+        return is_empty or self._checked.get(place) == (connection, at.generation, at.offset)
+
+    async def _check(
+        self, place: Place, at: Position, read_back: ReadBack
+    ) -> Position | Cause | CopyError:
+        partition = self._partition(place)
+
+        async def attempt(
+            leader: Address, own: list[TopicPartition]
+        ) -> dict[TopicPartition, Position | Cause]:
+            connection = await self._client.connect(leader)
+            result = await self._compared(leader, place, at, read_back)
+            if connection is not await self._client.connect(leader):
+                raise ClientError.of(ErrorCode.NETWORK_EXCEPTION, address=leader)
+            if isinstance(result, Position):
+                self._checked[place] = connection, at.generation, at.offset
+            return {partition: result}
+
+        try:
+            result = (await self._client.per_leader([partition], attempt))[partition]
+        except KafkaError as error:
+            return _unchecked(at, error)
+        except CopyError as error:
+            return error
+        return _unchecked(at, result) if isinstance(result, ClientError) else result
 
     async def _compared(
-        self, partition: TopicPartition, offset: int, expected: int, end: int
-    ) -> Cause | None:
-        """Compare the last copied batch with the source's, if that still has it as it was."""
-        try:
-            fetched = await records.fetch(self._client, partition, offset, max_bytes=1)
-        except ClientError as error:
-            if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
-                raise
-            return None
-        for header, batch in split_batches(whole(fetched.records or b""))[:1]:
-            is_cut = header.base_offset < offset and header.base_offset < fetched.log_start_offset
-            if not is_cut and fingerprint(batch) != expected:
-                return _truncated(offset, end)
+        self, leader: Address, place: Place, at: Position, read_back: ReadBack
+    ) -> Position | Cause:
+        """The last batch is enough, if the source has it as it was. Else the records decide."""
+        partition = self._partition(place)
+        fetched = await self._fetch_one(leader, place, at.offset - 1, 1)
+        batches = split_batches(whole(fetched.records or b"")) if fetched else []
+        last_batch = last_batch_of(batches[0][1], at.offset) if batches else None
+        if last_batch and last_batch == at.last_batch:
+            return at
+        if (end := await self._offset(partition, offsets.LATEST)) < at.offset:
+            return truncated(end, at.offset)
+        cause = await diverged(
+            partial(self._read_one, leader, place),
+            read_back(place, at),
+            Span(max(at.first, await self._offset(partition, offsets.EARLIEST)), at.offset),
+            is_compacted=self._topics[place.topic_id].tombstones_ms is not None,
+            source_end=partial(self._offset, partition, offsets.LATEST, committed=True),
+        )
+        return cause or at._replace(last_batch=last_batch)
+
+    async def _fetch_one(
+        self, leader: Address, place: Place, offset: int, bytes_max: int
+    ) -> Fetched | None:
+        """Return None if the offset is out of range."""
+        asked = {self._partition(place): (place, offset)}
+        (fetched,) = (await self._fetch(leader, asked, bytes_max)).values()
+        if not isinstance(fetched, ClientError):
+            return fetched
+        if fetched.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
+            raise fetched
         return None
 
+    async def _read_one(self, leader: Address, place: Place, start: int, end: int) -> Chunk | Cause:
+        if fetched := await self._fetch_one(leader, place, start, CHECK_BYTES):
+            if (chunk := fetched_chunk(fetched, start, end)).end > start:
+                return chunk
+        elif cause := await self._out_of_range(self._partition(place), start):
+            return cause
+        raise ClientError.of(ErrorCode.OFFSET_NOT_AVAILABLE, address=leader)
 
-def _truncated(start: int, end: int) -> Cause:
-    text = f"the source was truncated: it has lost {offsets_text(start, end)}, which the copy has"
-    return Cause(Kind.TRUNCATED, start, end, text)
+    def _partition(self, place: Place) -> TopicPartition:
+        return TopicPartition(self._topics[place.topic_id].name, place.partition)
+
+
+def _unchecked(at: Position, error: ClientError | KafkaError) -> Cause:
+    kind = Kind.UNAVAILABLE if isinstance(error, ClientError) else Kind.DAMAGED
+    text = f"its copy, which ends before offset {at.offset}, cannot be compared with it: {error}"
+    return Cause(kind, at.offset, -1, text)

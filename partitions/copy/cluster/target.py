@@ -7,6 +7,7 @@ this mark is ever written to, so nothing is overwritten, and a copy goes on wher
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -22,10 +23,13 @@ from partitions.client import (
     configs,
     delays,
     imports,
+    offsets,
+    records,
     results,
     topics,
 )
 from partitions.client.configs import ResourceType
+from partitions.copy.batches import fetched_chunk
 from partitions.copy.cluster import marks, rooms, settings, survey
 from partitions.copy.cluster.groups import GroupWriter, Offsets
 from partitions.copy.cluster.journal import Journal
@@ -41,6 +45,7 @@ from partitions.copy.model import (
     Kind,
     Place,
     Position,
+    Read,
     Survey,
     Topic,
     offsets_text,
@@ -332,6 +337,24 @@ class ClusterTarget:
             if not pieces or network.now_s() > deadline_s:
                 return found
             await network.sleep(self._client.retry.backoff_s)
+
+    def read_back(self, place: Place, position: Position) -> Read:
+        """See `Target`."""
+        return partial(self._read, self._partition(place))
+
+    async def _read(self, partition: TopicPartition, start: int, end: int) -> Chunk | Cause:
+        try:
+            chunk = fetched_chunk(await records.fetch(self._client, partition, start), start, end)
+        except ClientError as error:
+            if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
+                raise
+            listed = await offsets.list_offsets(self._client, {partition: offsets.EARLIEST})
+            if (first := results(listed)[partition].offset) <= start:
+                raise
+            return Cause(Kind.OVERTAKEN, start, first, "the copy begins later")
+        if chunk.end == start:
+            raise ClientError.of(ErrorCode.OFFSET_NOT_AVAILABLE)
+        return chunk
 
     async def write(
         self, chunks: Mapping[Place, Chunk], positions: Mapping[Place, Position]

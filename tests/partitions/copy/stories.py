@@ -144,7 +144,7 @@ async def a_second_backup_reads_only_the_news(site):
     await site.backup()
     again = site.process()
     assert (await again.backup().round()).bytes == 0
-    assert "FETCH" not in again.requests
+    assert again.requests.count("FETCH") == 1  # the last batch, which shows that it is the same log
     await site.write("t", b"b")
     assert 0 < (await site.backup()).bytes < 100
     await site.restore()
@@ -323,13 +323,14 @@ async def retention_that_overtakes_is_an_error(site):
 async def a_missed_tombstone_does_not_bring_its_key_back(site):
     await site.topic("t", 1, COMPACTED | {"delete.retention.ms": "1000"})
     await site.write("t", Record(key=b"gone", value=b"1"))
+    await site.write("t", Record(key=b"kept", value=b"1"))
     await site.backup()
     await site.write("t", Record(key=b"gone"))
     while any(record.key == b"gone" for record in await visible(site.old, "t")):
         await site.write("t", Record(key=b"other", value=bytes(1000)))
         await site.sleep(SECOND_US)
     (fault,) = (await site.backup()).faults
-    assert (fault.kind, fault.start, fault.is_copied_anew) == (Kind.TOMBSTONES, 1, True)
+    assert (fault.kind, fault.start, fault.is_cured) == (Kind.TOMBSTONES, 2, True)
     await site.restore()
     assert latest(await visible(site.new, "t")) == latest(await visible(site.old, "t"))
 
@@ -376,8 +377,9 @@ async def a_copy_that_may_have_deleted_keys_says_so_until_it_is_replaced(site):
     assert await doubts("fast") == []
 
 
-async def _lose_the_last_records(site, copy):
-    """The source's broker goes back to an old copy of its disk, and takes other records."""
+async def _lose_the_last_records(site, copy, last=None):
+    """The source's broker goes back to an old copy of its disk, and takes other records. Both logs
+    have the batch `last` after their first new record."""
     broker = site.source.brokers[1]
     await site.topic("t")
     await site.write("t", b"kept")
@@ -385,6 +387,8 @@ async def _lose_the_last_records(site, copy):
     earlier = deepcopy(broker.disk)
     broker.start()
     await site.write("t", b"lost")
+    if last:
+        await site.write("t", last, at_ms=1)
     await copy()
     await broker.stop()
     broker.disk = earlier
@@ -394,16 +398,19 @@ async def _lose_the_last_records(site, copy):
         await broker.stop()
     broker.start()
     await site.write("t", b"other")
+    if last:
+        await site.write("t", last, at_ms=1)
     await site.write("t", b"more")
 
 
 @story
 async def a_truncated_source_is_copied_anew(site):
-    await _lose_the_last_records(site, site.backup)
+    """Only the leader epochs show it, because the last copied batch was produced again."""
+    await _lose_the_last_records(site, site.backup, b"again")
     (fault,) = (await site.backup()).faults
-    assert (fault.kind, fault.start, fault.end) == (Kind.TRUNCATED, 1, 2)
+    assert (fault.kind, fault.start, fault.end) == (Kind.TRUNCATED, 1, 3)
     await site.restore()
-    assert await values(site.new, "t") == [b"kept", b"other", b"more"]
+    assert await values(site.new, "t") == [b"kept", b"other", b"again", b"more"]
 
 
 @story

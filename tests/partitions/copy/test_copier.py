@@ -51,7 +51,7 @@ MUTANTS = [
         "a_schema_registered",
     ),
     (ClusterSource._diverged, "if ends and", "if False and", "a_truncated_source_is"),
-    (ClusterSource._compared, "!= expected", "is None", "a_truncated_source_stops"),
+    (ClusterSource._compared, "== at.last_batch", "", "a_truncated_source_stops"),
     (Copier._taken, "task.is_new and read.kind", "read.kind", "retention_that_overtakes"),
     (Copier._may_lack_tombstones, "behind_ms < kept_ms", "True", "a_missed_tombstone"),
     (BackupTarget._resumed, "if not segment.key:", "if True:", "a_killed_backup"),

@@ -6,6 +6,7 @@ import pytest
 
 from partitions.client import ClientError, TopicPartition, imports, offsets, topics
 from partitions.copy.cluster import marks
+from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.mirror import tails
 from partitions.copy.mirror.following import Mirror, NothingToMirror
 from partitions.copy.mirror.promotion import Promotion
@@ -162,6 +163,10 @@ def test_a_dead_source_is_only_left_by_force_which_names_the_offsets():
 
 @pytest.mark.parametrize("compared", [tails.TAIL_OFFSETS, 0], ids=["real", "mutant"])
 def test_equal_ends_with_other_records_are_not_promoted(compared, monkeypatch):
+    async def not_noticed_by_a_round(self, leader, place, position, read_back):
+        return position
+
+    monkeypatch.setattr(ClusterSource, "_compared", not_noticed_by_a_round)
     monkeypatch.setattr(tails, "TAIL_OFFSETS", compared)
     pair = Pair()
     pair.run(pair.write("t", b"e"))

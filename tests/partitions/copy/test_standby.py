@@ -289,9 +289,10 @@ def pause_beside_compaction(*, deletes, written_ms):
     pair = Standby()
     pair.run(pair.topic("table", 1, COMPACTED | {"delete.retention.ms": "1000"}))
     pair.run(pair.write("table", Record(key=b"k", value=b"1"), at_ms=pair.now_ms() + written_ms))
+    pair.run(pair.write("table", Record(key=b"kept", value=b"1")))
     pair.round()
     pair.run(pair.write("table", Record(key=b"k") if deletes else Record(key=b"other", value=b"")))
-    while any(record.offset == 1 for record in pair.run(visible(pair.old, "table"))):
+    while any(record.offset == 2 for record in pair.run(visible(pair.old, "table"))):
         pair.run(pair.write("table", Record(key=b"other", value=bytes(1000))))
         pair.wait(1)
     return [fault.kind for fault in pair.round().faults]

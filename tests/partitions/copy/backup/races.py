@@ -131,6 +131,9 @@ class Process:
     async def hidden(self, names):
         return []
 
+    async def check(self, positions, read_back):
+        return {}
+
     async def read(self, wanted, bytes_max):
         found = {}
         for place, (position, end) in wanted.items():

@@ -1,0 +1,181 @@
+"""Decides whether a source still has the log that a copy was made of, by their last records.
+
+A cluster that is restored from snapshots uses offsets and leader epochs a second time, so neither
+proves anything. A record that both have at one offset, with the same timestamp and content, shows
+that they agree up to there. After the last such record, only compaction may have made them differ.
+What retention has removed from either is not compared, because no restore brings it back.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterator
+from typing import Final, NamedTuple
+
+from partitions.copy.model import Cause, Chunk, Kind, Read, Span, offsets_text
+from partitions.records import iter_records, split_batches
+from raftlog.thresholds import threshold
+
+FIRST_WINDOW_OFFSETS: Final = 16
+WINDOW_RECORDS_MAX = threshold(100_000, tiny=(8,))
+KEYS_MAX: Final = 2_000_000
+"""The hashes of this many keys are held in memory."""
+
+
+class _Digest(NamedTuple):
+    """Hashes stand for a record, so that large ones take no memory."""
+
+    content: int
+    key: int | None
+    is_tombstone: bool
+
+
+class _Window(NamedTuple):
+    records: dict[int, _Digest]
+    is_compacted: bool
+
+
+class _Unread(Exception):
+    def __init__(self, cause: Cause) -> None:
+        self.cause = cause
+
+
+def truncated(start: int, end: int) -> Cause:
+    """Return the cause for a source that has lost these copied offsets."""
+    text = f"the source was truncated: it has lost {offsets_text(start, end)}, which the copy has"
+    return Cause(Kind.TRUNCATED, start, end, text)
+
+
+async def diverged(
+    source: Read,
+    copy: Read,
+    common: Span,
+    *,
+    is_compacted: bool,
+    source_end: Callable[[], Awaitable[int]],
+) -> Cause | None:
+    """Say why the copy cannot be continued. Both have the offsets `common`, with which the copy
+    ends. `source_end` asks for the last stable offset. Raises KafkaError for malformed records."""
+    comparison = _Comparison(source, copy, common, is_compacted)
+    try:
+        await comparison.go_back()
+        if comparison.lost_from is None:
+            return await comparison.explain_removals(source_end)
+    except _Unread as error:
+        if comparison.lost_from is None:
+            return error.cause
+    return truncated(comparison.lost_from, common.end)
+
+
+class _Comparison:
+    def __init__(self, source: Read, copy: Read, common: Span, is_compacted: bool) -> None:
+        self.lost_from: int | None = None
+        """The lowest offset at which the two are known to contradict each other."""
+        self._source = source
+        self._copy = copy
+        self._is_compacted = is_compacted
+        self._start, self._end = common.start, common.end
+        self._source_keys: set[int] = set()
+        self._removed: dict[int, bool] = {}
+        """The keys whose last record only one side has, and whether that is a tombstone."""
+
+    async def go_back(self) -> None:
+        """Compare growing windows of offsets, from the end back to a record that both have."""
+        size, end = FIRST_WINDOW_OFFSETS, self._end
+        while end > self._start:
+            copied = await self._window(self._copy, end - size, end)
+            present = copied and await self._window(self._source, end - size, end)
+            if copied is None or present is None:
+                size = max(1, size // 8)
+                continue
+            end -= size
+            if self._compare(copied, present):
+                return
+            if len(self._removed) + len(self._source_keys) > KEYS_MAX:
+                text = (
+                    "the copy cannot be compared with the source, which has compacted more than "
+                    f"{KEYS_MAX:,} keys before offset {self._end}"
+                )
+                raise _Unread(Cause(Kind.TOMBSTONES, self._end, -1, text))
+            if len(copied.records) + len(present.records) <= WINDOW_RECORDS_MAX // 4:
+                size *= 4
+
+    async def _window(self, read: Read, start: int, end: int) -> _Window | None:
+        """Return None if these offsets have too many records."""
+        records, is_compacted = dict[int, _Digest](), False
+        while (start := max(start, self._start)) < end:
+            chunk = await self._next(read, start, end)
+            records.update(_digests(chunk))
+            if len(records) > WINDOW_RECORDS_MAX:
+                return None
+            start, is_compacted = chunk.end, is_compacted or chunk.is_compacted
+        return _Window(records, is_compacted)
+
+    async def _next(self, read: Read, start: int, end: int) -> Chunk:
+        found = await read(start, end)
+        if isinstance(found, Chunk):
+            return found
+        if found.kind is not Kind.OVERTAKEN:
+            raise _Unread(found)
+        self._start = max(self._start, found.end)
+        return Chunk(start, found.end, b"")
+
+    def _compare(self, copied: _Window, present: _Window) -> bool:
+        """Return whether the two agree before this window."""
+        agree = False
+        for offset in sorted(copied.records.keys() | present.records.keys(), reverse=True):
+            if offset < self._start:
+                break
+            ours, theirs = copied.records.get(offset), present.records.get(offset)
+            if ours and theirs:
+                agree = is_explained = ours == theirs
+            else:
+                only = ours or theirs
+                assert only is not None
+                # The copy may have been read from a replica that had compacted more than this one.
+                has_gaps = copied.is_compacted or self._is_compacted
+                is_explained = only.key is not None and (present.is_compacted if ours else has_gaps)
+                is_settled = (
+                    agree or only.key in self._source_keys or (theirs and only.is_tombstone)
+                )
+                if only.key is not None and not is_settled:
+                    self._removed.setdefault(only.key, only.is_tombstone)
+            if theirs and theirs.key is not None:
+                self._source_keys.add(theirs.key)
+            if not is_explained:
+                self.lost_from, agree = offset, False
+        return agree
+
+    async def explain_removals(self, source_end: Callable[[], Awaitable[int]]) -> Cause | None:
+        """Compaction only removes a value if a later record has its key, and a tombstone only
+        after all earlier records with its key."""
+        removed, at = self._removed, self._end
+        for _ in range(3):  # Compaction goes on meanwhile, so a key may move beyond the end.
+            end = await source_end() if removed else at
+            while removed and at < end:
+                chunk = await self._next(self._source, at, end)
+                for key in removed.keys() & _keys(chunk):
+                    del removed[key]
+                at = chunk.end
+        if self._start >= self._end:
+            return None
+        is_explained, at = all(removed.values()), self._start
+        while removed and is_explained and at < self._end:
+            chunk = await self._next(self._source, at, self._end)
+            is_explained, at = removed.keys().isdisjoint(_keys(chunk)), chunk.end
+        text = (
+            "the copy has keys with other values than the source: either that has removed "
+            "tombstones before they were copied, or it was truncated"
+        )
+        return None if is_explained else Cause(Kind.TOMBSTONES, self._end, -1, text)
+
+
+def _digests(chunk: Chunk) -> Iterator[tuple[int, _Digest]]:
+    for _, batch in split_batches(chunk.batches):
+        for each in iter_records(batch, errors="replace"):
+            key = None if each.key is None else hash(each.key)
+            content = hash((each.timestamp, each.value, *each.headers))
+            yield each.offset, _Digest(content, key, key is not None and each.value is None)
+
+
+def _keys(chunk: Chunk) -> set[int]:
+    return {digest.key for _, digest in _digests(chunk) if digest.key is not None}
