@@ -44,12 +44,13 @@ async def listing(client: Client) -> tuple[list[Listed], list[Failed]]:
 
 
 async def lags(client: Client, listed: Sequence[Listed]) -> dict[str, int | Failed | None]:
-    """The total lag of each group, or why it is unknown; None if it has no offsets. Nothing is
+    """The total lag of each group, or why it is unknown; None if no partition counts. Nothing is
     asked twice, so that a missing leader does not hold up a list."""
     client.retry = NO_RETRY
     kinds = {each.group: Kind.SHARE if each.type == Kind.SHARE else Kind.CLASSIC for each in listed}
     found: dict[str, int | Failed | None] = {}
-    for name, own in (await progress_of_all(client, kinds)).items():
+    described = await descriptions.describe_listed(client, listed)
+    for name, own in (await progress_of_all(client, kinds, described)).items():
         if isinstance(own, ClientError):
             found[name] = failure(own)
         elif own.failures:

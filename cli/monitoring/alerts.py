@@ -257,8 +257,8 @@ CLIENTS: Final = (
         "QuorateGroupStuck",
         WARNING,
         f"max by ({_PLACE}) (quorate_group_lag{{}}) > 100"
-        f" and max by ({_PLACE}) (changes(quorate_group_committed_offset{{}}[10m])) == 0"
-        " and on (job, group) quorate_group_members{} > 0",
+        " and on (job, group) quorate_group_members{} > 0"
+        f" unless max by ({_PLACE}) (changes(quorate_group_committed_offset{{}}[10m])) > 0",
         "10m",
         "Group {{ $labels.group }} has members, but commits nothing in "
         "{{ $labels.topic }}-{{ $labels.partition }}.",

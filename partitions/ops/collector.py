@@ -36,10 +36,11 @@ def prepare(sources: Sources, on_done: Callable[[], None]) -> Iterator[None]:
     """Ask other brokers for what a scrape needs; yields where other tasks may run. The scrape
     should begin when `on_done` is called."""
     read: set[int] = set()
-    yield from groups.find_partitions(sources, read)
+    uncommitted: set[int] = set()
+    yield from groups.find_partitions(sources, read, uncommitted)
     yield from share_groups.find_partitions(sources, read)
     sources.share_groups.forget_deleted_groups()
-    sources.high_watermarks.ask(read, on_done)
+    sources.high_watermarks.ask(read, on_done, uncommitted)
 
 
 def scrape(sources: Sources, *, openmetrics: bool) -> Iterator[bytes]:

@@ -25,7 +25,7 @@ _LAG = Metric(
     ("group", *PARTITION),
     "High watermark less committed offset, as in Kafka: offsets without a record count, too. "
     "The partition's leader is asked at each scrape; while no replica answers, the last answer "
-    "counts. A partition in which the group has not committed has no row.",
+    "counts. Where a group that subscribes has not committed, all records of the partition count.",
 )
 _CONSUMER = ("consumergroup", *PARTITION)
 

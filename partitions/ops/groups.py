@@ -10,10 +10,11 @@ from heapq import nsmallest
 from itertools import chain
 from typing import NamedTuple
 
-from metadata.cluster.image import Topic
+from metadata.cluster.image import MetadataImage, Topic
 from partitions.coordinators.groups.coordinator import Coordinator
 from partitions.coordinators.groups.kinds import ASSIGNED_KINDS
 from partitions.coordinators.runtime.coordinator import State
+from partitions.lag import lag, uncommitted
 from partitions.ops.group_metrics import KAFKA_COUNTS
 from partitions.ops.sources import Sources
 from raftlog.metrics.exposition import Row, Rows, one
@@ -33,14 +34,15 @@ OTHERS = ""
 
 
 class Position(NamedTuple):
-    """One committed offset."""
+    """A partition that counts for the lag of a group."""
 
     group: str
     topic: str
     partition: int
-    offset: int
+    offset: int | None
+    """None if the group has not committed there."""
     lag: int | None
-    """None if no replica of the partition has told its high watermark."""
+    """None if no replica of the partition has told its offsets."""
 
 
 @dataclass
@@ -58,26 +60,56 @@ class GroupSurvey:
     """At most GROUPS_MAX."""
     rebalances: dict[str, int] = field(default_factory=dict)
     lags: dict[str, int] = field(default_factory=dict)
-    """The sum of each group with offsets, including those that are not in `positions`."""
+    """The sum of each group, including those that are not in `positions`."""
     unknown_lags: int = 0
     positions: list[Position] = field(default_factory=list)
     """At most OFFSETS_MAX; of a group that has more, those in the order of their first commit."""
     left_out: dict[str, int] = field(default_factory=dict)
 
 
-def find_partitions(sources: Sources, into: set[int]) -> Iterator[None]:
-    """The Raft groups of the partitions with committed offsets; yields where others may run."""
-    places: set[tuple[str, int]] = set()
+def find_partitions(
+    sources: Sources, into: set[int], without_commit: set[int] | None = None
+) -> Iterator[None]:
+    """Collect the Raft groups of the partitions that count for a lag, and separately those in which
+    some group has not committed. Yields where others may run."""
+    places: dict[tuple[str, int], bool] = {}
+    image, work = sources.metadata.image, 0
     for coordinator in sources.groups.by_state()[State.ACTIVE]:
-        for some in slices(list(coordinator.ids()), PAUSE_EVERY):
-            for group_id in some:
-                places.update(coordinator.offsets(group_id))
-            yield
-    image = sources.metadata.image
-    for part in slices(list(places), PAUSE_OFFSETS):
-        found = [raft_group(image.topic(topic), partition) for topic, partition in part]
-        into.update([group for group in found if group is not None])
+        for group_id in list(coordinator.ids()):
+            own = _offsets_of(image, coordinator, group_id)
+            for place, offset in own.items():
+                places[place] = offset is None or places.get(place, False)
+            work += len(own) + PAUSE_OFFSETS // PAUSE_EVERY
+            if work >= PAUSE_OFFSETS:
+                work = 0
+                yield
+    for part in slices(list(places.items()), PAUSE_OFFSETS):
+        for (topic, partition), lacks_commit in part:
+            if (group := raft_group(image.topic(topic), partition)) is not None:
+                into.add(group)
+                if lacks_commit and without_commit is not None:
+                    without_commit.add(group)
         yield
+
+
+def _offsets_of(
+    image: MetadataImage, coordinator: Coordinator, group_id: str
+) -> dict[tuple[str, int], int | None]:
+    """Return the partitions that count for a group's lag, with the committed offsets."""
+    committed = coordinator.offsets(group_id)
+    found: dict[tuple[str, int], int | None] = {
+        place: each.offset for place, each in committed.items() if each.offset >= 0
+    }
+
+    def partition_count(name: str) -> int:
+        topic = image.topic(name)
+        return 0 if topic is None else len(topic.partitions)
+
+    group = coordinator.groups.get(group_id)
+    if group is None or not group.has_offsets:
+        return found
+    read, is_simple = group.machine.topics or (), not group.protocol_type
+    return found | dict.fromkeys(uncommitted(found, read, partition_count, is_simple=is_simple))
 
 
 def raft_group(topic: Topic | None, partition: int) -> int | None:
@@ -117,19 +149,20 @@ def _read_offsets(
     others = ((g, each) for each in coordinators for g in each.ids() if g not in into.members)
     for group_id, coordinator in chain(first, others):
         has_rows = group_id in into.members
-        for (topic, partition), committed in list(coordinator.offsets(group_id).items()):
+        offsets = _offsets_of(sources.metadata.image, coordinator, group_id)
+        for (topic, partition), offset in offsets.items():
             yield
             group = raft_group(sources.metadata.image.topic(topic), partition)
             if group is None:
                 continue  # The topic was deleted, and its offsets are about to be.
-            end, offset = sources.high_watermarks.of(group), committed.offset
-            into.unknown_lags += end is None
-            lag = None if end is None or offset < 0 else max(0, end - offset)
-            if lag is not None:
+            start = sources.high_watermarks.start_of(group) if offset is None else None
+            behind = lag(offset, start, sources.high_watermarks.of(group))
+            into.unknown_lags += behind is None
+            if behind is not None:
                 name = group_id if has_rows else OTHERS
-                into.lags[name] = into.lags.get(name, 0) + lag
+                into.lags[name] = into.lags.get(name, 0) + behind
             if has_rows and len(into.positions) < OFFSETS_MAX:
-                into.positions.append(Position(group_id, topic, partition, offset, lag))
+                into.positions.append(Position(group_id, topic, partition, offset, behind))
             else:
                 into.left_out["group_offsets"] += has_rows
         yield

@@ -2,18 +2,25 @@
 
 Before a scrape, the coordinator of groups asks the leaders of the partitions that they read: each
 partition once, however many groups read it. An earlier release answers with an error, and then only
-a replica on this broker can tell.
+a replica on this broker can tell. Where a group has not committed, the first offset is needed too.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Set
+from functools import partial
 
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.leaders import Leader
 from metadata.rpc import Answer, OnAnswer, Rpc
 from partitions.replicas.manager import ReplicaManager
-from partitions.replicas.watermark_calls import GROUPS, OPERATION, UNKNOWN, ask_watermarks
+from partitions.replicas.watermark_calls import (
+    GROUPS,
+    LOG_STARTS,
+    OPERATION,
+    UNKNOWN,
+    ask_watermarks,
+)
 from raftlog.engine import Engine
 from raftlog.types import ReplicaId
 
@@ -37,28 +44,41 @@ class HighWatermarks:
         self._leader = leader
         self._told: dict[int, int] = {}
         """The last answers. They stay while no replica answers, so that no alert ends then."""
-        self._is_asking = False
+        self._told_starts: dict[int, int] = {}
+        self._unanswered = 0
         self._waiting: list[Callable[[], None]] = []
-        rpc.serve(OPERATION, GROUPS, self._serve)
+        rpc.serve(OPERATION, GROUPS, partial(self._serve, self._here))
+        rpc.serve(LOG_STARTS, GROUPS, partial(self._serve, self._start_here))
 
     def of(self, group: int) -> int | None:
         """That of the replica here, or what another broker has told, whichever is higher."""
         found = max(self._here(group), self._told.get(group, UNKNOWN))
         return None if found == UNKNOWN else found
 
-    def ask(self, groups: Set[int], on_done: Callable[[], None]) -> None:
-        """Ask for these partitions, and forget all others. Scrapes that overlap share the calls."""
+    def start_of(self, group: int) -> int | None:
+        """The same for the log start offset."""
+        found = max(self._start_here(group), self._told_starts.get(group, UNKNOWN))
+        return None if found == UNKNOWN else found
+
+    def ask(
+        self, groups: Set[int], on_done: Callable[[], None], with_start: Set[int] = frozenset()
+    ) -> None:
+        """Ask for these partitions, and forget all others. Of those `with_start`, ask for the log
+        start offset too. Scrapes that overlap share the calls."""
         self._waiting.append(on_done)
-        if self._is_asking:
+        if self._unanswered:
             return
         self._told = {group: end for group, end in self._told.items() if group in groups}
+        self._told_starts = {g: at for g, at in self._told_starts.items() if g in with_start}
         by_node: dict[int, list[int]] = {}
         connected = set(self._reachability.connected_nodes())
         for group in groups:
             if (node := self._whom_to_ask(group, connected)) is not None:
                 by_node.setdefault(node, []).append(group)
-        self._is_asking = True
-        ask_watermarks(self._rpc, by_node, self._answered)
+        starts = {node: [g for g in own if g in with_start] for node, own in by_node.items()}
+        self._unanswered = 2
+        ask_watermarks(self._rpc, by_node, partial(self._answered, self._told))
+        ask_watermarks(self._rpc, starts, partial(self._answered, self._told_starts), LOG_STARTS)
 
     def _whom_to_ask(self, group: int, connected: Set[int]) -> int | None:
         """The leader, or without one any replica. Nobody if this broker leads."""
@@ -66,21 +86,34 @@ class HighWatermarks:
         assigned = self._image().group(group)
         if assigned is None or (replica is not None and replica.is_leader):
             self._told.pop(group, None)
+            self._told_starts.pop(group, None)
             return None
         leader = self._leader(group)
         if leader is not None and leader.node in connected:
             return leader.node
         return next((each.node for each in assigned[2].replicas if each.node in connected), None)
 
-    def _answered(self, told: dict[int, int]) -> None:
-        self._told |= told
-        self._is_asking = False
+    def _answered(self, known: dict[int, int], told: dict[int, int]) -> None:
+        known.update(told)
+        self._unanswered -= 1
+        if self._unanswered:
+            return
         waiting, self._waiting = self._waiting, []
         for on_done in waiting:
             on_done()
 
-    def _serve(self, sender: ReplicaId, groups: tuple[int, ...], on_answer: OnAnswer) -> None:
-        on_answer(Answer([self._here(group) for group in groups]))
+    def _serve(
+        self,
+        offset: Callable[[int], int],
+        sender: ReplicaId,
+        groups: tuple[int, ...],
+        on_answer: OnAnswer,
+    ) -> None:
+        on_answer(Answer([offset(group) for group in groups]))
+
+    def _start_here(self, group: int) -> int:
+        replica = self._manager.replicas.get(group)
+        return UNKNOWN if replica is None else replica.log_start_offset
 
     def _here(self, group: int) -> int:
         replica = self._manager.replicas.get(group)

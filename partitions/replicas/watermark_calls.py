@@ -11,6 +11,8 @@ from raftlog.cbor_schema import Int, Items
 from raftlog.time_slices import slices
 
 OPERATION: Final = "high_watermarks"
+LOG_STARTS: Final = "log_starts"
+"""The same call for the first offsets. Releases before 0.5.0 answer it with an error."""
 ASK_US: Final = 1_000_000
 CALL_PARTITIONS: Final = 2000
 UNKNOWN: Final = -1
@@ -19,7 +21,10 @@ _OFFSETS: Final = Items(Int(UNKNOWN), CALL_PARTITIONS)
 
 
 def ask_watermarks(
-    rpc: Rpc, by_node: Mapping[int, list[int]], on_done: Callable[[dict[int, int]], None]
+    rpc: Rpc,
+    by_node: Mapping[int, list[int]],
+    on_done: Callable[[dict[int, int]], None],
+    operation: str = OPERATION,
 ) -> None:
     """Call `on_done`, at once or within ASK_US, with the watermarks that the nodes have told."""
     calls = [(node, some) for node, its in by_node.items() for some in slices(its, CALL_PARTITIONS)]
@@ -37,4 +42,4 @@ def ask_watermarks(
     if not calls:
         on_done(told)
     for node, some in calls:
-        rpc.call(node, OPERATION, some, partial(answered, some), ASK_US, _OFFSETS)
+        rpc.call(node, operation, some, partial(answered, some), ASK_US, _OFFSETS)

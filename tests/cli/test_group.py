@@ -45,7 +45,7 @@ def test_groups_are_listed_by_name_state_and_type(quorate: Runner, broker: Broke
     broker.run(resets.set_offsets(broker.client, "jobs", Kind.SHARE, {T0: 10}))
     idle = described(quorate, "idle")["lag"]
     assert json.loads(quorate("group", "list", "-o", "json").out) == [
-        {"group": "busy", "state": "Stable", "type": "Classic", "simple": False, "lag": 10},
+        {"group": "busy", "state": "Stable", "type": "Classic", "simple": False, "lag": 60},
         {"group": "idle", "state": "Empty", "type": "Classic", "simple": True, "lag": idle},
         {"group": "jobs", "state": "Empty", "type": "Share", "simple": False, "lag": 90},
     ]
@@ -64,11 +64,11 @@ def test_a_broker_whose_groups_are_missing_is_named(quorate: Runner, simulated: 
 
 def test_a_group_with_its_lag_and_owners(quorate: Runner, broker: Broker) -> None:
     found = described(quorate, "busy")
-    assert (found["state"], found["coordinator"], found["lag"]) == ("Stable", 1, 10)
+    assert (found["state"], found["coordinator"], found["lag"]) == ("Stable", 1, 60)
     assert (found["type"], found["assignor"]) == ("Classic", "range")
     assert [(r["partition"], r["offset"], r["end"], r["lag"]) for r in found["offsets"]] == [
         (0, 90, 100, 10),
-        (1, None, 50, None),
+        (1, None, 50, 50),
     ]
     assert {row["member"] for row in found["offsets"]} == {found["members"][0]["member"]}
     assert found["members"][0]["assignment"] == {"t": [0, 1]}

@@ -61,7 +61,7 @@ def test_members_have_tasks_and_the_sources_a_lag(quorate: Runner, broker: Broke
     shown = [(m["member"], m["epoch"], m["active"], m["standby"]) for m in found["members"]]
     assert shown == [("a", 3, {"0": [0, 1]}, {}), ("b", 3, {"1": [0, 1]}, {"0": [0, 1]})]
     rows = [(r["topic"], r["partition"], r["lag"], r["member"]) for r in found["offsets"]]
-    assert rows == [(WORDS, 0, 3, "b"), (WORDS, 1, None, "b"), ("t", 0, 10, "a"), ("t", 1, 0, "a")]
+    assert rows == [(WORDS, 0, 3, "b"), (WORDS, 1, 0, "b"), ("t", 0, 10, "a"), ("t", 1, 0, "a")]
     assert found["lag"] == 13
     parts = {part["subtopology"]: part for part in found["topology"]}
     assert (parts["0"]["source_topics"], parts["0"]["changelogs"]) == (["t"], [COUNTS])

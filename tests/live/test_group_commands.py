@@ -62,7 +62,8 @@ class Here:
         One without offsets and members may be forgotten at any time.
         """
         found = json.loads(self("group", "describe", name, "-o", "json").out)
-        return {row["partition"]: row["offset"] for each in found for row in each["offsets"]}
+        rows = [row for each in found for row in each["offsets"] if row["offset"] is not None]
+        return {row["partition"]: row["offset"] for row in rows}
 
     def groups(self) -> dict[str, str]:
         """State by name."""

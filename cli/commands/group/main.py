@@ -158,6 +158,9 @@ def describe(
     no longer exists. Exits with 1 when a group does not exist, or when the end offset of a
     partition is not available; the group's total lag is `-` then.
 
+    Where a group has not committed, all records of the partition count as lag, unless its
+    consumers assign their partitions themselves.
+
     The lag of a share group is the number of records that are not done. LOCKED are those that
     members have now, and REDELIVERED those that were delivered before: the leaders' admin.listener
     tells them, `-` if it cannot be reached, or no member reads.

@@ -57,6 +57,8 @@ class Group(NamedTuple):
     streams: wire.streams_group_describe.DescribedGroup | None = None
     """The topology and the tasks of a streams group."""
     coordinator: int = -1
+    simple: bool = False
+    """It has offsets, and never had members."""
 
     @property
     def subtopologies(self) -> list[wire.streams_group_describe.Subtopology]:
@@ -113,6 +115,20 @@ async def describe(client: Client, name: str, kinds: Iterable[Kind] = Kind) -> G
     return None
 
 
+async def describe_listed(
+    client: Client, listed: Iterable[Listed]
+) -> dict[str, Group | ClientError]:
+    """Describe these groups as far as their lag needs it. Those without members cost no request."""
+    kinds = {kind.value: kind for kind in Kind}
+
+    async def one(each: Listed) -> Group:
+        kind = kinds.get(each.type, Kind.CLASSIC)
+        found = None if each.state == "Empty" else await describe(client, each.group, [kind])
+        return found or Group(each.group, kind, each.state, "", [], simple=each.simple)
+
+    return await client.gather({each.group: one(each) for each in listed})
+
+
 async def _consumer(client: Client, name: str) -> Group:
     request = wire.consumer_group_describe.ConsumerGroupDescribeRequest(group_ids=[name])
     (found,) = (await client.request(Coordinator(name), request)).groups
@@ -149,7 +165,8 @@ async def _classic(client: Client, name: str) -> Group:
         members.append(
             Member(m.member_id, m.group_instance_id, m.client_id, m.client_host, assigned)
         )
-    return Group(name, Kind.CLASSIC, found.group_state, found.protocol_data, members)
+    state, is_simple = found.group_state, not found.protocol_type
+    return Group(name, Kind.CLASSIC, state, found.protocol_data, members, simple=is_simple)
 
 
 def _decoded(assignment: bytes) -> list[TopicPartition]:

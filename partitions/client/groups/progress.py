@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from partitions import wire
 from partitions.client import offsets
 from partitions.client.client import Client
 from partitions.client.errors import ClientError
-from partitions.client.groups.descriptions import Group, Kind
+from partitions.client.groups.descriptions import Group, Kind, Listed, describe_listed
 from partitions.client.routing import Coordinator, TopicPartition
 from partitions.errors import ErrorCode
+from partitions.lag import lag, uncommitted
 
 
 class Position(NamedTuple):
@@ -23,12 +25,12 @@ class Position(NamedTuple):
     """Offsets that a share group has not done, if its coordinator knows that."""
 
     def lag_until(self, end: int) -> int:
-        """The end is read after the offset, but a recreated topic may end earlier."""
-        return max(0, end - self.offset) if self.lag is None else self.lag
+        """Return the lag in a partition with this high watermark."""
+        return (lag(self.offset, None, end) or 0) if self.lag is None else self.lag
 
 
 class PartitionProgress(NamedTuple):
-    """None: the group has not read the partition, or the partition's end is unknown."""
+    """`offset` is None without a commit, and the others if they are unknown or do not count."""
 
     offset: int | None
     end: int | None
@@ -48,8 +50,17 @@ class Progress(NamedTuple):
     def lag(self) -> int | None:
         """The sum over all partitions; None if it would miss some."""
         lags = [each.lag for each in self.partitions.values() if each.lag is not None]
-        misses = any(self.partitions[each].offset is not None for each in self.failures)
-        return sum(lags) if lags and not misses else None
+        return sum(lags) if lags and not self.failures else None
+
+    def by_topic(self) -> dict[str, Progress]:
+        """Split it into the progress in each topic."""
+        found: dict[str, Progress] = {}
+        for place, each in self.partitions.items():
+            own = found.setdefault(place.topic, Progress({}, {}))
+            own.partitions[place] = each
+            if place in self.failures:
+                own.failures[place] = self.failures[place]
+        return found
 
 
 async def positions(
@@ -81,46 +92,101 @@ def _positions(
 
 
 async def progress(client: Client, group: Group, also: Iterable[TopicPartition] = ()) -> Progress:
-    """In the partitions that the group has read, those of its members, and `also` in these."""
+    """In the partitions that count for its lag (`partitions.lag`), those of its members, and `also`
+    in these."""
     known = await positions(client, group.name, group.kind)
-    assigned = [each for member in group.members for each in member.assignment]
-    wanted = sorted({*known, *assigned, *also})
-    ends = await offsets.list_offsets(client, dict.fromkeys(wanted, offsets.LATEST))
-    return _compared(wanted, known, ends)
+    return (await _compare(client, [(group, known)], also))[group.name]
 
 
 async def progress_of_all(
-    client: Client, groups: Mapping[str, Kind]
+    client: Client,
+    groups: Mapping[str, Kind],
+    described: Mapping[str, Group | ClientError] | None = None,
 ) -> dict[str, Progress | ClientError]:
-    """In the partitions that these groups have read. Each leader is asked once."""
+    """The same for many groups; each leader is asked once for all of them. The groups are described
+    first, unless the caller has done that."""
+    if described is None:
+        listed = [Listed(name, "", kind.value, False) for name, kind in groups.items()]
+        described = await describe_listed(client, listed)
     shared = [name for name, kind in groups.items() if kind is Kind.SHARE]
     known = await client.gather({name: positions(client, name, Kind.SHARE) for name in shared})
     others = [name for name in groups if name not in known]
     for name, said in (await offsets.committed_of_all(client, others)).items():
         known[name] = said if isinstance(said, ClientError) else _positions(said)
-    known = {name: known[name] for name in groups}
-    read = {each for own in known.values() if isinstance(own, dict) for each in own}
-    ends = await offsets.list_offsets(client, dict.fromkeys(sorted(read), offsets.LATEST))
-    return {
-        name: own if isinstance(own, ClientError) else _compared(sorted(own), own, ends)
-        for name, own in known.items()
-    }
-
-
-def _compared(
-    wanted: Iterable[TopicPartition],
-    known: Mapping[TopicPartition, Position],
-    ends: Mapping[TopicPartition, offsets.Offset | ClientError],
-) -> Progress:
-    found = Progress({}, {})
-    for partition in wanted:
-        at, listed = known.get(partition), ends[partition]
-        end = None if isinstance(listed, ClientError) else listed.offset
-        if at is None:
-            found.partitions[partition] = PartitionProgress(None, end, None, None)
+    found: dict[str, Progress | ClientError] = {}
+    answered = []
+    for name in groups:
+        group, own = described[name], known[name]
+        if isinstance(own, ClientError):
+            found[name] = own
+        elif isinstance(group, ClientError):
+            found[name] = group
         else:
-            lag = None if end is None else at.lag_until(end)
-            found.partitions[partition] = PartitionProgress(at.offset, end, lag, at.metadata)
-        if isinstance(listed, ClientError) and listed.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-            found.failures[partition] = listed
+            answered.append((group, own))
+    found |= await _compare(client, answered)
+    return {name: found[name] for name in groups}
+
+
+async def _compare(
+    client: Client,
+    groups: Sequence[tuple[Group, Mapping[TopicPartition, Position]]],
+    also: Iterable[TopicPartition] = (),
+) -> dict[str, Progress]:
+    """Ask for the ends of the groups' partitions, and for the starts of those without a commit."""
+    unread, more = await _uncommitted(client, groups), set(also)
+    wanted = {
+        group.name: sorted({*known, *_assigned(group), *unread[group.name], *more})
+        for group, known in groups
+    }
+    every = sorted({each for own in wanted.values() for each in own})
+    ends = await offsets.list_offsets(client, dict.fromkeys(every, offsets.LATEST))
+    # A leader that was silent is not waited for again.
+    asked = {p for own in unread.values() for p in own if isinstance(ends[p], offsets.Offset)}
+    starts = await offsets.list_offsets(client, dict.fromkeys(sorted(asked), offsets.EARLIEST))
+    found = {group.name: Progress({}, {}) for group, _ in groups}
+    for group, known in groups:
+        for place in wanted[group.name]:
+            start = starts.get(place) if place in unread[group.name] else None
+            _add(found[group.name], place, known.get(place), start, ends[place])
     return found
+
+
+async def _uncommitted(
+    client: Client, groups: Sequence[tuple[Group, Mapping[TopicPartition, Position]]]
+) -> dict[str, set[TopicPartition]]:
+    """Find the partitions without a commit that count for each group's lag. A share group has none:
+    it gets its start with its first fetch, often at the end."""
+    found: dict[str, set[TopicPartition]] = {group.name: set() for group, _ in groups}
+    counted = [(g, known) for g, known in groups if g.kind is not Kind.SHARE and not g.simple]
+    topics = {each.topic for group, known in counted for each in (*known, *_assigned(group))}
+    # An assignment may have any text as a topic, and brokers refuse requests with too many names.
+    listed = (await client.metadata()).topics if topics else ()
+    counts = Counter({topic.name or "": len(topic.partitions) for topic in listed})
+    for group, known in counted:
+        read = {each.topic for each in _assigned(group)}
+        places = uncommitted(known.keys(), read, counts.__getitem__, is_simple=group.simple)
+        found[group.name] = {TopicPartition(*each) for each in places}
+    return found
+
+
+def _assigned(group: Group) -> list[TopicPartition]:
+    return [each for member in group.members for each in member.assignment]
+
+
+def _add(
+    found: Progress,
+    place: TopicPartition,
+    at: Position | None,
+    start: offsets.Offset | ClientError | None,
+    end: offsets.Offset | ClientError,
+) -> None:
+    last = end.offset if isinstance(end, offsets.Offset) else None
+    if at is None:
+        first = start.offset if isinstance(start, offsets.Offset) else None
+        found.partitions[place] = PartitionProgress(None, last, lag(None, first, last), None)
+    else:
+        behind = None if last is None else at.lag_until(last)
+        found.partitions[place] = PartitionProgress(at.offset, last, behind, at.metadata)
+    for said in (start, end):
+        if isinstance(said, ClientError) and said.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            found.failures[place] = said

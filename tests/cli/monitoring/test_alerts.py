@@ -159,6 +159,16 @@ def test_each_fault_fires_its_alert_and_no_other_in_its_own_job(tmp_path: Path) 
     evaluate(tmp_path, [*series, *OTHERS], [firing])
 
 
+def test_a_group_is_stuck_where_it_has_never_committed(tmp_path: Path) -> None:
+    series = cluster("a", {'quorate_group_lag{group="g",topic="t",partition="1"}': "500"})
+    firing = {
+        "expr": 'group by (alertname, partition) (ALERTS{alertstate="firing"})',
+        "eval_time": f"{MINUTES}m",
+        "exp_samples": [{"labels": '{alertname="QuorateGroupStuck",partition="1"}', "value": 1}],
+    }
+    evaluate(tmp_path, series, [firing])
+
+
 @pytest.mark.parametrize("up", ["0", "_"])
 def test_a_named_job_is_missed_although_it_was_never_seen(tmp_path: Path, up: str) -> None:
     firing = {

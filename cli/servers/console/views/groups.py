@@ -33,7 +33,7 @@ async def listing(visit: Visit) -> Data:
     if visit.sorts_by("lag", "members"):
         return {"groups": visit.paged(await lags.rows_of_all(visit, found)), "missing": missing}
     page = visit.paged(found)
-    work = partial(lags.rows, visit.client, page.rows, await lags.sizes_of(visit))
+    work = partial(lags.rows, visit.client, page.rows)
     rows = await visit.shared(("lags", *page.rows), work)
     return {"groups": forms.with_rows(page, rows), "missing": missing}
 
@@ -44,30 +44,10 @@ async def _described(visit: Visit, group: str) -> Data:
             document = await groups.describe(visit.client, group, with_locks=False)
         except groups.NoSuchGroup:
             raise Refused(f"There is no group {group}.", 404) from None
-        if document["type"] == Kind.SHARE:
-            return document | {"uncommitted": 0}
-        return document | await _with_uncommitted(visit, document["offsets"])
+        unread = [row["lag"] or 0 for row in document["offsets"] if row["offset"] is None]
+        return document | {"uncommitted": sum(unread)}
 
     return await visit.shared(("group", group), describe)
-
-
-async def _with_uncommitted(visit: Visit, offsets: list[dict[str, Any]]) -> dict[str, Any]:
-    """A row for each partition of the group's topics, and their lag."""
-    rows = {TopicPartition(row["topic"], row["partition"]): row for row in offsets}
-    committed = {place for place, row in rows.items() if row["offset"] is not None}
-    others = lags.uncommitted(
-        {place.topic for place in rows}, committed, await lags.sizes_of(visit)
-    )
-    held = await lags.held_in(visit.client, others)
-    nobody = dict.fromkeys(("offset", "end", "lag", "member", "client_id", "host", "metadata"))
-    for place in others:
-        known = {"end": held[place].end, "lag": held[place].records} if place in held else {}
-        rows[place] = rows.get(place, place._asdict() | nobody) | known
-    return {
-        "offsets": [rows[place] for place in sorted(rows)],
-        "lag": lags.total(rows[place]["lag"] for place in {*committed, *others}),
-        "uncommitted": sum(each.records for each in held.values()),
-    }
 
 
 def _head(document: Data) -> Data:

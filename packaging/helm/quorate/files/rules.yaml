@@ -196,7 +196,7 @@ groups:
           summary: "Group {{ $labels.group }} is {{ $value | humanize }} records behind, more than it has read in five minutes."
           runbook_url: "@RUNBOOK@#a-group-lags"
       - alert: "QuorateGroupStuck"
-        expr: "max by (job, group, topic, partition) (quorate_group_lag{job=\"@JOB@\"}) > 100 and max by (job, group, topic, partition) (changes(quorate_group_committed_offset{job=\"@JOB@\"}[10m])) == 0 and on (job, group) quorate_group_members{job=\"@JOB@\"} > 0"
+        expr: "max by (job, group, topic, partition) (quorate_group_lag{job=\"@JOB@\"}) > 100 and on (job, group) quorate_group_members{job=\"@JOB@\"} > 0 unless max by (job, group, topic, partition) (changes(quorate_group_committed_offset{job=\"@JOB@\"}[10m])) > 0"
         for: "10m"
         labels:
           severity: "warning"

@@ -21,7 +21,8 @@ from cli.servers.console.routes import url
 from cli.servers.console.views import lags
 from cli.servers.console.views.table import ALL
 from metadata.cluster.access_rules import Operation, ResourceType
-from partitions.client import Client, ClientError, TopicPartition, offsets, topics
+from partitions import wire
+from partitions.client import Client, ClientError, Coordinator, TopicPartition, offsets, topics
 from partitions.errors import ErrorCode
 from partitions.records import Record
 from partitions.testing.network import SimConnection
@@ -352,6 +353,13 @@ async def test_partitions_without_a_commit_have_lag_and_are_reset_with_all(tab):
 
     for number in (0, 1):
         await write(tab.client, "t", *[b"v"] * 5, partition=number)
+    for epoch in (0, -1):
+        request = wire.consumer_group_heartbeat.ConsumerGroupHeartbeatRequest(
+            group_id="g", member_id="m", member_epoch=epoch, rebalance_timeout=60_000
+        )
+        if not epoch:
+            request.subscribed_topic_names, request.topic_partitions = ["t"], []
+        await tab.client.request(Coordinator("g"), request, idempotent=True)
     await offsets.commit(tab.client, "g", {TopicPartition("t", 0): 4})
     assert await offsets_and_lags() == [(4, 1), (None, 5)]
     assert "no commit" in (await tab.get("/groups/g")).text
@@ -469,8 +477,7 @@ async def test_a_page_of_groups_asks_only_for_its_own(tab, asked):
         await offsets.commit(tab.client, f"g{number:02}", {TopicPartition("t", 0): 0})
     rows = (await tab.data("/groups?page=2"))["groups"]["rows"]
     assert [row["group"] for row in rows] == ["g50", "g51"]
-    # The page asks once for the ends, and for both ends of the partitions without a commit.
-    assert (asked[ApiKey.OFFSET_FETCH], asked[ApiKey.LIST_OFFSETS]) == (1, 3)
+    assert (asked[ApiKey.OFFSET_FETCH], asked[ApiKey.LIST_OFFSETS]) == (1, 1)
 
 
 async def test_the_offsets_of_many_groups_take_few_requests(tab, asked, monkeypatch):

@@ -1,0 +1,36 @@
+"""The one definition of a consumer group's lag, for commands, the console and the metrics; pure.
+
+The lag in a partition is its high watermark less the group's committed offset. A consumer that is
+stuck at the first record never commits, so where there is no commit, all records count. That holds
+in every partition of the group's topics: those in which it has committed, and those that its
+members read. A group whose consumers assign partitions themselves may want only some of them, so it
+has a lag only where it has committed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator
+
+
+def uncommitted(
+    committed: Collection[tuple[str, int]],
+    read: Iterable[str],
+    partition_count: Callable[[str], int],
+    *,
+    is_simple: bool,
+) -> Iterator[tuple[str, int]]:
+    """Yield the partitions without a commit that count. `read` are the topics of the members, and
+    a simple group, in Kafka's words, has never had members."""
+    if is_simple:
+        return
+    for topic in sorted({*read, *[topic for topic, _ in committed]}):
+        for number in range(partition_count(topic)):
+            if (topic, number) not in committed:
+                yield topic, number
+
+
+def lag(committed: int | None, start: int | None, end: int | None) -> int | None:
+    """Return the lag in one partition, or None if an offset that it needs is unknown. The end may
+    be below the committed offset after a topic was created again."""
+    position = start if committed is None else committed
+    return None if position is None or end is None else max(0, end - position)
