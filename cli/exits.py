@@ -29,7 +29,7 @@ class ExitCode(IntEnum):
     UNAVAILABLE = 6
     """`cluster health` only: brokers answer, but a part of the cluster is unavailable."""
     DIFFERS = 7
-    """A copy is complete, but something that it names is not as in its source."""
+    """A copy is complete or up to date, but something that it names is not as in its source."""
     INTERRUPTED = 130
     """Ctrl-C. `dev` and `broker start` run until then: for them it is OK."""
     TERMINATED = 143

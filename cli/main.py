@@ -13,6 +13,7 @@ from click.exceptions import NoArgsIsHelpError
 
 from cli.errors import Failed, Incomplete, Invalid, PreconditionFailed, error_fields
 from cli.exits import ExitCode, exit_code
+from cli.input import pointers
 from cli.input.encoding import require_text
 from cli.terminal.output import (
     echo,
@@ -159,11 +160,13 @@ class LazyGroup(click.Group):
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        """Refuse what is not text, and suggest a similar name. click cannot, because no command is
-        imported yet."""
+        """Refuse what is not text, point from other tools' commands to ours, and suggest a similar
+        name. click cannot, because no command is imported yet."""
         wanted = args[0]
         if not ctx.resilient_parsing:
             require_text(ctx, args)
+            if pointer := pointers.for_command(args):
+                ctx.fail(pointer)
             if _runs_compiled(args):
                 _use_compiled()
         if wanted not in COMMANDS and not ctx.resilient_parsing:
@@ -196,7 +199,7 @@ class LazyGroup(click.Group):
     epilog="Exit codes: 0 done, 1 failed, 2 wrong arguments, 3 cluster unreachable, "
     "4 no response in time, 5 precondition on this machine not met (port taken, wrong directory), "
     "6 a part of the cluster is unavailable (cluster health), "
-    "7 done, but not all is as it was (backup restore, mirror promote).",
+    "7 done, but not all is as it was (backup restore, mirror status, mirror promote).",
 )
 @click.option(
     "--version",
@@ -272,7 +275,8 @@ def _show(error: Failed | click.ClickException, output: str | None) -> int:
             show_failure(failure)
     else:
         is_usage = isinstance(error, click.UsageError)
-        if is_usage and not isinstance(error, NoArgsIsHelpError):
+        if isinstance(error, click.UsageError) and not isinstance(error, NoArgsIsHelpError):
+            pointers.explain(error)
             error.message = printable(error.message)  # type: ignore[misc]
         error.show()
         failures = [(Invalid if is_usage else Failed)(error.format_message())]

@@ -70,7 +70,8 @@ _ENDS = {
     ExitCode.UNAVAILABLE: "`cluster health` only: brokers respond, but a part of the cluster is "
     "unavailable",
     ExitCode.DIFFERS: "`backup restore` or `mirror promote --force` is complete, but something "
-    "that it names is not as in the source",
+    "that it names is not as in the source; `mirror status` finds that the target lacks more than "
+    "the newest records",
     ExitCode.INTERRUPTED: "Ctrl-C. These run until then, and exit with 0 instead: `dev`, "
     "`broker start`, `container start`, `console`, `registry serve`, `meta serve`, `mirror run`, "
     "`backup create --follow`, and `queue work` without `--until-end`",

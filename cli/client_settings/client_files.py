@@ -37,6 +37,14 @@ GUARDED: Final = (
     *("ssl.endpoint.identification.algorithm", *_OF_JAVA, *_OF_LIBRDKAFKA),
 )
 _GUARDED_BEGINNINGS: Final = ("ssl", "tls", "sasl", "security", "enablessl", "bootstrap")
+_OF_RPK: Final = {
+    "brokers": ADDRESSES,
+    "user": "sasl.username",
+    "pass": "sasl.password",
+    "tls.enabled": "security.protocol",
+    "tls.ca": "ssl.ca.location",
+}
+"""What rpk takes with -X. If `brokers` were ignored, the command would go to another cluster."""
 _OF_COMMANDS: Final = ("enable.auto.commit", "transactional.id", "enable.partition.eof")
 """With these from an application's file, a command would commit its offsets, fence it, or never
 see the end of a partition."""
@@ -113,7 +121,9 @@ def translated(given: Sequence[Property], origin: str, *, typed: bool = False) -
             ignored.append(name)
         elif name in GUARDED or is_known(name):
             found[name] = java_clients.value_of(name, value)
-        elif near := _near(name[:_NAME_CHARACTERS_MAX], value, names):
+        elif near := (typed and _OF_RPK.get(name)) or _near(
+            name[:_NAME_CHARACTERS_MAX], value, names
+        ):
             cause = f"{name[:_NAME_CHARACTERS_MAX]!a} is not a setting. Did you mean {near}?"
             raise InvalidFile(origin, cause, line or None)
         elif typed:

@@ -19,7 +19,7 @@ from cli.input.paths import InputFile
 from cli.input.values import Amount, Seconds, Separator
 from cli.kafka import clients
 from cli.kafka.error_codes import type_of
-from cli.kafka.topic_partitions import no_partition
+from cli.kafka.topic_partitions import creation_advice, no_partition
 from cli.records.parsing import (
     Headers,
     Outgoing,
@@ -46,7 +46,6 @@ from cli.terminal.output import emit_json, note
 from cli.terminal.progress import Progress, waiting
 from cli.words import noun_for
 from metadata.input.files import RECORDS, InvalidFile
-from metadata.input.text import hint
 from metadata.input.units import BYTES, MILLISECONDS
 
 if TYPE_CHECKING:
@@ -394,7 +393,7 @@ def require_topic(client: Producer, topic: str, partition: int, target: Target) 
     try:
         clients.require_topics(cluster, [topic], target)
     except NotFound as error:
-        advice = f"create it with {hint('quorate topic create', topic)}"
+        advice = creation_advice("quorate topic create", topic, cluster.topics)
         raise NotFound(error.reason, advice) from None
     found = cluster.topics[topic]
     if partition >= 0 and partition not in found.partitions:

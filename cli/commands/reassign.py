@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.errors import Failed, Invalid, NotFound, TimedOut
+from cli.errors import Failed, Invalid, NotFound, TimedOut, Unavailable
 from cli.input.completion import complete_brokers, complete_topics
 from cli.input.names import name_argument
 from cli.input.paths import InputFile
@@ -103,7 +103,9 @@ def reassign(
     """Move a topic's partitions to other brokers, or change the number of their replicas.
 
     Clients can write and read meanwhile. Old replicas are deleted when the new ones have all
-    records. The brokers take turns as preferred leaders.
+    records. The brokers take turns as preferred leaders. Partitions that are as wanted already are
+    passed over. If a broker that is leaving gets a replica, or keeps one because of --cancel, its
+    `broker decommission` or `replace` ends, and it is no longer drained.
 
     Exits with 0 when everything has moved, and with 4 when something has not after --wait: it is
     printed.
@@ -139,16 +141,65 @@ def reassign(
         emit_rows(output, run(target, moving.list_moving, set(plan)), COLUMNS)
     elif verify:
         _verify(plan, there, output)
-    elif dry_run and moves:
-        _require_existing(plan, there, with_brokers=True)
-        _show_moves(plan, there, output)
     elif dry_run:
-        emit_rows(output, run(target, moving.list_moving, set(plan)), COLUMNS)
+        _preview(plan, there, target, output, cancel=cancel)
     else:
-        chosen = [place for place in plan if moves or file is None or place in there.leaving]
-        run(target, moving.reassign, {p: plan[p] if moves else None for p in chosen})
+        _begin(_changes(plan, there, cancel=cancel), there, target)
         _warn_of_two_replicas(plan if moves else {}, target)
         _finish(set(plan), target, wait_s, output)
+
+
+def _changes(
+    plan: Mapping[Place, Sequence[int]], there: Layout, *, cancel: bool
+) -> Mapping[Place, Sequence[int] | None]:
+    return dict.fromkeys(plan.keys() & there.leaving.keys()) if cancel else plan
+
+
+def _preview(
+    plan: dict[Place, list[int]], there: Layout, target: Target, output: str, *, cancel: bool
+) -> None:
+    from cli.kafka.connecting import run
+    from cli.kafka.reassignments import moving, wishes
+
+    if cancel:
+        emit_rows(output, run(target, moving.list_moving, set(plan)), COLUMNS)
+    else:
+        _require_existing(plan, there, with_brokers=True)
+        _show_moves(plan, there, output)
+    gaining = _gaining(_changes(plan, there, cancel=cancel), there)
+    for broker, command in run(target, wishes.of_brokers).items() if gaining else ():
+        if broker in gaining:
+            note(f"quorate: warning: broker {broker} would get a replica, which ends `{command}`")
+
+
+def _gaining(changes: Mapping[Place, Sequence[int] | None], there: Layout) -> set[int]:
+    """The brokers that get a replica, or keep one that was to leave."""
+    return {
+        node
+        for place, nodes in changes.items()
+        for node in (there.leaving[place] if nodes is None else nodes)
+        if node not in there.replicas[place]
+    }
+
+
+def _begin(changes: Mapping[Place, Sequence[int] | None], there: Layout, target: Target) -> None:
+    """Send the reassignments, and say which of the brokers' wishes they have ended."""
+    from cli.kafka.connecting import run
+    from cli.kafka.reassignments import moving, wishes
+
+    if not changes:
+        note("quorate: none of these partitions is moving")
+        return
+    before = run(target, wishes.of_brokers)
+    try:
+        run(target, moving.reassign, changes)
+    finally:
+        after = run(target, wishes.of_brokers) if before else {}
+        for broker in sorted(before.keys() - after.keys()):
+            note(
+                f"quorate: warning: broker {broker} is to have this replica, so `{before[broker]}` "
+                "has ended for all its partitions; run that again to go on with it"
+            )
 
 
 def _warn_of_two_replicas(plan: Mapping[Place, Sequence[int]], target: Target) -> None:
@@ -262,6 +313,13 @@ def _show_left(left: set[Place], target: Target, output: str) -> list[dict[str, 
     return rows
 
 
+def _warn_of_lost_replicas(broker: int, there: Layout) -> None:
+    from cli.kafka.reassignments import lost_replicas
+
+    if advice := lost_replicas.advice(broker, there):
+        note(f"quorate: warning: {advice}")
+
+
 def _fulfil(
     kind: str, broker: int, target: Target, wait_s: float, output: str, successor: int = -1
 ) -> None:
@@ -298,6 +356,7 @@ def decommission(broker: int, wait_s: float, dry_run: bool, output: str, target:
     from cli.kafka.reassignments import balance, moving, wishes
 
     there = run(target, moving.layout_with, broker)
+    _warn_of_lost_replicas(broker, there)
     if dry_run or not run(target, wishes.is_stated, wishes.DECOMMISSION, broker):
         plan = balance.without(broker, there, run(target, balance.ask_all))
         if dry_run:
@@ -339,6 +398,7 @@ def replace(
     if dry_run or not run(target, wishes.is_stated, wishes.REPLACE, broker, [successor]):
         there = run(target, moving.layout_with, broker)
         plan = moving.replacing(broker, successor, there)
+        _warn_of_lost_replicas(broker, there)
         run(target, balance.require_room, plan, there)
         if dry_run:
             _show_moves(plan, there, output)
@@ -373,14 +433,18 @@ def refill(
     --wait: they are printed. It exits with 1 if these have no majority to copy from.
     """
     from cli.kafka.connecting import run
-    from cli.kafka.reassignments import moving, wishes
+    from cli.kafka.reassignments import lost_replicas, moving, wishes
     from partitions.client.wishes import state
 
     there = run(target, moving.layout_with, broker)
+    if advice := lost_replicas.advice(broker, there):
+        raise Unavailable(f"broker {broker} has to run for a refill", advice)
     plan = {place: nodes for place, nodes in there.replicas.items() if broker in nodes}
     offline = run(target, moving.replicas_on, broker)
-    for topic, number in sorted(at for at in plan if len(plan[at]) == 1 and at not in offline):
-        note(f"quorate: {topic}-{number} has lost its only replica; --recreate-lost gives it up")
+    for at in sorted(there.held_by(broker) - offline.keys()):
+        if there.holders(at) == {broker}:
+            way_out = f"--recreate-lost gives it up{lost_replicas.first_step(at, there)}"
+            note(f"quorate: {at[0]}-{at[1]} has lost its only replica; {way_out}")
     if dry_run:
         _show_moves(plan, there, output, unchanged=True)
         for topic, number in sorted(place for place in offline if offline[place]):
@@ -402,7 +466,13 @@ def remove(broker: int, dry_run: bool, output: str, target: Target) -> None:
     It must not have partitions or a vote: see `quorate broker decommission`.
     """
     from cli.kafka.connecting import run
-    from cli.kafka.reassignments import moving
+    from cli.kafka.reassignments import lost_replicas, moving
 
-    run(target, moving.check_removal if dry_run else moving.unregister, broker)
+    try:
+        run(target, moving.check_removal if dry_run else moving.unregister, broker)
+    except Failed as failed:
+        is_refused = type(failed) is Failed
+        if is_refused and (advice := lost_replicas.advice(broker, run(target, moving.layout))):
+            failed.adding(f". But {advice}")
+        raise
     emit_record(output, {"broker": broker, "removed": not dry_run})

@@ -3,17 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Container, Iterable, Mapping, Sequence
+from difflib import get_close_matches
 from typing import NamedTuple
 
 from cli.errors import BadReference, Denied, Failed, NotFound, TimedOut, Unavailable
 from cli.kafka.connecting import failure
 from cli.terminal.progress import waiting
+from metadata.input.text import hint
 from partitions.client import Client, ClientError, TopicPartition
 from partitions.client.offsets import list_offsets
 from partitions.errors import ErrorCode
 
 Place = tuple[str, int]
 """Topic and partition."""
+SIMILAR = 0.75
+"""Names that have this share of their letters in common are taken for a slip."""
+EXPLAINED_MAX = 5
+"""So many names are compared with all topics."""
 
 
 class PartitionSelection(NamedTuple):
@@ -63,13 +69,46 @@ async def why_unlisted(client: Client, *names: str) -> Failed:
         )
     new = {x.name for x in topics if x.partitions or x.error_code == ErrorCode.LEADER_NOT_AVAILABLE}
     if missing := [name for name in names if name not in new]:
-        return no_topic(*missing)
+        return no_topic(
+            *missing, advice=(await advice_for(client, missing[:1])).get(missing[0], "")
+        )
     return Unavailable(f"topic {names[0]} is just being created", "try again")
 
 
-def no_topic(*names: str) -> NotFound:
+def no_topic(*names: str, advice: str = "") -> NotFound:
     """The failure for topics of which a broker has said that they do not exist."""
-    return NotFound(f"no such topic: {', '.join(names)}", "`quorate topic list` lists the topics")
+    advice = advice or "`quorate topic list` lists the topics"
+    return NotFound(f"no such topic: {', '.join(names)}", advice)
+
+
+async def advice_for(client: Client, names: Sequence[str]) -> dict[str, str]:
+    """Ask for the topics, and say what the user may have meant by the first of these names."""
+    try:
+        listed = [each.name or "" for each in (await client.metadata()).topics]
+    except ClientError:
+        return {}  # The failure that is being explained matters more.
+    return {
+        name: what_was_meant(name, listed) for name in names[:EXPLAINED_MAX] if name not in listed
+    }
+
+
+def what_was_meant(name: str, listed: Iterable[str]) -> str:
+    """Point to a topic with a similar name, or explain a pattern. It is empty if neither fits."""
+    if _is_pattern(name):
+        return f"a name is no pattern: {hint('quorate topic list', name)} shows those that match"
+    by_folded = {each.casefold(): each for each in listed}
+    near = get_close_matches(name.casefold(), by_folded, n=1, cutoff=SIMILAR)
+    return f"did you mean {by_folded[near[0]]}?" if near else ""
+
+
+def creation_advice(command: str, name: str, listed: Iterable[str]) -> str:
+    """Advise to create a missing topic with this command, unless the name looks like a mistake."""
+    meant, create = what_was_meant(name, listed), f"create it with {hint(command, name)}"
+    return f"{meant} If not, {create}" if meant and not _is_pattern(name) else meant or create
+
+
+def _is_pattern(name: str) -> bool:
+    return not set(name).isdisjoint("*?[")
 
 
 def no_partition(topic: str, partition: int, count: int) -> Failed:

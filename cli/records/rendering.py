@@ -89,8 +89,11 @@ def formatter(
 ) -> Printer:
     """Compile a --format template (kcat's letters) into a function of a record.
 
-    `terminal`: escape what it would obey. Fails for unknown letters.
+    `terminal`: escape what it would obey. Fails for unknown letters, and for `json`, which is
+    how rpk asks for JSON.
     """
+    if template.lower() == "json":
+        raise Invalid("--format takes a template, and would print this word", "use --output json")
     fields = _fields(_ENCODERS[key], _ENCODERS[value], headers)
     if decode is not None:
         fields["%k"] = _decoding(decode, "key", fields["%k"])
@@ -105,6 +108,8 @@ def formatter(
         parts.append(template[position : match.start()].encode(errors="surrogateescape"))
         token = match.group()
         part = unescape(token) if token.startswith("\\") else fields.get(token)
+        if token == "%v":
+            raise Invalid("--format: %v is not known", "the value is %s")
         if part is None:
             raise Invalid(f"--format: {match.group()} is not known; {_KNOWN} and %% for a % are")
         parts.append(part)

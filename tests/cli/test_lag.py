@@ -40,12 +40,12 @@ def test_a_partition_without_a_commit_counts_everywhere(quorate, simulated):
         listed = json.loads(quorate("group", "list", "-o", "json").out)
         pages = run(lags.rows(client, run(descriptions.list_groups(client))[0]))
         metrics = scraped(simulated, simulated.leader(CONSUMER_OFFSETS, 0))
-        rows = metrics["quorate_group_lag"].samples
+        rows = metrics["quorate_group_lag"].samples.items()
         return {
             described["lag"],
             *[row["lag"] for row in listed + pages if row["group"] == group],
             metrics["quorate_group_lag_records"].value(group=group),
-            sum(value for labels, value in rows if labels["group"] == group),
+            sum(value for (_, labels), value in rows if ("group", group) in labels),
         }
 
     heartbeat(rebalance_timeout=60_000, subscribed_topic_names=["t"], topic_partitions=[])

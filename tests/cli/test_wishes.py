@@ -7,6 +7,7 @@ from unittest.mock import patch
 
 import pytest
 
+from metadata.cluster.decisions.topics import is_draining
 from metadata.cluster.feature_levels import LEVEL_FEATURE, WISHES
 from metadata.cluster.image import decode_snapshot, encode_snapshot
 from metadata.quorum import controller
@@ -152,7 +153,12 @@ def test_a_wish_is_taken_back_or_replaced(scene, words):
     scene.brokers[4].kill()
     scene.cluster.run(wishes.state(scene.client, "decommission", 3))
     scene.until(lambda: 4 in scene.nodes())
-    scene.ask(words)
+    if "reassign" in words:
+        assert "ends `quorate broker decommission 3`" in scene.ask(f"{words} --dry-run").err
+        assert "`quorate broker decommission 3` has ended" in scene.ask(words).err
+    else:
+        scene.ask(words)
+    scene.until(lambda: not is_draining(scene.image, 3))
     scene.ask("broker drain 5 --undo")
     scene.wait(4)
     assert (scene.nodes(), scene.listed()) == ({1, 2, 3}, [])

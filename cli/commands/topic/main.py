@@ -273,6 +273,7 @@ def delete(
     """
     from cli.kafka import topics
     from cli.kafka.connecting import run
+    from cli.kafka.topic_partitions import advice_for
     from partitions.errors import ErrorCode
 
     if dry_run:
@@ -280,7 +281,11 @@ def delete(
     else:
         errors = run(target, topics.delete, names, missing_ok=if_exists)
     harmless = {ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: "did not exist"} if if_exists else {}
-    _report(output, errors, "deleting", "would be deleted" if dry_run else "deleted", harmless)
+    wrong = {ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.INVALID_TOPIC_EXCEPTION} - {*harmless}
+    mistaken = [name for name, error in errors.items() if error and error.code in wrong]
+    advice = run(target, advice_for, mistaken) if mistaken else {}
+    done = "would be deleted" if dry_run else "deleted"
+    _report(output, errors, "deleting", done, harmless, advice)
 
 
 def _report(
@@ -289,9 +294,10 @@ def _report(
     doing: str,
     done: str,
     harmless: Mapping[ErrorCode, str],
+    advice: Mapping[str, str] | None = None,
 ) -> None:
     """Print the outcome of each topic, and fail if one has failed. `harmless`: the outcomes for
-    codes that mean that there was nothing to do."""
+    codes that mean that there was nothing to do. `advice` is by topic."""
     from cli.kafka.connecting import failed_of, failure
 
     rows, failures = [], []
@@ -300,6 +306,7 @@ def _report(
         failed = None
         if error is not None and error.code not in harmless:
             failures.append(failed := failure(error, f"{doing} topic {name!r}"))
+            failed.advice = (advice or {}).get(name) or failed.advice
         rows.append({"topic": name, "outcome": outcome, **error_fields(failed)})
     columns = {"topic": "TOPIC", "outcome": "OUTCOME"}
     if len(rows) > 1 and failures:  # the error of a single topic is printed on stderr

@@ -7,8 +7,7 @@ from collections.abc import Collection
 from typing import Final, NamedTuple
 
 from cli.errors import Invalid, NotFound
-from cli.kafka.topic_partitions import why_unlisted
-from metadata.input.text import hint
+from cli.kafka.topic_partitions import creation_advice, why_unlisted
 from metadata.settings import ConfigSource
 from partitions.client import Client, ClientError, configs, results
 from partitions.client.groups import progress
@@ -123,6 +122,6 @@ async def require_queue(client: Client, *names: str) -> set[str]:
             why = await why_unlisted(client, name)
             if not isinstance(why, NotFound):
                 raise why
-            advice = f"create it with {hint('quorate queue create', name)}"
+            advice = creation_advice("quorate queue create", name, topics)
             raise NotFound(f"no such queue: {name}", advice)
     return topics

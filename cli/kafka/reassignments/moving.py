@@ -17,6 +17,7 @@ from partitions import wire
 from partitions.client import ALL_ERRORS, CONTROLLER, Client, ClientError, TopicPartition, topics
 from partitions.client.errors import unless_lacking
 from partitions.client.wishes import listed as listed_wishes
+from partitions.errors import ErrorCode
 
 LOOK_S = 0.5
 REPLICAS = "replicas"
@@ -42,6 +43,13 @@ class Layout(NamedTuple):
     """Nodes of each partition, the preferred leader first."""
     leaving: Mapping[Place, frozenset[int]] = MappingProxyType({})
     """Nodes that partitions are just moving away from."""
+    arriving: Mapping[Place, frozenset[int]] = MappingProxyType({})
+    """Nodes that partitions are just moving to."""
+
+    def holders(self, place: Place) -> set[int]:
+        """The brokers that had this partition before its present move, if it has one."""
+        nodes = {*self.replicas.get(place, ()), *self.leaving.get(place, ())}
+        return nodes.difference(self.arriving.get(place, ()))
 
     def held_by(self, broker: int) -> set[Place]:
         """The partitions that this broker has or will have, also if they are moving away."""
@@ -77,6 +85,7 @@ async def layout(client: Client) -> Layout:
             for place, nodes in replicas.items()
         },
         leaving,
+        {place: frozenset(part.adding_replicas) for place, part in moving.items()},
     )
 
 
@@ -115,7 +124,8 @@ def replacing(broker: int, successor: int, there: Layout) -> dict[Place, list[in
 
 
 async def reassign(client: Client, plan: Mapping[Place, Sequence[int] | None]) -> None:
-    """Start to move partitions to these nodes; None cancels. Raises the first error."""
+    """Start to move partitions to these nodes; None cancels, and passes over a partition that does
+    not move. Raises the first error."""
     places = sorted(plan)
     for start in range(0, len(places), PER_REQUEST_MAX):
         some = {TopicPartition(*p): plan[p] for p in places[start : start + PER_REQUEST_MAX]}
@@ -124,7 +134,7 @@ async def reassign(client: Client, plan: Mapping[Place, Sequence[int] | None]) -
             raise ClientError.of(response.error_code, response.error_message)
         for topic in response.responses:
             for part in topic.partitions:
-                if part.error_code:
+                if part.error_code not in (0, ErrorCode.NO_REASSIGNMENT_IN_PROGRESS):
                     text = f"{topic.name}-{part.partition_index}: {part.error_message}"
                     raise ClientError.of(part.error_code, text)
 

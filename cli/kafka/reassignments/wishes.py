@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from cli.errors import Failed, NotFound, TimedOut
-from cli.kafka.reassignments import moving, without_wishes
+from cli.kafka.reassignments import lost_replicas, moving, without_wishes
 from cli.kafka.reassignments.progress import ProgressNotes
 from cli.kafka.topic_partitions import PartitionSelection, existing
 from cli.terminal.output import note
@@ -23,6 +23,11 @@ COUNTING_S = 3.0
 """However short the wait is, the controller gets so long to find that nothing has to move."""
 HOPELESS_S = 5.0
 """A refill fails when all that is left has had no majority for so long."""
+_NO_COPY = (
+    "`quorate cluster recover` forces a partition that has a replica left. Of one that has none, "
+    "`quorate topic restore` brings back what was tiered; --recreate-lost begins any other again, "
+    "and `quorate topic delete` gives up its topic"
+)
 _ENDS = {
     STOP: "its reservation for stopping ends when it has restarted, or after two minutes",
     SPACE: "its row ends when its disk has room again",
@@ -75,6 +80,16 @@ async def cancel(client: Client, subject: int | Place, *, dry_run: bool) -> list
     return found
 
 
+async def of_brokers(client: Client) -> dict[int, str]:
+    """Return the command that has stated each broker's wish."""
+    return {
+        each.broker_id: f"quorate broker {each.kind} {each.broker_id:d}"
+        + "".join(f" --with {node:d}" for node in each.brokers)
+        for each in await moving.wishes(client)
+        if each.kind in (DECOMMISSION, REPLACE, REFILL)
+    }
+
+
 async def is_stated(client: Client, kind: str, broker: int, successors: Sequence[int] = ()) -> bool:
     """Has the controller this very wish already?"""
     wanted = kind, broker, list(successors)
@@ -117,7 +132,10 @@ async def _by_controller(
         return Outcome(left, Failed(text) if left or kind != REFILL else None)
     advice = f"the controller goes on, unless you run `quorate cluster wishes cancel {broker:d}`"
     if is_hopeless:
+        advice = f"{_NO_COPY}. Meanwhile {advice}"
         return Outcome(left, Failed(f"there is nothing to copy for {wish.problem}", advice))
+    if way_out := lost_replicas.advice(broker, await moving.layout(client)):
+        advice = f"{way_out}. Meanwhile {advice}"
     text = f"broker {broker} is not done after {wait_s:g} s"
     if left:
         text = f"{len(left)} of {len(places | left)} partitions have not moved after {wait_s:g} s"

@@ -22,7 +22,8 @@ known, and forced recoveries may have raised it."""
 
 def recreate_lost(image: MetadataImage, node: int) -> Decision[None]:
     """The broker's present directory founds these partitions again. Those that are moving or were
-    ever tiered are left out, because their records may be elsewhere."""
+    ever tiered are left out, because their records may be elsewhere. A move that was
+    cancelled does not count: without a leader it would never end."""
     require_level(image, WISHES, "new beginnings of lost partitions")
     broker = image.brokers.get(node)
     if broker is None or broker.fenced:
@@ -34,7 +35,7 @@ def recreate_lost(image: MetadataImage, node: int) -> Decision[None]:
         for number, each in enumerate(topic.partitions)
         if [replica.node for replica in each.replicas] == [node]
         and broker.replica not in each.replicas
-        and not each.former
+        and each.former in ((), each.replicas)
     ]
     records: list[Record] = []
     for topic_id, number, each in lost[:RECREATED_MAX]:

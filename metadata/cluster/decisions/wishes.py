@@ -116,13 +116,16 @@ def reassign_all(
     return Decision(tuple(records), errors)
 
 
-def _replaced(image: MetadataImage, partition: Partition, nodes: Nodes | None) -> Iterator[WishSet]:
-    """End the partition's wish, and those of the brokers that would undo the reassignment."""
+def _replaced(image: MetadataImage, partition: Partition, nodes: Nodes | None) -> Iterator[Record]:
+    """End the partition's wish, and those of the brokers that would undo the reassignment. A broker
+    that stays after all is no longer drained, or it would never lead again."""
     own = [*_ended(image, [WishKind.REPLICAS], partition.group)]
     yield from own
     for node in nodes or [each.node for each in partition.former]:
         if all(each.node != node for each in partition.replicas):
             yield from _ended(image, (*LEAVING, WishKind.REFILL) if own else LEAVING, node)
+            if node in image.brokers and node in leaving_brokers(image):
+                yield ConfigSet(ResourceType.BROKER, str(node), DRAIN, None)
 
 
 def _ended(image: MetadataImage, kinds: Collection[WishKind], subject: int) -> Iterator[WishSet]:
