@@ -113,6 +113,28 @@ def test_the_keyboard_and_a_narrow_screen(dev, browser) -> None:
     assert browser.script("return location.search") == "?q=%3Cb%3E"
 
 
+OUT_OF_SIGHT = """
+const range = document.createRange();
+return [...document.querySelectorAll('.side nav a, .picture .row > a')].filter(link => {
+    range.selectNodeContents(link.lastChild);
+    const right = Math.min(link.getBoundingClientRect().right, innerWidth);
+    return range.getBoundingClientRect().right > right + 1;
+}).map(link => link.textContent);
+"""
+
+
+@pytest.mark.parametrize("width", [1280, 360])
+def test_all_sections_and_partition_numbers_are_in_sight(dev, browser, width, tmp_path) -> None:
+    name = "payments.authorizations.europe-west.settled-with-the-acquirer.v2"
+    with client_of(dev) as client:
+        run(topics.create(client, name, 2, 3, exist_ok=True))
+    browser.look(width=width)
+    browser.open(f"{dev.url}/consensus?q=payments")
+    browser.wait_for("-1", "#picture")
+    browser.screenshot(tmp_path / "consensus.png")
+    assert browser.script(OUT_OF_SIGHT) == []
+
+
 @contextmanager
 def foreign_page(text: str):
     """Its address, on another port."""
