@@ -412,7 +412,8 @@ def replace(
     "--recreate-lost",
     is_flag=True,
     help="Give up the records of partitions whose only replica was in the lost directory. They "
-    "begin again, empty and at offset 0, unless they are tiered or moving.",
+    "begin again, empty and at offset 0, unless they are tiered or moving. Groups read "
+    "them from there.",
 )
 @until_moved
 @dry_run_option("Only show the partitions that the broker is to have.")

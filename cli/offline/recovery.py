@@ -180,7 +180,8 @@ def refuse_comparison(
     accept_worse: bool,
     noun: str = "broker",
 ) -> None:
-    """Raises PreconditionFailed when forcing would lose data unnecessarily."""
+    """Raises PreconditionFailed when forcing would lose data unnecessarily, or could give a group
+    two leaders."""
     for each in compared:
         if each.majority and others:
             nodes = ", ".join(str(replica.node) for replica in each.present)
@@ -195,6 +196,11 @@ def refuse_comparison(
                 f"{term}, index {index}, this one at term {each.copy.last.term}, index "
                 f"{each.copy.last.index}. Force that one, or add --accept-worse-copy and lose "
                 "what only it has"
+            )
+        if each.preferred is not None:
+            raise PreconditionFailed(
+                f"{each.copy.name}: {noun} {each.preferred} has an equal copy, and only one of "
+                f"them may go on: force it on {noun} {each.preferred}, with this one's report"
             )
 
 

@@ -117,6 +117,7 @@ def compared_row(each: Comparison) -> dict[str, Any]:
         "best_term": each.best_rank[0],
         "best_index": each.best_rank[1],
         "worse": each.worse,
+        "preferred_node": each.preferred,
         "voters_compared": [replica.node for replica in each.present],
         "voters_needed": each.needed,
         "majority": each.majority,
@@ -130,6 +131,8 @@ def _compared_line(each: Comparison) -> str:
         what = "a majority of its copies exists: START THOSE BROKERS, FORCE NOTHING"
     elif each.worse:
         what = f"this copy is worse (term {each.copy.last.term}, index {each.copy.last.index})"
+    elif each.preferred is not None:
+        what = f"this copy equals that of broker {each.preferred}, which is the one to force"
     else:
         what = "this copy is as good as any that was compared"
     return f"{each.copy.name}: best is (term {term}, index {index}), on broker {nodes}; {what}."
@@ -174,13 +177,15 @@ def _show_salvage(data: Path, salvage: Salvage, me: ReplicaId, *, done: bool) ->
         if gap.base == gap.end:
             what = f"unknown offsets from {gap.base} on, which new records get again"
         places = [f"{x.size} bytes at byte {x.position} of {x.path}" for x in gap.damages]
+        if not places and gap in salvage.replaced:
+            places = ["an abort marker takes the place of this batch"]
         echo(f"  LOST: {what} ({'; '.join(places) or 'missing from the files'})")
     if not salvage.lost:
         echo("  No record is lost.")
     for abort in salvage.aborts:
         which = f"the transaction of producer {abort.producer_id} from offset {abort.first_offset}"
         if abort.marker_offset is None:
-            echo(f"  UNDECIDED: {which} may have lost its marker, and ends with the next one")
+            echo(f"  ABORTED: {which}, of which no record is left")
         else:
             echo(f"  ABORTED: {which}, by a new marker at offset {abort.marker_offset}")
     kept = "are" if done else "would be"

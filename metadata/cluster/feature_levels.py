@@ -28,6 +28,7 @@ Until then, brokers only write what the release of the present level reads.
 | | `StopReserved` |
 | | updates of the states of share groups |
 | 10 | `format.version=7` in `meta.properties` |
+| | a committed offset without any leader epoch is of its partition's first history |
 
 A new format belongs to a new level, unless the newest level was never in use. A new level
 needs a new `directory_version`.
@@ -75,6 +76,7 @@ ROOM_STATE: Final = 9
 WISHES: Final = 9
 STOP_RESERVATIONS: Final = 9
 SHARE_UPDATES: Final = 9
+OFFSET_HISTORIES: Final = 10
 """The level from which on the cluster may use each of these."""
 
 

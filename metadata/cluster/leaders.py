@@ -106,6 +106,11 @@ class LeaderTable:
         slot = self._slots.get(group)
         return None if slot is None or slot.leader.node == NOBODY else slot.leader
 
+    def term(self, group: int) -> int:
+        """The term of the last known leader, also if that has resigned; 0 if there was none."""
+        slot = self._slots.get(group)
+        return 0 if slot is None else slot.leader.term
+
     def update(self, group: int, term: int, node: int) -> bool:
         """Record that `node` (or NOBODY) leads `group` in `term`; True if that is new.
 

@@ -49,6 +49,7 @@ from partitions.broker.group_settings import OwnSettings, share_rules
 from partitions.broker.object_store import ClusterObjectStore
 from partitions.broker.schema_lookup import SchemaLookup
 from partitions.coordinators.groups.coordinators import GroupCoordinators, ShareGroupExistence
+from partitions.coordinators.groups.rewinds import Rewinds
 from partitions.coordinators.groups.settings import CoordinatorSettings
 from partitions.coordinators.groups.share.dead_letters import DeadLetterWriter
 from partitions.coordinators.groups.share.leader import GroupRules, ShareLeader
@@ -112,6 +113,7 @@ class PartitionAccess:
         leader_notices.watch(self._tell_leaders)
         self.leader_changes = Watchers()
         self.leader = leader_notices.table.leader
+        self.leader_term = leader_notices.table.term
         self.out_of_sync = leader_notices.table.out_of_sync
         self.replica = manager.replica
         self.is_offline = manager.is_offline
@@ -246,7 +248,17 @@ class BrokerCoordinators:
             controller.allocate_producer_id(lambda reply: on_done(*reply))
 
         expiry_us = live.integer("offsets.retention.check.interval.ms") * 1000
-        self.groups = GroupCoordinators(reactor, image, catch_up, group_settings, expiry_us)
+        rewinds = Rewinds(
+            reactor=reactor,
+            rpc=rpc,
+            image=image,
+            leaders=partitions,
+            term_of=partitions.leader_term,
+            replica=partitions.replica,
+        )
+        self.groups = GroupCoordinators(
+            reactor, image, catch_up, group_settings, expiry_us, rewinds
+        )
         self.markers = MarkerWriter(image, partitions.replica, self.groups)
         self.markers.serve(rpc)
         wanted = TransactionSettings(live.integer("transactional.id.expiration.ms"))
@@ -260,7 +272,7 @@ class BrokerCoordinators:
             live.integer("transaction.remove.expired.transaction.cleanup.interval.ms") * 1000,
         )
         self.admission = Admission(rpc, partitions, self.transactions)
-        self.share_states = ShareStateCoordinators(reactor, image, catch_up)
+        self.share_states = ShareStateCoordinators(reactor, image, catch_up, rewinds)
         self.all = self.groups, self.transactions, self.share_states
 
     def start(self) -> None:

@@ -150,11 +150,16 @@ def _read_offsets(
     for group_id, coordinator in chain(first, others):
         has_rows = group_id in into.members
         offsets = _offsets_of(sources.metadata.image, coordinator, group_id)
-        for (topic, partition), offset in offsets.items():
+        committed, rewinds = dict(coordinator.offsets(group_id)), sources.groups.rewinds
+        for (topic, partition), stored in offsets.items():
             yield
             group = raft_group(sources.metadata.image.topic(topic), partition)
             if group is None:
                 continue  # The topic was deleted, and its offsets are about to be.
+            offset = stored
+            if stored is not None:
+                epoch = rewinds.epoch_of(committed[topic, partition])
+                offset = rewinds.corrected(group, epoch, stored)
             start = sources.high_watermarks.start_of(group) if offset is None else None
             behind = lag(offset, start, sources.high_watermarks.of(group))
             into.unknown_lags += behind is None

@@ -58,24 +58,25 @@ def find_partitions(sources: Sources, into: set[int]) -> Iterator[None]:
 
 def survey_share_groups(sources: Sources, into: ShareSurvey) -> Iterator[None]:
     """Read all states; yields where other tasks may run."""
-    first: list[tuple[ShareKey, int]] = []
+    first: list[tuple[ShareKey, int, int]] = []
     total = 0
     for coordinator in sources.share_states.by_state()[State.ACTIVE]:
         yield
         done = [
-            (key, value.state.start + value.done)
+            (key, value.state.start + value.done, max(value.leader_epoch, 0))
             for key, value in coordinator.committed.items()
             if value.state.start != NO_OFFSET
         ]
         total += len(done)
         first = nsmallest(PLACES_MAX, [*first, *done])
-    for key, offset in first:
+    for key, stored, epoch in first:
         topic = sources.metadata.image.topics.get(key.topic_id)
         if topic is None or (group := raft_group(topic, key.partition)) is None:
             continue
         if (end := sources.high_watermarks.of(group)) is None:
             into.unknown_lags += 1
         else:
+            offset = sources.groups.rewinds.corrected(group, epoch, stored)
             into.lags[key.group_id, topic.name, str(key.partition)] = max(0, end - offset)
     yield
     into.left_out = total - len(first) + max(0, len(sources.share_groups) - PLACES_MAX)

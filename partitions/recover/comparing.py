@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from metadata.quorum.groups import STORE_GROUP
 from partitions.recover.copies import Copy
 from partitions.recover.report import Report
 from raftlog.core.membership import voters_of
 from raftlog.core.quorum import Outcome, majority, outcome
 from raftlog.errors import Misconfigured
-from raftlog.types import Configuration, ReplicaId
+from raftlog.types import METADATA_GROUP, Configuration, ReplicaId
 
 
 class Comparison(NamedTuple):
@@ -26,6 +27,8 @@ class Comparison(NamedTuple):
     """Voters whose intact replicas were compared."""
     configuration: Configuration
     """The newest configuration in the most up-to-date replica."""
+    preferred: int | None = None
+    """Another node with an equal replica, which has to be forced instead of this one."""
 
     @property
     def needed(self) -> int:
@@ -64,7 +67,7 @@ def compare(
         copies = [(each.properties.replica, _intact(each, group)) for each in reports]
         held = [(replica, copy) for replica, copy in copies if copy is not None]
         own = next(copy for copy in mine.copies if copy.group == group)
-        found.append(_compare(own, held))
+        found.append(_compare(own, held)._replace(preferred=_preferred(own, reports)))
     return found
 
 
@@ -78,6 +81,21 @@ def _compare(own: Copy, held: Sequence[tuple[ReplicaId, Copy]]) -> Comparison:
         tuple([replica for replica, _ in held if replica in voters]),
         best.configuration,
     )
+
+
+def _preferred(own: Copy, reports: Sequence[Report]) -> int | None:
+    """Of equal replicas, every survivor chooses the same one: a voter's, on the lowest node id. The
+    metadata and the store are forced together, so a tie of one is decided by the other."""
+
+    def merit(report: Report) -> tuple[bool, list[tuple[int, int]], int]:
+        together = (METADATA_GROUP, STORE_GROUP) if own.topic is None else ()
+        copies, me = [_intact(report, group) for group in together], report.properties.replica
+        return own.votes(me), [each.rank if each else (0, 0) for each in copies], -me.node
+
+    copies = [(each, _intact(each, own.group)) for each in reports]
+    equal = [each for each, copy in copies if copy and copy.rank == own.rank and not own.offline]
+    first = max(equal, key=merit, default=reports[0])
+    return None if first is reports[0] else first.properties.node_id
 
 
 def _intact(report: Report, group: int) -> Copy | None:

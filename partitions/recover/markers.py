@@ -4,6 +4,9 @@ Without its marker, a transaction would hold back `read_committed` for ever, or 
 its producer's next one. So one that is open before a gap counts as having lost its marker there,
 unless something shows otherwise: the damaged bytes, a sidecar, a later table of producers, or the
 producer's next batch.
+
+The new marker takes an offset of the gap. If none is left, it takes the place of the transaction's
+last batch.
 """
 
 from __future__ import annotations
@@ -35,15 +38,17 @@ class Abort(NamedTuple):
     producer_id: int
     first_offset: int
     marker_offset: int | None
-    """Of the new marker. None if the gap has too few offsets for all transactions that may have
-    ended in it: then this one ends with the producer's next marker."""
+    """Of the new marker. None if it needs none, because the log has none of its records."""
 
 
 class _Doubt(NamedTuple):
-    gap: Gap
+    gaps: tuple[Gap, ...]
+    """Those in which it may have ended."""
     producer_id: int
     first_offset: int
     is_certain: bool
+    last_batch: Gap | None
+    """The offsets of its last batch before them."""
 
 
 class LostMarkers:
@@ -56,6 +61,9 @@ class LostMarkers:
         self._doubts: dict[int, _Doubt] = {}
         self._followed: list[_Doubt] = []
         """Lost markers whose producers have written again."""
+        self._last_batches: dict[int, Gap] = {}
+        self.replaced: list[Gap] = []
+        """After `aborts`, the intact batches that have to make room for markers."""
 
     def batch(self, batch: Batch) -> None:
         """An intact batch."""
@@ -63,24 +71,28 @@ class LostMarkers:
         if not header.transactional:
             return
         marker, doubt = marker_of(*batch), self._doubts.pop(header.producer_id, None)
-        if doubt is not None and (doubt.is_certain or not self._is_its_marker(doubt.gap, marker)):
+        if doubt is not None and (doubt.is_certain or not self._is_its_marker(doubt, marker)):
             self._followed.append(doubt)
             del self._open[header.producer_id]
         if marker is not None:
             self._open.pop(header.producer_id, None)
+            self._last_batches.pop(header.producer_id, None)
         elif not header.control:
             self._open.setdefault(header.producer_id, header.base_offset)
+            self._last_batches[header.producer_id] = Gap(header.base_offset, header.next_offset, ())
 
-    def _is_its_marker(self, gap: Gap, marker: EndTxnMarker | None) -> bool:
-        """The gap may also have had an abort, and all records of the transaction that this marker
+    def _is_its_marker(self, doubt: _Doubt, marker: EndTxnMarker | None) -> bool:
+        """The gaps may also have had an abort, and all records of the transaction that this marker
         ends. That takes two offsets, and a sidecar would tell."""
         if marker is None:
             return False
-        is_told = (
-            bool(gap.damages) and self._remains.segment_of(gap.base) not in self._remains.unsure
-        )
-        is_one_file = self._remains.segment_of(gap.base) == self._remains.segment_of(gap.end - 1)
-        return is_abort(marker) or gap.end - gap.base == 1 or (is_told and is_one_file)
+        lost = sum(gap.end - gap.base for gap in doubt.gaps)
+        return is_abort(marker) or lost == 1 or all(map(self._has_sidecar, doubt.gaps))
+
+    def _has_sidecar(self, gap: Gap) -> bool:
+        segment = self._remains.segment_of(gap.base)
+        is_one_file = segment == self._remains.segment_of(gap.end - 1)
+        return bool(gap.damages) and is_one_file and segment not in self._remains.unsure
 
     def gap(self, gap: Gap) -> None:
         """Lost offsets."""
@@ -95,8 +107,12 @@ class LostMarkers:
                 goes_on = table is not None and table.transactions.get(producer) == first
                 is_certain = not goes_on and owners is not None and producer in owners
                 is_possible = is_certain or (not goes_on and owners is None)
-            if is_certain or (is_possible and producer not in self._doubts):
-                self._doubts[producer] = _Doubt(gap, producer, first, is_certain)
+            doubt = self._doubts.get(producer)
+            if is_certain or (is_possible and doubt is None):
+                last = self._last_batches.get(producer)
+                self._doubts[producer] = _Doubt((gap,), producer, first, is_certain, last)
+            elif is_possible and doubt is not None:
+                self._doubts[producer] = doubt._replace(gaps=(*doubt.gaps, gap))
 
     def _owners(self, gap: Gap) -> set[int] | None:
         """The producers whose markers the gap had; None if its bytes do not tell."""
@@ -115,17 +131,20 @@ class LostMarkers:
         return owners if owners <= self._open.keys() else None
 
     def aborts(self, end: int) -> list[Abort]:
-        """After the last batch, at offset `end`. A new marker takes an offset of the gap."""
+        """After the last batch, at offset `end`."""
         doubts = [*self._followed, *self._doubts.values()]
         used: dict[int, int] = {}
         aborts = []
         for doubt in sorted(doubts, key=lambda each: not each.is_certain):
-            gap, offset = doubt.gap, None
+            gap, offset = doubt.gaps[0], None
             if used.setdefault(gap.base, gap.base) < gap.end:
                 offset = used[gap.base]
                 used[gap.base] += 1
             elif self._doubts.get(doubt.producer_id) is doubt:
                 offset, end = end, end + 1
+            elif doubt.last_batch is not None:
+                offset = doubt.last_batch.base
+                self.replaced.append(doubt.last_batch)
             aborts.append(Abort(doubt.producer_id, doubt.first_offset, offset))
         return sorted(aborts, key=lambda each: each.first_offset)
 

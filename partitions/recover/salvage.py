@@ -54,6 +54,8 @@ class Salvage(NamedTuple):
     aborts: tuple[Abort, ...]
     size_bytes: int
     """The disk space that it still needs."""
+    replaced: tuple[Gap, ...] = ()
+    """Those of `lost` that are intact batches of aborted transactions (`markers`)."""
 
     def facts(self) -> dict[str, Any]:
         """For JSON. Ranges include their last offset."""
@@ -128,13 +130,16 @@ def survey(remains: Remains, copy: Copy, known: RecoveredGroup, bucket: Bucket) 
         raise Misconfigured(AHEAD_OF_ITS_LOG)
     last = LogPosition(remains.last_index, term, end)
     originals = _originals(copy.group, known)
+    aborts = markers.aborts(end)
+    lost = [*[each for each in notes if isinstance(each, Gap)], *markers.replaced]
     return Salvage(
         copy._replace(settled=start, last=last, configuration=remains.configuration),
         originals,
-        tuple([each for each in notes if isinstance(each, Gap)]),
+        tuple(sorted(lost, key=lambda gap: gap[:2])),
         tuple([each for each in notes if isinstance(each, Fetched)]),
-        tuple(markers.aborts(end)),
+        tuple(aborts),
         0 if remains.path == originals else remains.size_bytes,
+        tuple(markers.replaced),
     )
 
 
@@ -241,6 +246,9 @@ class Rebuild:
         if isinstance(item, Batch):
             if self._log.end < item.header.base_offset:  # the object is from a compacted file
                 self._add(Gap(self._log.end, item.header.base_offset, ()))
+            if item.header.base_offset in self._markers:
+                self._add(Gap(item.header.base_offset, item.header.next_offset, ()))
+                return
             self._timestamp = item.header.max_timestamp
             self._add_batch(item.data, item.header.leader_epoch)
             return

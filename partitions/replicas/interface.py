@@ -16,6 +16,7 @@ from metadata.settings.kinds import Writer
 from partitions.errors import ErrorCode
 from partitions.records import BatchHeader
 from partitions.storage import AbortedTransaction, TransactionEnd
+from partitions.storage.histories import History
 from partitions.storage.reading import TimeSearch
 from raftlog.types import Buffer
 
@@ -273,6 +274,10 @@ class Replica(Protocol):
     def epoch_at(self, offset: int) -> int:
         """The leader epoch of the record at `offset`; the latest epoch for the log's end, and
         NO_EPOCH if it is unknown."""
+
+    @property
+    def histories(self) -> list[History]:
+        """Where the log begins, and where it went on after each rewind."""
 
     room: WaitingRoom | None
 

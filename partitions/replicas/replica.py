@@ -57,6 +57,7 @@ from partitions.storage import AbortedTransaction, Duplicate, PartitionLog, Tran
 from partitions.storage.compaction.adoption import Compactable
 from partitions.storage.compaction.filtering import without_records
 from partitions.storage.compaction.job import CompactedSegment, CompactionJob
+from partitions.storage.histories import History, histories_of, last_rewind
 from partitions.storage.log.uploads import UploadPlanner
 from partitions.storage.reading import TimeSearch
 from partitions.storage.remote.objects import Upload
@@ -79,6 +80,7 @@ from raftlog.seams import Reactor
 from raftlog.types import Buffer, Entry, EntryKind, Role, SnapshotMeta
 
 OnAppend = Callable[[AppendOutcome], None]
+_PRODUCER_EPOCH_MAX = 2**15 - 1
 
 
 def _tell_if_done(on_done: Callable[[bool], None], result: Outcome) -> None:
@@ -343,6 +345,9 @@ class PartitionReplica:
                 self.last_batch_of(end.producer_id) + 1, wanted, outcome, on_done
             )
             return
+        self._write_marker(end, wanted, on_done)
+
+    def _write_marker(self, end: TransactionEnd, wanted: int, on_done: OnAppend | None) -> None:
         kind = ControlType.COMMIT if end.commits else ControlType.ABORT
         now_ms = self._reactor.wall_ms()
         marker = build_end_txn_marker(
@@ -707,6 +712,10 @@ class PartitionReplica:
         at = bisect_right(epochs, offset, key=lambda epoch: epoch[1]) - 1
         return epochs[at][0] if at >= 0 else NO_EPOCH
 
+    @property
+    def histories(self) -> list[History]:
+        return histories_of(self.log.epoch_cache)
+
     def end_of_epoch(self, epoch: int) -> EpochEnd | None:
         found = self.log.end_of_epoch(epoch)
         if found is None:
@@ -741,10 +750,25 @@ class PartitionReplica:
         leads = state.role is Role.LEADER and state.confirmed
         if leads and not (self.is_leader and self.leader_epoch == state.term):
             self.is_leader, self.leader_epoch = True, state.term
+            self._abort_rewound_transactions()
             self._led(self)
         elif not leads:
             self._resign()
         self._watchers.wake()
+
+    def _abort_rewound_transactions(self) -> None:
+        """A transaction that was open at a rewind may have lost its marker, or some of its records.
+        It would hold back `read_committed` for ever, or share the outcome of its producer's next
+        one. So it is aborted before anything else is written, in an epoch that fences the
+        producer."""
+        transactions = self.log.transactions.open
+        rewound_at = last_rewind(self.histories) if transactions else 0
+        for producer_id in [each for each, first in transactions.items() if first < rewound_at]:
+            state = self.log.producers.state(producer_id)
+            epoch = min(state.epoch + 1, _PRODUCER_EPOCH_MAX) if state else 0
+            end = TransactionEnd(producer_id, epoch, state.coordinator_epoch if state else 0, False)
+            with suppress(KafkaError):
+                self._write_marker(end, 1, None)
 
     def offline(self, reason: str) -> None:
         """The group is offline: notify watchers later in the pass."""

@@ -186,6 +186,20 @@ def test_the_worse_copy_needs_a_second_flag(quorate: Runner, tmp_path: Path) -> 
     assert {text.partition(":")[0] for text in forced["abandoned"]} == {"1", "4", "5"}
 
 
+def test_of_two_equal_copies_only_one_can_be_forced(quorate: Runner, tmp_path: Path) -> None:
+    found, nodes = kit.disks(5), (kit.AHEAD, kit.OTHER)
+    folders = {node: kit.write_to(found[node], tmp_path / str(node)) for node in nodes}
+    for node, folder in folders.items():
+        (tmp_path / f"{node}.json").write_text(recover(quorate, folder, "-o", "json").out)
+    results = {}
+    for node, other in nodes, nodes[::-1]:
+        arguments = ("--partition", "words:0", "--compare", str(tmp_path / f"{other}.json"))
+        results[node] = recover(quorate, folders[node], *arguments, FORCE, "--accept-worse-copy")
+    assert results[min(nodes)].code == ExitCode.OK
+    assert results[max(nodes)].code == ExitCode.PRECONDITION
+    assert f"force it on broker {min(nodes)}" in results[max(nodes)].err
+
+
 def test_a_majority_that_exists_is_not_overruled(quorate: Runner, tmp_path: Path) -> None:
     found = kit.disks()
     here = kit.write_to(found[kit.BEHIND], tmp_path / "behind")

@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import Final, TypeVar
 
 from cli.errors import Denied, Failed
-from cli.kafka.queues.unsent import Note, Unsent, decode_note, page_name
+from cli.kafka.queues.unsent import Note, Unsent, decode_note, page_name, surviving
 from cli.kafka.topic_partitions import PartitionSelection, existing, positions
 from partitions import wire
 from partitions.client import Client, ClientError, Coordinator, TopicPartition, offsets
@@ -39,15 +39,15 @@ def _denied(topic: str) -> Denied:
     return Denied(f"to remember which letters it has sent, a replay needs {journal_right(topic)}")
 
 
-async def _texts(client: Client, group: str) -> dict[TopicPartition, str] | None:
-    """Return the notes of a group, or None if the user may not describe it."""
+async def _texts(client: Client, group: str) -> dict[TopicPartition, offsets.Committed] | None:
+    """Return the offsets of a group that have notes, or None if the user may not describe it."""
     try:
         committed = await offsets.committed(client, group)
     except ClientError as error:
         if error.code is not ErrorCode.GROUP_AUTHORIZATION_FAILED:
             raise
         return None
-    return {place: each.metadata for place, each in committed.items() if each.metadata}
+    return {place: each for place, each in committed.items() if each.metadata}
 
 
 async def _chain(client: Client, place: TopicPartition, text: str, *, exact: bool) -> list[Note]:
@@ -60,7 +60,7 @@ async def _chain(client: Client, place: TopicPartition, text: str, *, exact: boo
         texts = await _texts(client, f"{group}:{note.previous_page}")
         if texts is None and exact:
             raise _denied(place.topic)
-        text = (texts or {}).get(place, "")
+        text = texts[place].metadata or "" if texts and place in texts else ""
         if page_name(text) != note.previous_page:
             break
     if exact:
@@ -78,7 +78,11 @@ async def unsent_letters(
     only a part can be read is an error."""
     places = await existing(client, [PartitionSelection(topic, ())])
     texts = await _texts(client, REPLAY_GROUP + topic) or {}
-    notes = {at: await _chain(client, at, texts[at], exact=exact) for at in places if at in texts}
+    notes = {
+        at: surviving(await _chain(client, at, each.metadata or "", exact=exact), each.offset)
+        for at, each in texts.items()
+        if at in places
+    }
     firsts = (await positions(client, dict.fromkeys(places, offsets.EARLIEST))).required()
     ends = (await positions(client, dict.fromkeys(places, offsets.LATEST))).required()
     return {at: Unsent(firsts[at], ends[at], notes.get(at, ())) for at in places}
@@ -120,7 +124,7 @@ class Journal:
         *pages, newest = unsent.take_notes()
         for text in pages:
             await self._commit(place, unsent.end, text, page_name(text))
-        await self._commit(place, unsent.bounds[-1], newest)
+        await self._commit(place, unsent.reach, newest)
         for page in sorted(former_pages.difference(unsent.pages)):
             await self.clear(place, page)
 

@@ -91,6 +91,16 @@ class Unsent:
     def __contains__(self, offset: int) -> bool:
         return bisect_right(self.bounds, offset) % 2 == 1
 
+    @property
+    def intents(self) -> list[Intent]:
+        """The batches that may have been written, oldest first."""
+        return [*self.postponed, *filter(None, [self.intent])]
+
+    @property
+    def reach(self) -> int:
+        """The notes say nothing about this offset and later ones."""
+        return max([self.bounds[-1], *[at + 1 for each in self.intents for at in each.letters]])
+
     def spans(self) -> list[range]:
         """Return the offsets before `end`, in order. The last span may be empty."""
         return list(map(range, self.bounds[::2], [*self.bounds[1::2], self.end]))
@@ -124,6 +134,20 @@ class Unsent:
         self, bounds: list[int], intent: Intent | None = None, postponed: tuple[Intent, ...] = ()
     ) -> str | None:
         return Note(bounds, intent, self.pages[-1] if self.pages else "", postponed).encode()
+
+
+def surviving(notes: Sequence[Note], committed: int) -> Sequence[Note]:
+    """Return the notes that go with this committed offset. Brokers lower it after a rewind of the
+    partition: from there on, the notes' offsets are those of other letters."""
+    whole = Unsent(0, max([note.bounds[-1] for note in notes], default=0), notes)
+    if committed >= whole.reach or committed == whole.bounds[-1]:
+        return notes
+    bounds = [each for each in whole.bounds if each < committed]
+    if len(bounds) % 2 == 0:
+        bounds.append(committed)
+    intents = [each for each in whole.intents if max(each.letters) < committed]
+    last = intents.pop() if intents else None
+    return [Note(bounds, last, postponed=tuple(intents))]
 
 
 def _cut_out(bounds: list[int], first: int, end: int) -> None:

@@ -17,7 +17,8 @@ RECREATED_MAX = 5_000
 """So many partitions fit in one entry."""
 SKIPPED_TERMS = 4 * TERM_JUMP
 """Clients ignore a leader epoch below one that they have seen. The lost replica's term is not
-known, and forced recoveries may have raised it."""
+known, and forced recoveries may have raised it. The jump also tells groups that their offsets are
+of an earlier history (`partitions.storage.histories`)."""
 
 
 def recreate_lost(image: MetadataImage, node: int) -> Decision[None]:
@@ -38,9 +39,11 @@ def recreate_lost(image: MetadataImage, node: int) -> Decision[None]:
         and each.former in ((), each.replicas)
     ]
     records: list[Record] = []
+    # Each restore of the cluster has raised the terms of all groups alike.
+    restored = image.position.term // TERM_JUMP * TERM_JUMP
     for topic_id, number, each in lost[:RECREATED_MAX]:
         epoch = each.assignment_epoch + 1
-        term = max(each.settled_term, each.first_term) + SKIPPED_TERMS
+        term = max(each.settled_term, each.first_term, restored) + SKIPPED_TERMS
         if term + TERM_JUMP <= MAX_TERM:
             records += [
                 PartitionAssigned(topic_id, number, each.group, (broker.replica,), epoch),

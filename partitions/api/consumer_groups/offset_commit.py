@@ -6,7 +6,7 @@ are written, so that it ends the transaction here too.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TypeVar
 
 from metadata.cluster.image import Topic
@@ -78,8 +78,14 @@ def has_partition(topic: Topic | None, partition: int) -> bool:
 class _Wanted:
     """The offsets of a request, and its answers."""
 
-    def __init__(self, services: GroupServices, context: RequestContext) -> None:
+    def __init__(
+        self,
+        services: GroupServices,
+        context: RequestContext,
+        stored: Mapping[TopicPartition, CommittedOffset],
+    ) -> None:
         self._services = services
+        self._stored = stored
         self._context = context
         self.offsets: dict[TopicPartition, CommittedOffset] = {}
         self.answers: list[_Result] = []
@@ -103,7 +109,7 @@ class _Wanted:
             if error is ErrorCode.NONE:
                 assert topic is not None
                 self.answers.append(answers[-1])
-                committed = self._committed(part, topic.topic_id, keep_ms)
+                committed = self._committed(part, topic, keep_ms)
                 self.offsets[name, part.partition_index] = committed
         return answers
 
@@ -118,7 +124,7 @@ class _Wanted:
                 return ErrorCode.OFFSET_METADATA_TOO_LARGE
         return ErrorCode.NONE
 
-    def _committed(self, part: _Part, topic_id: bytes, keep_ms: int) -> CommittedOffset:
+    def _committed(self, part: _Part, topic: Topic, keep_ms: int) -> CommittedOffset:
         now_ms = self._services.reactor.wall_ms()
         return CommittedOffset(
             part.committed_offset,
@@ -126,8 +132,15 @@ class _Wanted:
             part.committed_metadata or "",
             now_ms,
             min(now_ms + keep_ms, INT64_MAX) if keep_ms >= 0 else -1,
-            topic_id,
+            topic.topic_id,
+            0 if part.committed_leader_epoch > 0 else self._history(topic, part.partition_index),
         )
+
+    def _history(self, topic: Topic, partition: int) -> int:
+        """A broker that has just started may know less than the group's last commit."""
+        epoch = self._services.groups.rewinds.present_epoch(topic.partitions[partition].group)
+        before = self._stored.get((topic.name, partition))
+        return epoch if before is None else max(epoch, before.history_epoch)
 
 
 def when_written(
@@ -161,7 +174,8 @@ def commit(
     services.access.require(context, Operation.READ, group_resource(request.group_id))
     coordinator = services.groups.find(request.group_id)
     by_id = context.api_version >= TOPIC_ID_VERSION
-    wanted, answer = _Wanted(services, context), plain.OffsetCommitResponsePartition
+    wanted = _Wanted(services, context, coordinator.offsets(request.group_id))
+    answer = plain.OffsetCommitResponsePartition
     topics = []
     for asked in request.topics:
         topic_id = asked.topic_id if by_id else None
@@ -224,7 +238,8 @@ def commit_in_transaction(
     services.access.require(context, Operation.WRITE, transaction_resource(name))
     services.access.require(context, Operation.READ, group_resource(request.group_id))
     coordinator = services.groups.find(request.group_id)
-    wanted, answer = _Wanted(services, context), txn.TxnOffsetCommitResponsePartition
+    wanted = _Wanted(services, context, coordinator.offsets(request.group_id))
+    answer = txn.TxnOffsetCommitResponsePartition
     topics, by_id = [], context.api_version >= TRANSACTION_TOPIC_ID_VERSION
     for asked in request.topics:
         topic_id = asked.topic_id if by_id else None

@@ -25,6 +25,7 @@ from partitions.api.framework.gather import Gather
 from partitions.coordinators.groups.coordinator import Coordinator
 from partitions.coordinators.groups.offsets import TopicPartition
 from partitions.coordinators.groups.records import CommittedOffset
+from partitions.coordinators.runtime.coordinator import State
 from partitions.coordinators.runtime.state import Done
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, group_resource, topic_resource
@@ -41,6 +42,7 @@ NO_OFFSET = -1
 
 
 _Asked = fetching.OffsetFetchRequest | fetching.OffsetFetchRequestGroup
+_AskedTopic = fetching.OffsetFetchRequestTopic | fetching.OffsetFetchRequestTopics
 _Result = fetching.OffsetFetchResponse | fetching.OffsetFetchResponseGroup
 """Older versions have the fields of their only group in the request and the response themselves."""
 P = TypeVar("P", fetching.OffsetFetchResponsePartition, fetching.OffsetFetchResponsePartitions)
@@ -79,6 +81,19 @@ class _GroupFetch(NamedTuple):
             return
 
         def confirmed(error: ErrorCode) -> None:
+            if error or gather.done:
+                finish(error)
+            else:
+                rewinds, positions = self.services.groups.rewinds, self._positions(coordinator)
+                rewinds.learn(positions, guarded(self.context, learned), coordinator.epoch)
+
+        def learned(is_known: bool) -> None:
+            if coordinator.state is not State.ACTIVE:
+                finish(ErrorCode.NOT_COORDINATOR)
+            else:
+                finish(ErrorCode.NONE if is_known else ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
+
+        def finish(error: ErrorCode) -> None:
             if gather.done:
                 return
             if error := error or self._fault(coordinator):
@@ -102,6 +117,37 @@ class _GroupFetch(NamedTuple):
             return ErrorCode.NONE
         return group.check_fetch(asked.member_id or "", asked.member_epoch)
 
+    def _positions(self, coordinator: Coordinator) -> Iterator[tuple[int, int | None]]:
+        """The partition's Raft group and the epoch of each requested offset."""
+        rewinds, offsets = self.services.groups.rewinds, coordinator.offsets(self.asked.group_id)
+        places: Iterable[TopicPartition] = offsets
+        if self.asked.topics is not None:
+            places = (
+                (name, index)
+                for topic in self.asked.topics
+                for name in [meant(self.services, topic.name, self._id_of(topic))[0]]
+                for index in topic.partition_indexes
+            )
+        for place in places:
+            if place in offsets:
+                yield rewinds.group_of(*place), rewinds.epoch_of(offsets[place])
+
+    def _id_of(self, topic: _AskedTopic) -> bytes | None:
+        by_id = self.context.api_version >= TOPIC_ID_VERSION
+        if by_id and isinstance(topic, fetching.OffsetFetchRequestTopics):
+            return topic.topic_id
+        return None
+
+    def _corrected(self, place: TopicPartition, stored: CommittedOffset) -> CommittedOffset:
+        """The leader epoch of an earlier history is left out, because some clients commit the one
+        that they have fetched with all their later offsets."""
+        rewinds = self.services.groups.rewinds
+        group, epoch = rewinds.group_of(*place), rewinds.epoch_of(stored)
+        if not rewinds.is_outdated(group, epoch):
+            return stored
+        offset = rewinds.corrected(group, epoch, stored.offset)
+        return stored._replace(offset=offset, leader_epoch=-1) if rewinds.knows(group) else stored
+
     def _fill(self, coordinator: Coordinator) -> None:
         """The requested offsets, or all."""
         group_id, result = self.asked.group_id, self.result
@@ -113,7 +159,8 @@ class _GroupFetch(NamedTuple):
                 place, error = (topic.name, index), topic.error
                 if not error and self.stable and coordinator.is_unstable(group_id, place):
                     error = ErrorCode.UNSTABLE_OFFSET_COMMIT
-                found.append(_part(make, index, error, offsets.get(place, _NOTHING)))
+                offset = self._corrected(place, offsets[place]) if place in offsets else _NOTHING
+                found.append(_part(make, index, error, offset))
             return found
 
         topics = self._all(offsets) if self.asked.topics is None else self._wanted()

@@ -157,6 +157,9 @@ class Partitions(Protocol):
     def leader(self, group: int) -> Leader | None:
         """The newest known leadership of a Raft group."""
 
+    def leader_term(self, group: int) -> int:
+        """The term of the group's last known leader, also if that has resigned; 0 without one."""
+
     def out_of_sync(self, group: int) -> tuple[int, ...]:
         """The nodes that the group's leader has found to be behind."""
 

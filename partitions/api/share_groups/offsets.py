@@ -61,8 +61,17 @@ def describe(
     groups, waiting = [], deque[Callable[[], None]]()
 
     def found(wanted: _Wanted, group: _Group, error: ErrorCode, states: States) -> None:
-        done = guarded(context, partial(finish, wanted, group, error, states))
-        ask_watermarks(services.rpc, _by_leader(services, states), done)
+        def learned(is_known: bool) -> None:
+            code = error if error or is_known else ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
+            done = guarded(context, partial(finish, wanted, group, code, states))
+            ask_watermarks(services.rpc, _by_leader(services, states), done)
+
+        rewinds = services.groups.rewinds
+        positions = [
+            (rewinds.group_of(key.topic_id, key.partition), max(each.leader_epoch, 0))
+            for key, each in states.items()
+        ]
+        rewinds.learn(positions, guarded(context, learned))
 
     def finish(
         wanted: _Wanted, group: _Group, error: ErrorCode, states: States, ends: Ends
@@ -159,7 +168,10 @@ def _topic(
         replica = services.partitions.replica(topic.topic_id, number)
         end = UNKNOWN if replica is None else replica.high_watermark
         if 0 <= number < len(topic.partitions):
-            end = max(end, ends.get(topic.partitions[number].group, UNKNOWN))
+            group = topic.partitions[number].group
+            end = max(end, ends.get(group, UNKNOWN))
+            reached = services.groups.rewinds.corrected(group, max(epoch, 0), start + done)
+            start, done = min(start, reached), max(0, reached - start)
         lag = -1 if end == UNKNOWN or start == NO_OFFSET else max(0, end - start - done)
         parts.append(_Part(partition_index=number, start_offset=start, leader_epoch=epoch, lag=lag))
     return _Topic(topic_name=topic.name, topic_id=topic.topic_id, partitions=parts)

@@ -11,6 +11,7 @@ from metadata.rpc import Answer, OnAnswer, Rpc
 from metadata.settings.kinds import FILLING, state_of
 from partitions.coordinators.groups.coordinator import Coordinator, MemberMemory
 from partitions.coordinators.groups.kinds import Share
+from partitions.coordinators.groups.rewinds import Rewinds
 from partitions.coordinators.groups.settings import CoordinatorSettings
 from partitions.coordinators.runtime.coordinator import State
 from partitions.coordinators.runtime.coordinator_calls import CoordinatorCalls
@@ -46,12 +47,14 @@ class GroupCoordinators(Coordinators[Coordinator]):
         catch_up: CatchUp,
         settings: Callable[[], CoordinatorSettings],
         expiry_interval_us: int,
+        rewinds: Rewinds,
     ) -> None:
         """`expiry_interval_us`: offsets.retention.check.interval.ms."""
         super().__init__(CONSUMER_OFFSETS, reactor, image, expiry_interval_us)
         self._catch_up = catch_up
         self._settings = settings
         self.held = MemberMemory()
+        self.rewinds = rewinds
 
     @property
     def assignors(self) -> tuple[str, ...]:

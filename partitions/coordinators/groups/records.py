@@ -25,13 +25,15 @@ OFFSET_KEYS, GROUP_KEY = (0, 1), 2
 _OFFSET_KEY_WRITTEN, _OFFSET_WRITTEN, _GROUP_WRITTEN = 1, 4, 3
 _WITH_EXPIRY = 1
 """The only version of an offset's value with an expiry time (and without a leader epoch)."""
+_WITH_EXPIRY_BYTES = 28
+"""The size of such a value, without its metadata."""
 _NO_TIME = -1
 _OFFSET_KIND, _GROUP_KIND = _OFFSET_KEY_WRITTEN.to_bytes(2), GROUP_KEY.to_bytes(2)
 _KEYS_WRITTEN = {_OFFSET_KIND: 2, _GROUP_KIND: 1} | {
     kind.to_bytes(2): 2 if kind in KINDS_WITH_NAME else 1 for kind in Kind
 }
 """Number of strings in a key of each type."""
-RECORD_OVERHEAD_BYTES = 84
+RECORD_OVERHEAD_BYTES = 92
 """Upper limit of a record's size in a batch, without its strings and a group's members."""
 _NO_TOPIC_ID = bytes(16)
 """Kafka's value for "not set"."""
@@ -72,6 +74,10 @@ class CommittedOffset(NamedTuple):
     topic_id: bytes = b""
     """Id of the topic; empty if unknown, then only the name identifies it. The layout with
     `expire_ms` has no field for it."""
+    history_epoch: int = 0
+    """The partition's leader epoch at the commit, if the client named none and the partition was
+    ever rewound (`rewinds`). It is a tagged field of our own, or follows the layout with
+    `expire_ms`. Kafka's tools and earlier releases ignore both."""
 
 
 class GroupValue(NamedTuple):
@@ -122,8 +128,8 @@ def encode_value(value: CommittedOffset | bytes | None) -> bytes | None:
     """The record's value; None: a tombstone."""
     if not isinstance(value, CommittedOffset):
         return value
-    offset, leader_epoch, metadata, commit_ms, expire_ms, topic_id = value
-    if expire_ms < 0 and topic_id and len(text := metadata.encode()) < 0x7F:
+    offset, leader_epoch, metadata, commit_ms, expire_ms, topic_id, history_epoch = value
+    if expire_ms < 0 and topic_id and not history_epoch and len(text := metadata.encode()) < 0x7F:
         head = _OFFSET_HEAD.pack(_OFFSET_WRITTEN, offset, leader_epoch, len(text) + 1)
         return head + text + _OFFSET_TAIL.pack(commit_ms, _TOPIC_ID_HEAD, topic_id)
     record = schema.OffsetValue(
@@ -134,8 +140,10 @@ def encode_value(value: CommittedOffset | bytes | None) -> bytes | None:
         commit_ms=commit_ms,
         expire_ms=expire_ms,
         topic_id=topic_id or None,
+        history_epoch=history_epoch,
     )
-    return encode_data(record, record.version)
+    data = encode_data(record, record.version)
+    return data + _INT32.pack(history_epoch) if history_epoch and expire_ms >= 0 else data
 
 
 def encode_group(value: GroupValue) -> bytes:
@@ -208,12 +216,15 @@ def _decode_offset(data: bytes) -> CommittedOffset:
         commit_ms, tags, topic_id = _OFFSET_TAIL.unpack_from(data, end)
         is_usual = version == _OFFSET_WRITTEN and size == len(text) + 1 and tags == _TOPIC_ID_HEAD
         if is_usual and topic_id != _NO_TOPIC_ID:
-            return _new(CommittedOffset, (offset, epoch, text.decode(), commit_ms, -1, topic_id))
+            return _new(CommittedOffset, (offset, epoch, text.decode(), commit_ms, -1, topic_id, 0))
     value = read_value(schema.OffsetValue, data)
     topic_id = value.topic_id if value.topic_id and value.topic_id != _NO_TOPIC_ID else b""
-    return CommittedOffset(
-        value.offset, value.leader_epoch, value.metadata, value.commit_ms, value.expire_ms, topic_id
-    )
+    history_epoch = value.history_epoch
+    if value.version == _WITH_EXPIRY:
+        rest = data[_WITH_EXPIRY_BYTES + _bytes_of(value.metadata) :]
+        history_epoch = _INT32.unpack(rest)[0] if len(rest) == _INT32.size else 0
+    fields = value.offset, value.leader_epoch, value.metadata, value.commit_ms, value.expire_ms
+    return CommittedOffset(*fields, topic_id, history_epoch)
 
 
 def decode_group(data: bytes) -> GroupValue:

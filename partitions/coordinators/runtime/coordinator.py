@@ -8,7 +8,7 @@ from enum import Enum
 import structlog
 
 from partitions.coordinators.runtime.appending import Appender
-from partitions.coordinators.runtime.loading import Loader
+from partitions.coordinators.runtime.loading import Batches, Loader
 from partitions.coordinators.runtime.open_changes import NO_PRODUCER, OpenChanges, Producer
 from partitions.coordinators.runtime.state import Change, Done, Schema
 from partitions.errors import ErrorCode
@@ -89,11 +89,21 @@ class PartitionCoordinator:
         self.confirm = LeaderConfirmation(replica, reactor, lambda: self.state is State.ACTIVE).ask
         """Callers confirm the leadership before they return committed results."""
         self._loader = Loader(
-            replica, later, schema, self._open, self._restore(), self._loaded, self._not_loaded
+            replica,
+            later,
+            schema,
+            self._open,
+            self._restore(),
+            self._loaded,
+            self._not_loaded,
+            self._seen,
         )
 
     def _start(self) -> None:
         self._loader.start()
+
+    def _seen(self, batches: Batches) -> None:
+        """These are the next batches that are loaded."""
 
     def _restore(self) -> Iterator[None]:
         """Slices of work after the committed state is loaded."""

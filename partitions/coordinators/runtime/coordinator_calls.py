@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from metadata.rpc import Answer, Rpc
+from metadata.rpc import UNSUPPORTED, Answer, Rpc
 from partitions.coordinators.runtime.coordinators import Coordinators, Leaders
 from partitions.coordinators.runtime.state import Done
 from partitions.errors import ErrorCode, KafkaError
@@ -39,13 +39,17 @@ class CoordinatorCalls:
         arguments: Sequence[object],
         done: Callable[[Any], None],
         failed: Done,
+        unsupported: Callable[[], None] | None = None,
     ) -> None:
         """Call the coordinator of the group or transactional id `name`. One of `done` and `failed`
-        is called: with the answer, or the reason why there is none."""
+        is called: with the answer, or the reason why there is none. `unsupported` takes their
+        place if the coordinator's release lacks the operation."""
 
         def answered(answer: Answer) -> None:
             if answer.error is None:
                 done(answer.value)
+            elif answer.error == UNSUPPORTED and unsupported is not None:
+                unsupported()
             else:
                 failed(ErrorCode.COORDINATOR_NOT_AVAILABLE)
 

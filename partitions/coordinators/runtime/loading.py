@@ -1,7 +1,8 @@
 """Loads a partition of an internal topic into memory, in time slices.
 
 A new leader reads from the log's start to its end at the time when the leadership was confirmed:
-everything below is committed, and only its own coordinator writes after it.
+only its own coordinator writes after it. Everything below is committed, or is about to be: the
+markers with which the replica aborts transactions after a rewind.
 
 Most records of such a log are overridden by later ones. So the loader first keeps the last value of
 each key as bytes, and then decodes only these values. A value that cannot be decoded is an error
@@ -114,9 +115,10 @@ class Loader:
         then: Iterator[None],
         done: Callable[[], None],
         failed: Callable[[str], None],
+        seen: Callable[[Batches], None] = lambda batches: None,
     ) -> None:
         """`later` schedules a slice (`time_slices`). `then`: further slices of work after all
-        records are loaded. `failed(reason)`: the log cannot be read."""
+        records are loaded. `failed(reason)`: the log cannot be read. `seen` gets all batches."""
         self._replica = replica
         self._later = later
         self._schema = schema
@@ -125,7 +127,8 @@ class Loader:
         self._done = done
         self._failed = failed
         self._offset = replica.log_start_offset
-        self._end = replica.high_watermark
+        self._end = replica.end_offset
+        self._seen = seen
         self._cancelled = False
         self._latest = LatestValues(schema)
         self._slices = self._work()
@@ -142,6 +145,9 @@ class Loader:
     def _step(self, error: ReadFailed | None = None) -> None:
         """A read that has failed is repeated: clients are told meanwhile that this loads."""
         if self._cancelled:
+            return
+        if self._replica.high_watermark < self._end:
+            self._replica.watch(self.start)
             return
         try:
             ended = self._read() if self._offset < self._end else next(self._slices, True)
@@ -179,6 +185,7 @@ class Loader:
         if not batches:
             raise BadRecord(f"there is nothing to read at offset {self._offset}")
         self._latest.put(batches, self._offset)
+        self._seen(batches)
         self._offset = batches[-1][0].next_offset
         return False
 

@@ -9,6 +9,7 @@ from typing import NamedTuple
 import structlog
 
 from partitions.coordinators.runtime.coordinator import PartitionCoordinator, State
+from partitions.coordinators.runtime.loading import Batches
 from partitions.coordinators.runtime.open_changes import NO_PRODUCER, Producer
 from partitions.coordinators.runtime.state import Change, Done
 from partitions.coordinators.transactions import records, transaction
@@ -17,14 +18,17 @@ from partitions.coordinators.transactions.markers import MarkerSender
 from partitions.coordinators.transactions.records import TransactionKey
 from partitions.coordinators.transactions.transaction import (
     BUMPS_EPOCH,
+    LAST_EPOCH,
     NONE,
     Status,
     TopicPartition,
     Transaction,
 )
 from partitions.errors import ErrorCode, KafkaError
+from partitions.records import last_values
 from partitions.replicas.interface import Replica
 from partitions.storage import TransactionEnd
+from partitions.storage.histories import last_rewind
 from raftlog.deadlines import Deadlines
 from raftlog.only_reads import only_reads
 from raftlog.seams import Reactor
@@ -109,11 +113,26 @@ class TransactionCoordinator(PartitionCoordinator):
         """Transactions whose markers are written, until their last record is committed."""
         self._unfinished: list[tuple[str, Transaction]] = []
         """Loaded transactions that are open, or have not all markers."""
+        self._rewound_at = last_rewind(replica.histories)
+        self._outdated: set[str] = set()
+        """Ids whose last record is older than a rewind of this log. Partitions may have seen later
+        epochs of their producer ids, and would take new batches for duplicates or refuse them."""
         self._start()
 
     # --- life cycle
 
+    def _seen(self, batches: Batches) -> None:
+        for header, batch in batches:
+            is_old = header.base_offset < self._rewound_at
+            if is_old or self._outdated:
+                values: dict[bytes | None, bytes | None] = {}
+                last_values(batch, header, values)
+                changes = filter(None, [records.decode(key, None) for key in values])
+                names = [change.key.transactional_id for change in changes]
+                (self._outdated.update if is_old else self._outdated.difference_update)(names)
+
     def _restore(self) -> Iterator[None]:
+        self._outdated &= self._committed.by_id.keys()
         for some in slices(list(self._committed.by_id.items()), SLICE_IDS):
             for name, known in some:
                 if known.is_ending:
@@ -170,6 +189,7 @@ class TransactionCoordinator(PartitionCoordinator):
         def written(error: ErrorCode) -> None:
             if error is ErrorCode.NONE:
                 self._finished.pop(name, None)
+                self._outdated.discard(name)
             done(error)
             if error is ErrorCode.NONE and value.is_ending:
                 self._send_markers(name, value)
@@ -227,9 +247,9 @@ class TransactionCoordinator(PartitionCoordinator):
         self._submit([Change(TransactionKey(name), finished)], written)
 
     def _watch(self, name: str, known: Transaction) -> None:
-        """Abort the transaction when it has been open for too long."""
+        """Abort the transaction when it has been open for too long, or was open at a rewind."""
         open_ms = max(0, self._reactor.wall_ms() - known.started_ms)
-        left_us = 1000 * max(0, known.timeout_ms - open_ms)
+        left_us = 0 if name in self._outdated else 1000 * max(0, known.timeout_ms - open_ms)
         self._timers.set(name, self._reactor.now_us() + left_us)
 
     def _look(self, name: str, passed_us: int) -> None:
@@ -238,11 +258,12 @@ class TransactionCoordinator(PartitionCoordinator):
             if known is None or known.status is not Status.ONGOING:
                 return
             # A start in the future is that of a wrong clock. Then the timer alone decides.
-            if 0 <= self._reactor.wall_ms() - known.started_ms < known.timeout_ms:
+            is_young = 0 <= self._reactor.wall_ms() - known.started_ms < known.timeout_ms
+            if is_young and name not in self._outdated:
                 self._watch(name, known)
                 return
             log.info("aborting a transaction that timed out", transactional_id=name)
-            self._write(name, transaction.fence(known, self._reactor.wall_ms()), aborted)
+            self._write(name, self._fenced(name, known), aborted)
 
         def aborted(error: ErrorCode) -> None:
             if error is ErrorCode.NONE:
@@ -273,6 +294,8 @@ class TransactionCoordinator(PartitionCoordinator):
             elif known is None and self._committed.live_bytes > LIVE_BYTES_MAX:
                 self._answer(ErrorCode.POLICY_VIOLATION, refuse)
             else:
+                if known is not None and expected.id == NONE:
+                    known = self._past_lost_epochs(name, known)
                 begin = partial(transaction.begin_producer, known, timeout_ms, expected)
                 self._with_fresh_id(name, known, begin, done)
 
@@ -296,8 +319,16 @@ class TransactionCoordinator(PartitionCoordinator):
             else:
                 done(error, NO_PRODUCER)
 
-        aborted = transaction.fence(known, self._reactor.wall_ms())
-        self._write(name, aborted, aborting)
+        self._write(name, self._fenced(name, known), aborting)
+
+    def _fenced(self, name: str, known: Transaction) -> Transaction:
+        return transaction.fence(self._past_lost_epochs(name, known), self._reactor.wall_ms())
+
+    def _past_lost_epochs(self, name: str, known: Transaction) -> Transaction:
+        """After a rewind, all epochs count as used, so that the id gets a new producer id."""
+        if name not in self._outdated:
+            return known
+        return known._replace(epoch=max(known.epoch, LAST_EPOCH))
 
     def _with_fresh_id(
         self,

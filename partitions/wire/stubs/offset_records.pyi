@@ -10,6 +10,7 @@ class OffsetValue(Message):
     commit_ms: int = ...
     expire_ms: int = ...  # 1-1
     topic_id: bytes | None = ...  # 4-4
+    history_epoch: int = ...  # 4-4
 
 class GroupValue(Message):
     version: int = ...

@@ -12,7 +12,7 @@ from cli.errors import Failed
 from cli.kafka.queues.journal import Journal
 from cli.kafka.queues.lookup import LETTERS, Queue, find_queue
 from cli.kafka.queues.replay import Replay
-from cli.kafka.queues.unsent import Unsent, decode_note, page_name
+from cli.kafka.queues.unsent import Intent, Note, Unsent, decode_note, page_name, surviving
 from partitions import wire
 from partitions.client import CONTROLLER, TopicPartition, configs, records, topics
 from partitions.client.groups.descriptions import list_groups
@@ -320,6 +320,24 @@ def test_notes_hold_any_number_of_scattered_letters():
         before, unsent = unsent, Unsent(0, 10**6, notes)
         assert (unsent.bounds, unsent.pages) == (before.bounds, before.pages)
     assert 5 < len(pages) < 20
+
+
+@pytest.mark.parametrize(
+    ("committed", "unsent", "has_intent"),
+    [
+        (12, [2, 10, 11], True),
+        (10, [2, 10, 11], True),
+        (11, [2, 10, 11], False),
+        (7, [2, *range(7, 12)], False),
+        (2, list(range(2, 12)), False),
+        (0, list(range(12)), False),
+    ],
+)
+def test_after_a_rewind_no_new_letter_counts_as_sent(committed, unsent, has_intent):
+    notes = [Note([2, 3, 8]), Note([0, 8, 10], Intent([10, 11], bytes(16), 1, 0), "page")]
+    found = Unsent(0, 12, surviving(notes, committed))
+    assert [offset for span in found.spans() for offset in span] == unsent
+    assert (found.intent is not None, found.pages) == (has_intent, ["page"] * has_intent)
 
 
 def test_a_later_replay_excludes_an_earlier_one(shop):

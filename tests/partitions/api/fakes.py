@@ -311,6 +311,8 @@ class FakeReplica:
     def end_of_epoch(self, epoch: int) -> EpochEnd | None:
         return self.epoch_ends.get(epoch)
 
+    histories = ()
+
     def epoch_at(self, offset: int) -> int:
         return self.epochs.get(offset, -1)
 
@@ -475,6 +477,10 @@ class FakeServices(BrokerServices):
 
     def replica(self, topic_id: bytes, partition: int) -> FakeReplica | None:
         return self.replicas.get((topic_id, partition))
+
+    def leader_term(self, group: int) -> int:
+        leader = self.leader(group)
+        return 0 if leader is None else leader.term
 
     def out_of_sync(self, group: int) -> tuple[int, ...]:
         return ()

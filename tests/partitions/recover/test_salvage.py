@@ -192,6 +192,19 @@ def test_a_damaged_record_aborts_no_transaction(offset, has_tables):
     assert damaged.offsets() == [each for each in committed() if each != offset]
 
 
+@pytest.mark.parametrize("lost", [(5,), (9,), (5, 9), (7, 9), (9, 12), (4, 5, 8), (8, 9, 12, 15)])
+def test_no_aborted_record_appears_if_no_file_tells_whose_marker_is_lost(lost):
+    damaged = Damaged("pay")
+    for path, position, header in list(map(damaged.place, lost)):
+        damaged.disk.open(path).pwrite([bytes(header.size)], position)
+    for path in damaged.files(".raft") + damaged.files(".producers"):
+        damaged.disk.unlink(path)
+    result = damaged.salvage()
+    assert not set(damaged.offsets()) - set(committed())
+    named = {at for gap in result.lost for at in range(gap.base, gap.end)}
+    assert {each.marker_offset for each in result.aborts} <= named
+
+
 @pytest.mark.parametrize("number", [0, 1])
 def test_a_missing_segment_lets_no_aborted_record_appear(number):
     damaged = Damaged("pay")
@@ -401,6 +414,12 @@ def test_a_half_made_log_never_returns():
             "_owners",
             lambda self, gap: None,
             partial(test_a_damaged_record_aborts_no_transaction, 13, has_tables=False),
+        ),
+        (
+            markers,
+            "_Doubt",
+            lambda *fields, doubt=markers._Doubt: doubt(*fields[:-1], None),
+            partial(test_no_aborted_record_appears_if_no_file_tells_whose_marker_is_lost, (9,)),
         ),
         (
             FileScan,

@@ -136,7 +136,7 @@ class LedSharePartition:
             if error is not ErrorCode.NONE:
                 loaded(error, None)
             elif self.closed is None:
-                self._leader.states.read(self.key, self.epoch, loaded)
+                self._leader.states.read(self.key, self.epoch, self.replica.histories, loaded)
 
         def loaded(error: ErrorCode, value: ShareSnapshot | None) -> None:
             if self.closed is not None:

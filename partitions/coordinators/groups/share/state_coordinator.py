@@ -7,7 +7,7 @@ set the offset.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from itertools import count
 
 from partitions.coordinators.groups.share import state_records
@@ -22,6 +22,7 @@ from partitions.coordinators.runtime.coordinator import PartitionCoordinator, St
 from partitions.coordinators.runtime.state import Change, Done
 from partitions.errors import ErrorCode
 from partitions.replicas.interface import Replica
+from partitions.storage.histories import History, is_later_history
 from raftlog.only_reads import only_reads
 from raftlog.seams import Reactor
 from raftlog.time_slices import slices
@@ -44,9 +45,10 @@ class ShareStateCoordinator(PartitionCoordinator):
         later: Callable[[Callable[[], None]], None],
         know_topics: Callable[[Callable[[set[bytes]], None]], None],
         remind: Callable[[ShareKey], None],
+        present_epoch: Callable[[ShareKey], int],
     ) -> None:
         """`know_topics` calls back with the ids of all topics, if they are known for sure. `remind`
-        tells a partition's leader that dead letters are missing."""
+        tells a partition's leader that dead letters are missing. `present_epoch`: see `Rewinds`."""
         self.committed: dict[ShareKey, ShareSnapshot] = {}
         """The states, for readers."""
         self._pending: dict[ShareKey, ShareSnapshot | None] = {}
@@ -57,6 +59,7 @@ class ShareStateCoordinator(PartitionCoordinator):
         self._live_bytes = 0
         self._know_topics = know_topics
         self._remind = remind
+        self._present_epoch = present_epoch
         super().__init__(replica, reactor, state_records, self._apply, later)
         self._start()
 
@@ -155,8 +158,11 @@ class ShareStateCoordinator(PartitionCoordinator):
 
     # --- requests
 
-    def read(self, key: ShareKey, leader_epoch: int, done: OnSnapshot) -> None:
-        """The state for the leader in `leader_epoch`, which excludes earlier ones."""
+    def read(
+        self, key: ShareKey, leader_epoch: int, done: OnSnapshot, histories: Sequence[History] = ()
+    ) -> None:
+        """The state for the leader in `leader_epoch`, which excludes earlier ones. It is corrected
+        in the same write, since the former epoch tells its place in the partition's `histories`."""
         known = self.get(key)
         if known is None and self._live_bytes > LIVE_BYTES_MAX:
             done(ErrorCode.POLICY_VIOLATION, None)
@@ -165,7 +171,7 @@ class ShareStateCoordinator(PartitionCoordinator):
         if leader_epoch < value.leader_epoch:
             done(ErrorCode.FENCED_LEADER_EPOCH, None)
             return
-        value = self._next(known, value._replace(leader_epoch=leader_epoch))
+        value = self._next(known, value.surviving(histories)._replace(leader_epoch=leader_epoch))
         self._write(key, value, lambda error: done(error, None if error else value))
 
     def write(
@@ -196,6 +202,8 @@ class ShareStateCoordinator(PartitionCoordinator):
         state_epoch, leader_epoch = 0, state_records.NO_EPOCH
         if known is not None:
             state_epoch, leader_epoch = known.state_epoch + 1, known.leader_epoch
+        if is_later_history(present := self._present_epoch(key), than=max(leader_epoch, 0)):
+            leader_epoch = present
         value = ShareSnapshot(DurableState(start), 0, state_epoch, leader_epoch)
         self._write(key, self._next(known, value), done)
 

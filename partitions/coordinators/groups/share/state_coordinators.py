@@ -1,12 +1,13 @@
 """The coordinators of share groups' states on one broker, and access to those on others.
 
     read_share_state    [group, topic id, partition, leader epoch]
+    read_rewound_state  [group, topic id, partition, leader epoch, the partition's histories]
     write_share_state   [group, topic id, partition, state]
     update_share_state  [group, topic id, partition, changes of the state]
     begin_share_group   [group, topic id, partition, offset]
     delete_share_state  [group, topic id, partition]
 
-These answer [error, state]; only the first has a state. It is in the form of the log's records.
+These answer [error, state]; only the first two have a state, in the form of the log's records.
 
     list_share_states   [group]  ->  [error, [[topic id, partition, progress], ...]]
 
@@ -28,6 +29,7 @@ from typing import Any, NamedTuple
 from metadata.cluster.feature_levels import SHARE_UPDATES
 from metadata.cluster.image import MetadataImage
 from metadata.rpc import Answer, OnAnswer, Rpc
+from partitions.coordinators.groups.rewinds import HISTORIES, Rewinds
 from partitions.coordinators.groups.share.state_coordinator import OnSnapshot, ShareStateCoordinator
 from partitions.coordinators.groups.share.state_records import (
     ShareKey,
@@ -46,6 +48,7 @@ from partitions.coordinators.runtime.state import BadRecord, Done
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import SHARE_GROUP_STATE
 from partitions.replicas.interface import Replica
+from partitions.storage.histories import History, is_later_history
 from raftlog.cbor_schema import (
     Bytes,
     Id,
@@ -121,10 +124,15 @@ class ShareStateCoordinators(Coordinators[ShareStateCoordinator]):
     invalid_id = ErrorCode.INVALID_GROUP_ID
 
     def __init__(
-        self, reactor: Reactor, image: Callable[[], MetadataImage], catch_up: CatchUp
+        self,
+        reactor: Reactor,
+        image: Callable[[], MetadataImage],
+        catch_up: CatchUp,
+        rewinds: Rewinds,
     ) -> None:
         super().__init__(SHARE_GROUP_STATE, reactor, image, EXPIRE_US)
         self._catch_up = catch_up
+        self._rewinds = rewinds
         self.remind: Callable[[ShareKey], None] = lambda key: None
         """See `ShareStateCoordinator`."""
 
@@ -135,7 +143,11 @@ class ShareStateCoordinators(Coordinators[ShareStateCoordinator]):
             self._slices.later,
             self._when_topics_are_known,
             self.remind,
+            self._present_epoch,
         )
+
+    def _present_epoch(self, key: ShareKey) -> int:
+        return self._rewinds.present_epoch(self._rewinds.group_of(key.topic_id, key.partition))
 
     @property
     def takes_updates(self) -> bool:
@@ -158,6 +170,16 @@ class ShareStateCoordinators(Coordinators[ShareStateCoordinator]):
         self._catch_up(caught_up)
 
 
+def _read_rewound(
+    coordinator: ShareStateCoordinator,
+    key: ShareKey,
+    leader_epoch: int,
+    histories: Sequence[History],
+    done: OnSnapshot,
+) -> None:
+    coordinator.read(key, leader_epoch, done, histories)
+
+
 class ShareStates:
     """One per broker: asks coordinators, and answers for those here."""
 
@@ -167,6 +189,7 @@ class ShareStates:
         self._calls = CoordinatorCalls(rpc, leaders, coordinators, _ANSWER)
         self._coordinators = coordinators
         self._serve("read_share_state", ShareStateCoordinator.read, leader_epoch=Int(0))
+        self._serve("read_rewound_state", _read_rewound, leader_epoch=Int(0), histories=HISTORIES)
         self._serve("write_share_state", ShareStateCoordinator.write, state=_State())
         update = partial(ShareStateCoordinator.write, is_update=True)
         self._serve("update_share_state", update, state=_State())
@@ -175,9 +198,16 @@ class ShareStates:
         rpc.serve("list_share_states", tuple_of(group_id=Text(ID_BYTES_MAX)), self._serve_list)
         coordinators.remind = self._remind
 
-    def read(self, key: ShareKey, leader_epoch: int, done: OnSnapshot) -> None:
-        """See `ShareStateCoordinator.read`; so for the others."""
-        self._ask("read_share_state", key, [leader_epoch], done)
+    def read(
+        self, key: ShareKey, leader_epoch: int, histories: Sequence[History], done: OnSnapshot
+    ) -> None:
+        """See `ShareStateCoordinator.read`; so for the others. Earlier releases correct nothing."""
+        plain = partial(self._ask, "read_share_state", key, [leader_epoch], done)
+        if is_later_history(leader_epoch, than=0):
+            arguments = [leader_epoch, [list(each) for each in histories]]
+            self._ask("read_rewound_state", key, arguments, done, unsupported=plain)
+        else:
+            plain()
 
     def write(self, key: ShareKey, value: ShareSnapshot, done: Done) -> None:
         self._ask("write_share_state", key, [encode_value(value)], lambda error, _: done(error))
@@ -282,7 +312,12 @@ class ShareStates:
         self._rpc.serve(REMIND, tuple_of(**_KEY), serve)
 
     def _ask(
-        self, operation: str, key: ShareKey, arguments: list[object], done: OnSnapshot
+        self,
+        operation: str,
+        key: ShareKey,
+        arguments: Sequence[object],
+        done: OnSnapshot,
+        unsupported: Callable[[], None] | None = None,
     ) -> None:
         self._calls.call(
             name_of(key),
@@ -290,6 +325,7 @@ class ShareStates:
             [*key, *arguments],
             done=lambda answer: done(*answer),
             failed=lambda error: done(error, None),
+            unsupported=unsupported,
         )
 
     def _serve(self, operation: str, act: Callable[..., None], **arguments: Kind) -> None:

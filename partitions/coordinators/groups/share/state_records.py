@@ -8,6 +8,7 @@ them.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from partitions.coordinators.groups.share.share_partition import (
@@ -17,6 +18,7 @@ from partitions.coordinators.groups.share.share_partition import (
 )
 from partitions.coordinators.runtime.record_codec import key_type, read_key, read_value
 from partitions.coordinators.runtime.state import BadRecord, Change
+from partitions.storage.histories import History, surviving_offset
 from partitions.wire import encode_data, record_keys
 from partitions.wire import share_state_records as schema
 
@@ -68,6 +70,17 @@ class ShareSnapshot(NamedTuple):
     def updated(self, update: ShareSnapshot) -> ShareSnapshot:
         """Return the whole state after an update."""
         return update._replace(state=self.state.updated(update.state))
+
+    def surviving(self, histories: Sequence[History]) -> ShareSnapshot:
+        """Return the state without the offsets that a rewind of the partition has given up."""
+        start, batches = self.state
+        end = max([start, *[each.last + 1 for each in batches[-1:]]])
+        cut = surviving_offset(histories, max(self.leader_epoch, 0), end)
+        if cut == end:
+            return self
+        kept = [each._replace(last=min(each.last, cut - 1)) for each in batches if each.first < cut]
+        done = sum([each.last + 1 - each.first for each in kept if each.state.is_done])
+        return self._replace(state=DurableState(min(start, cut), tuple(kept)), done=done)
 
 
 def size_of(change: Change) -> int:

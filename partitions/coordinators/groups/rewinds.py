@@ -1,0 +1,169 @@
+"""Corrects the positions of groups in rewound partitions (`partitions.storage.histories`).
+
+    partition_histories  [[topic id, partition], ...]  ->  [[[epoch, offset], ...], ...]
+
+A stored position has a leader epoch of its partition, and is corrected whenever it is read. So it
+does not matter whether the partition or the coordinator returns first, and neither waits for the
+other. The table of leaders shows which partitions are in a later history now. Only their leaders
+are asked where it begins, once for each rewind.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+from typing import Final
+
+from metadata.cluster.feature_levels import OFFSET_HISTORIES
+from metadata.cluster.image import MetadataImage
+from metadata.rpc import UNSUPPORTED, Answer, OnAnswer, Rpc
+from partitions.coordinators.groups.records import CommittedOffset
+from partitions.coordinators.runtime.coordinators import Leaders
+from partitions.replicas.interface import Replica
+from partitions.storage.histories import History, is_later_history, surviving_offset
+from raftlog.cbor_schema import Id, Int, Items, Struct, tuple_of
+from raftlog.seams import Reactor
+from raftlog.time_slices import slices
+from raftlog.types import ReplicaId
+
+OPERATION: Final = "partition_histories"
+ASK_US: Final = 1_000_000
+PATIENCE_US: Final = 30_000_000
+"""So long readers are told to try again while a partition's leader cannot be asked. Then they get
+the stored position, so that one offline partition does not hold up a group for good."""
+CALL_PARTITIONS: Final = 100
+HISTORIES: Final = Items(Struct(History, (("epoch", Int(0)), ("offset", Int(0)))), 1024)
+_PLACES: Final = Items(tuple_of(topic_id=Id(16), partition=Int(0)), CALL_PARTITIONS)
+_ANSWER: Final = Items(HISTORIES, CALL_PARTITIONS)
+
+
+class Rewinds:
+    """One per broker. Partitions are named by their Raft groups."""
+
+    def __init__(
+        self,
+        *,
+        reactor: Reactor,
+        rpc: Rpc,
+        image: Callable[[], MetadataImage],
+        leaders: Leaders,
+        term_of: Callable[[int], int],
+        replica: Callable[[bytes, int], Replica | None],
+    ) -> None:
+        """`term_of(group)` is its last known leader epoch, or 0 if no leader was heard of."""
+        self._reactor = reactor
+        self._rpc = rpc
+        self._image = image
+        self._leaders = leaders
+        self._term_of = term_of
+        self._replica = replica
+        self._told: dict[int, tuple[int, tuple[History, ...]]] = {}
+        """The last answer about each partition, after the leader epoch that was known then."""
+        self._missed_us: dict[int, int] = {}
+        """Since when a partition's histories are wanted in vain."""
+        rpc.serve(OPERATION, _PLACES, self._serve)
+
+    def group_of(self, topic: str | bytes, partition: int) -> int:
+        """Return the Raft group of a partition, by its topic's name or id; 0 if there is none."""
+        image = self._image()
+        found = image.topic(topic) if isinstance(topic, str) else image.topics.get(topic)
+        exists = found is not None and 0 <= partition < len(found.partitions)
+        return found.partitions[partition].group if found is not None and exists else 0
+
+    def present_epoch(self, group: int) -> int:
+        """Return the epoch to store with a new position; 0 stands for the first history."""
+        term = self._term_of(group)
+        return term if is_later_history(term, than=0) else 0
+
+    def epoch_of(self, committed: CommittedOffset) -> int | None:
+        """Return an epoch of a committed offset's history. It is None if an earlier release, which
+        stores none, may have written it after a rewind."""
+        epoch = max(committed.leader_epoch, committed.history_epoch, 0)
+        return epoch if epoch or self._image().feature_level >= OFFSET_HISTORIES else None
+
+    def is_outdated(self, group: int, epoch: int | None) -> bool:
+        """Is the partition known to be in a later history than this epoch?"""
+        return epoch is not None and is_later_history(self._term_of(group), than=epoch)
+
+    def corrected(self, group: int, epoch: int | None, offset: int) -> int:
+        """Return where a group continues, as far as `learn` has found out."""
+        told = self._told.get(group)
+        if told is None or epoch is None:
+            return offset
+        return surviving_offset(told[1], epoch, offset)
+
+    def learn(
+        self,
+        positions: Iterable[tuple[int, int | None]],
+        done: Callable[[bool], None],
+        own_epoch: int = 0,
+    ) -> None:
+        """Prepare `corrected` for these (group, epoch). `done` is called at once or within ASK_US,
+        with False if the reader should try again.
+
+        `own_epoch` is that of the coordinator. After a restore it has jumped like all others, which
+        casts doubt on the positions in partitions that have had no leader yet.
+        """
+        self._forget_deleted()
+        wanted = {
+            group: None
+            for group, epoch in positions
+            if group
+            and epoch is not None
+            and is_later_history(self._term_of(group) or own_epoch, than=epoch)
+            and not self.knows(group)
+        }
+        calls = self._by_leader(wanted)
+        missing = len(calls)
+
+        def answered(terms: dict[int, int], answer: Answer) -> None:
+            nonlocal missing
+            for group, histories in zip(terms, answer.value or (), strict=False):
+                if histories:
+                    self._told[group] = terms[group], histories
+                    self._missed_us.pop(group, None)
+            for group in terms:
+                if answer.error == UNSUPPORTED or self.knows(group):
+                    del wanted[group]
+            missing -= 1
+            if not missing:
+                done(self._has_waited_for(wanted))
+
+        if not calls:
+            done(self._has_waited_for(wanted))
+        partitions = self._image().groups
+        for node, some in calls:
+            places = [[partitions[group].topic_id, partitions[group].partition] for group in some]
+            terms = {group: self._term_of(group) for group in some}
+            self._rpc.call(node, OPERATION, places, partial(answered, terms), ASK_US, _ANSWER)
+
+    def _by_leader(self, groups: Iterable[int]) -> list[tuple[int, Sequence[int]]]:
+        """Return the node and the partitions of each call."""
+        by_node: dict[int, list[int]] = {}
+        for group in groups:
+            if (leader := self._leaders.leader(group)) is not None:
+                by_node.setdefault(leader.node, []).append(group)
+        return [(n, some) for n, its in by_node.items() for some in slices(its, CALL_PARTITIONS)]
+
+    def knows(self, group: int) -> bool:
+        """Has the partition's leader told where its present history begins?"""
+        told = self._told.get(group)
+        return told is not None and not is_later_history(self._term_of(group), than=told[0])
+
+    def _has_waited_for(self, groups: Iterable[int]) -> bool:
+        now_us = self._reactor.now_us()
+        since = [self._missed_us.setdefault(group, now_us) for group in groups]
+        return all(now_us - each >= PATIENCE_US for each in since)
+
+    def _forget_deleted(self) -> None:
+        existing = self._image().groups
+        if len(self._told) + len(self._missed_us) > 3 * len(existing):
+            self._told = {g: each for g, each in self._told.items() if g in existing}
+            self._missed_us = {g: each for g, each in self._missed_us.items() if g in existing}
+
+    def _serve(
+        self, sender: ReplicaId, places: tuple[tuple[bytes, int], ...], on_answer: OnAnswer
+    ) -> None:
+        replicas = [self._replica(*place) for place in places]
+        found = [each.histories if each is not None and each.is_leader else [] for each in replicas]
+        on_answer(Answer([[list(history) for history in each] for each in found]))
