@@ -16,6 +16,7 @@ from partitions.client import delays
 from partitions.copy import entries
 from partitions.copy.cluster import settings
 from partitions.copy.entries import Entry, Made
+from partitions.copy.in_use import InUse
 from partitions.copy.model import UNREADABLE, Group, Span, Subject, Survey, Topic, offsets_text
 
 
@@ -84,8 +85,14 @@ def overtaken_text(start: int, end: int) -> str:
     return f"the source has deleted {offsets_text(start, end)} before they were copied"
 
 
-def compare(source: Survey, copy: Survey, made: Mapping[Subject, Made] | None = None) -> Comparison:
-    """Account for all that the source has. For a mirror, `made` is what its journal says."""
+def compare(
+    source: Survey,
+    copy: Survey,
+    made: Mapping[Subject, Made] | None = None,
+    in_use: InUse | None = None,
+) -> Comparison:
+    """Account for all that the source has. For a mirror, `made` is what its journal says, and what
+    it leaves alone because it is `in_use` is a notice."""
     found = [Finding(Subject.TOPIC, Verdict.LEFT_OUT) for _ in source.left_out]
     found += [
         Finding(Subject.TOPIC, Verdict.DIFFERENT, f"{name}: {UNREADABLE}")
@@ -109,9 +116,10 @@ def compare(source: Survey, copy: Survey, made: Mapping[Subject, Made] | None = 
     present = entries.of_survey(copy)
     for subject, wanted in entries.of_survey(source).items():
         written = (made or {}).get(subject, {})
-        found += _entries(subject, wanted, present[subject], written)
+        kept = in_use.kept(subject, wanted, present[subject], written) if in_use else {}
+        found += _entries(subject, wanted, present[subject], written, kept)
         if made is not None and subject not in source.unseen:
-            found += _surplus(subject, wanted, present[subject], written)
+            found += _surplus(subject, wanted, present[subject], written, kept)
     return Comparison(found)
 
 
@@ -197,6 +205,7 @@ def _entries(
     wanted: Mapping[str, Entry[object]],
     present: Mapping[str, Entry[object]],
     made: Made,
+    kept: Mapping[str, str],
 ) -> Iterator[Finding]:
     """A target only takes the settings that it knows and that do not act, so those are notices."""
     foreign = entries.foreign(present, made)
@@ -206,20 +215,28 @@ def _entries(
             yield Finding(subject, Verdict.EQUAL)
         elif entry.name in foreign:
             yield Finding(subject, Verdict.NOTICE, entries.kept_text(foreign[entry.name], entry))
-        elif key in present:
-            yield Finding(subject, Verdict.DIFFERENT, f"{entry.name} has changed in the source")
+        elif key in kept:
+            yield Finding(subject, Verdict.NOTICE, kept[key])
         else:
-            verdict = Verdict.NOTICE if is_setting and key not in made else Verdict.DIFFERENT
-            yield Finding(subject, verdict, f"{entry.name} is not copied")
+            is_left_out = is_setting and key not in present and key not in made
+            text = f"{entry.name} {entries.change_text(True, key in present)}"
+            yield Finding(subject, Verdict.NOTICE if is_left_out else Verdict.DIFFERENT, text)
 
 
 def _surplus(
-    subject: Subject, wanted: Collection[str], present: Mapping[str, Entry[object]], made: Made
+    subject: Subject,
+    wanted: Collection[str],
+    present: Mapping[str, Entry[object]],
+    made: Made,
+    kept: Mapping[str, str],
 ) -> Iterator[Finding]:
     foreign = entries.foreign(present, made)
-    for entry in [each for key, each in present.items() if key not in wanted]:
-        if entry.name not in foreign:
-            yield Finding(subject, Verdict.DIFFERENT, f"{entry.name} is revoked in the source")
+    for key, entry in [each for each in present.items() if each[0] not in wanted]:
+        if entry.name not in foreign and key in kept:
+            yield Finding(subject, Verdict.NOTICE, kept[key])
+        elif entry.name not in foreign:
+            text = f"{entry.name} {entries.change_text(False, True)}"
+            yield Finding(subject, Verdict.DIFFERENT, text)
         elif subject in (Subject.RULE, Subject.USER):
             yield Finding(
                 subject, Verdict.NOTICE, f"{entry.name} is only in this cluster, and stays"

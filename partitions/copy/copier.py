@@ -85,7 +85,9 @@ class CopyProgress:
 
 
 @dataclass
-class _Task:
+class Task:
+    """What is left to copy of one partition in this round."""
+
     topic: Topic
     start: int
     end: int
@@ -95,6 +97,15 @@ class _Task:
     """Nothing of the partition has been read, so it may as well begin later."""
     anew: int = 0
     may_have_deleted_keys: bool = False
+
+
+def may_lack_tombstones(topic: Topic, position: Position, chunk: Chunk, now_ms: int) -> bool:
+    """May the source have removed a tombstone from the chunk after this position? One that the
+    copier has never seen leaves a deleted key in the copy."""
+    kept_ms = topic.tombstones_ms
+    if kept_ms is None or not chunk.is_compacted or position.offset == position.first:
+        return False
+    return now_ms - position.since_ms >= kept_ms
 
 
 class Copier:
@@ -247,7 +258,7 @@ class Copier:
         self.progress.faults += len(causes)
         return len(causes)
 
-    def _tasks(self, topic: Topic, survey: Survey) -> list[tuple[Place, _Task]]:
+    def _tasks(self, topic: Topic, survey: Survey) -> list[tuple[Place, Task]]:
         tasks = []
         for place, span in topic.spans():
             known = self.positions.get(place)
@@ -258,10 +269,10 @@ class Copier:
                 continue
             position = known or Position(span.start, span.start, self._network.wall_ms())
             self.progress.left[topic.name, place.partition] = max(0, span.end - position.offset)
-            tasks.append((place, _Task(topic, span.start, span.end, position, known is None)))
+            tasks.append((place, Task(topic, span.start, span.end, position, known is None)))
         return tasks
 
-    async def _leave_out_idle(self, tasks: dict[Place, _Task], survey: Survey) -> None:
+    async def _leave_out_idle(self, tasks: dict[Place, Task], survey: Survey) -> None:
         """A log that ends where its copy does may still have gone back and grown again."""
         known = {place: task for place, task in tasks.items() if not task.is_new}
         await self._check(known, tasks)
@@ -275,7 +286,7 @@ class Copier:
                 self._caught_up(place, survey)
                 del tasks[place]
 
-    async def _check(self, some: Mapping[Place, _Task], tasks: dict[Place, _Task]) -> None:
+    async def _check(self, some: Mapping[Place, Task], tasks: dict[Place, Task]) -> None:
         """Make sure that the source continues these copies, which have all that was read."""
         positions = {place: task.reading for place, task in some.items()}
         for place, found in (await self._source.check(positions, self._target.read_back)).items():
@@ -290,14 +301,14 @@ class Copier:
 
     # --- records
 
-    async def _copy(self, tasks: dict[Place, _Task], survey: Survey) -> None:
+    async def _copy(self, tasks: dict[Place, Task], survey: Survey) -> None:
         """The two halves of the partitions do not wait for each other, so the target has work from
         one while the other waits for its last sync, or checks what it has read."""
         listed = list(tasks.items())
         one, other = dict(listed[::2]), dict(listed[1::2])
         await self._both(self._copy_half(one, survey), self._copy_half(other, survey))
 
-    async def _copy_half(self, tasks: dict[Place, _Task], survey: Survey) -> None:
+    async def _copy_half(self, tasks: dict[Place, Task], survey: Survey) -> None:
         """Write the chunks of one read while the next read is under way."""
         chunks: dict[Place, Chunk] = {}
         moved_s = self._network.now_s()
@@ -335,7 +346,7 @@ class Copier:
                 raise result
         return first, second
 
-    async def _read(self, tasks: Mapping[Place, _Task]) -> dict[Place, Chunk | Cause]:
+    async def _read(self, tasks: Mapping[Place, Task]) -> dict[Place, Chunk | Cause]:
         found: dict[Place, Chunk | Cause] = {}
         wanted = {}
         for place, task in tasks.items():
@@ -348,7 +359,7 @@ class Copier:
         return found
 
     async def _write(
-        self, chunks: Mapping[Place, Chunk], tasks: Mapping[Place, _Task]
+        self, chunks: Mapping[Place, Chunk], tasks: Mapping[Place, Task]
     ) -> Mapping[Place, Cause]:
         before = {p: tasks[p].reading._replace(offset=each.start) for p, each in chunks.items()}
         return await self._target.write(chunks, before) if chunks else {}
@@ -357,7 +368,7 @@ class Copier:
         self,
         chunks: Mapping[Place, Chunk],
         failed: Mapping[Place, Cause],
-        tasks: dict[Place, _Task],
+        tasks: dict[Place, Task],
         survey: Survey,
     ) -> None:
         for place, chunk in chunks.items():
@@ -373,7 +384,7 @@ class Copier:
                 del tasks[place]
 
     def _taken(
-        self, place: Place, read: Chunk | Cause, tasks: dict[Place, _Task], *, of_copy: bool = False
+        self, place: Place, read: Chunk | Cause, tasks: dict[Place, Task], *, of_copy: bool = False
     ) -> Chunk | None:
         """The chunk, if it continues the copy. With `of_copy`, damage may be the copy's own."""
         task = tasks[place]
@@ -413,21 +424,19 @@ class Copier:
         task.reading = Position(task.start, task.start, now_ms, generation=generation)
         return None
 
-    def _may_lack_tombstones(self, task: _Task, chunk: Chunk) -> Cause | None:
-        """A tombstone that the copier has never seen leaves a deleted key in the copy."""
-        kept_ms, position = task.topic.tombstones_ms, task.reading
-        if kept_ms is None or not chunk.is_compacted or position.offset == position.first:
+    def _may_lack_tombstones(self, task: Task, chunk: Chunk) -> Cause | None:
+        """A backup then copies the partition anew. A mirror goes on, and compares the keys."""
+        if task.may_have_deleted_keys or not self._target.keeps_generations:
             return None
-        behind_ms = self._network.wall_ms() - position.since_ms
-        if behind_ms < kept_ms or task.may_have_deleted_keys:
+        if not may_lack_tombstones(task.topic, task.reading, chunk, self._network.wall_ms()):
             return None
         text = (
             f"{offsets_text(chunk.start, chunk.end)} may have lost tombstones: they are compacted, "
-            f"and the copy is further behind than delete.retention.ms={kept_ms}"
+            f"and the copy is further behind than delete.retention.ms={task.topic.tombstones_ms}"
         )
         return Cause(Kind.TOMBSTONES, chunk.start, chunk.end, text)
 
-    def _keep_slow_copy(self, place: Place, task: _Task, cause: Cause) -> None:
+    def _keep_slow_copy(self, place: Place, task: Task, cause: Cause) -> None:
         """Where tombstones go faster than the partition is read, no new copy would ever end."""
         task.may_have_deleted_keys = True
         text = (
@@ -436,7 +445,7 @@ class Copier:
         )
         self._report(task.topic, place.partition, cause._replace(text=text))
 
-    def _give_up(self, tasks: dict[Place, _Task]) -> None:
+    def _give_up(self, tasks: dict[Place, Task]) -> None:
         for place in list(islice(tasks, READ_PARTITIONS)):
             task = tasks.pop(place)
             start = task.reading.offset

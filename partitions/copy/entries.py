@@ -102,6 +102,19 @@ def foreign(present: Mapping[str, Entry[T_co]], made: Made) -> dict[str, Entry[T
     return {each.name: each for key, each in present.items() if each.value not in made.get(key, ())}
 
 
+def was_written(values: Collection[str]) -> bool:
+    """Do these values of `Made` show that the entry has existed? One that is about to be added has
+    its value twice."""
+    return bool(values) and len(set(values)) == len(values)
+
+
+def change_text(is_in_source: bool, is_present: bool) -> str:
+    """Say how an entry differs from that of the source, after its name."""
+    if not is_present:
+        return "is not copied"
+    return "has changed in the source" if is_in_source else "is revoked in the source"
+
+
 def kept_text(kept: Entry[object], wanted: Entry[object]) -> str:
     """Return the sentence for an entry that the target has with a value of its own."""
     if isinstance(kept.thing, User):

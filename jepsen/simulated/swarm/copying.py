@@ -6,12 +6,13 @@ A command may fail. If a restore or a promotion succeeds, the copy must equal th
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from random import Random
 from typing import Final
 
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.starts import any_call
-from jepsen.simulated.swarm import copied_state
+from jepsen.simulated.swarm import copied_state, promoted_side
 from jepsen.simulated.swarm.commands import attempt, newest_image
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.ledgers import read_whole
@@ -131,8 +132,8 @@ class Copying:
 
 
 class Mirroring(Copying):
-    """Two mirrors with wrong clocks, and a promotion. With an odd seed, the target has a topic and
-    a commit of its own."""
+    """Two mirrors with wrong clocks, and a promotion in two steps, after each of which the source
+    goes on changing. With an odd seed, the target has a topic and a commit of its own."""
 
     async def prepare(self) -> None:
         await super().prepare()
@@ -150,16 +151,17 @@ class Mirroring(Copying):
 
         await self._old.network.gather([repeat(), repeat(), self._change_access()])
 
-    async def _copy(self, command: SimCommand) -> bool:
+    async def _copy(self, command: SimCommand, topics: Sequence[str] = ()) -> bool:
         command.clock_error_ms = self._random.choice(CLOCK_ERRORS_MS)
         clients = command.client(self._source), command.client(self._target)
-        done = await Mirror(*clients, replication_factor=1).round()
+        done = await Mirror(*clients, wanted=Selection(topics), replication_factor=1).round()
         command.world.note(command.address, "mirror", done.faults)
         self._stopped = {fault.topic for fault in done.faults}
         return done.is_finished
 
     async def finish(self, topics: Sequence[str]) -> None:
         names = [*await self._add_rooms(topics), READ, TAKEN]
+        await promoted_side.furnish(self._old, READ, self._random)
         await self._mirror()
         # As the manual says, a stopped topic begins again when its copy is deleted.
         for name in sorted(self._stopped & {*names} - {TAKEN}):
@@ -167,29 +169,56 @@ class Mirroring(Copying):
         await self._mirror()
         rooms = copied_state.rooms_of(self._source).items()
         stopped = self._stopped.union(*[pair for pair in rooms if self._stopped & {*pair}])
-        going, obstacles = [name for name in names if name not in stopped], list[str]()
+        going = [name for name in names if name not in stopped]
         await copied_state.change_access(self._old, self._random)
-
-        async def promote(command: SimCommand, also: Sequence[str] = ()) -> bool:
-            if not await imports.sources(self._new, going):  # the last one was killed at its end
-                return True
-            command.clock_error_ms = self._random.choice(CLOCK_ERRORS_MS)
-            clients = command.client(self._source), command.client(self._target)
-            outcome = await Promotion(*clients, Selection([*going, *also])).run(5)
-            obstacles[:] = outcome.obstacles
-            return outcome.is_open
-
         if self._is_in_use:
             await offsets.commit(self._new, GROUP, {TopicPartition(READ, 0): 2})
-            if await self._attempt(lambda command: promote(command, [TAKEN]), may_be_killed=False):
+            work = partial(self._promotion, [*going, TAKEN], [])
+            if await self._attempt(work, may_be_killed=False):
                 self._findings.add("false-success", f"the promotion leaves out {TAKEN}")
-        if not await self._repeat(promote):
-            raise Violation("refused-command", f"`mirror promote` never succeeds: {obstacles}")
-        await self._context.pause(1)  # a room that repeats deliveries does so now
-        for topic in going:
-            await self._compare(topic)
+        await self._promote([READ])
         await self._compare_group(2 if self._is_in_use else 1)
         await copied_state.compare_access(self._old, self._new, self._findings)
+
+        before = await promoted_side.state_of(self._new, [READ], READ, GROUP)
+        await promoted_side.furnish(self._old, READ, self._random)
+        await copied_state.change_access(self._old, self._random)
+        await self._mirror()
+        await self._promote([name for name in going if name != READ])
+        await self._check_untouched(before, [READ])
+
+        before = await promoted_side.state_of(self._new, going, READ, GROUP)
+        await promoted_side.clear_out(self._old, READ, GROUP)
+        await self._mirror_again()
+        await self._old.delete_topic(READ)
+        await self._mirror_again()
+        await self._check_untouched(before, going)
+
+    async def _promotion(self, names: list[str], obstacles: list[str], command: SimCommand) -> bool:
+        if not await imports.sources(self._new, names):  # the last one was killed at its end
+            return True
+        command.clock_error_ms = self._random.choice(CLOCK_ERRORS_MS)
+        clients = command.client(self._source), command.client(self._target)
+        outcome = await Promotion(*clients, Selection(names)).run(5)
+        obstacles[:] = outcome.obstacles
+        return outcome.is_open
+
+    async def _promote(self, names: list[str]) -> None:
+        obstacles: list[str] = []
+        if not await self._repeat(partial(self._promotion, names, obstacles)):
+            raise Violation("refused-command", f"`mirror promote` never succeeds: {obstacles}")
+        await self._context.pause(1)  # a room that repeats deliveries does so now
+        for topic in names:
+            await self._compare(topic)
+
+    async def _mirror_again(self) -> None:
+        """A supervisor restarts the mirrors of one topic and of all. They may refuse."""
+        for topics in ([READ], []):
+            await self._attempt(partial(self._copy, topics=topics), may_be_killed=False)
+
+    async def _check_untouched(self, before: promoted_side.State, names: list[str]) -> None:
+        after = await promoted_side.state_of(self._new, names, READ, GROUP)
+        promoted_side.compare(before, after, self._findings)
 
     async def _mirror(self) -> None:
         if not await self._repeat(self._copy):

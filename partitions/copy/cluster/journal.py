@@ -29,6 +29,12 @@ COPIES: Final = "copies"
 """By the id of a topic in the source: the id of its copy."""
 PROMOTED: Final = "promoted"
 """By the id of a topic in the source: the ends of its partitions when it was opened."""
+OPENED: Final = "opened"
+"""By the id of a copy in the target: its name. Once it is open, it counts as promoted."""
+TOPIC_SETTINGS: Final = "topic settings"
+"""By the id of a topic in the source: the JSON of each set of settings that its copy may have."""
+DOUBTS: Final = "doubts"
+"""By partition of a copy: the offset before which it may lack tombstones, until it is compared."""
 CURRENT: Final = "current"
 """By partition of a compacted topic: when its copy was complete, and where it ended then."""
 PURGED: Final = "purged"
@@ -67,7 +73,8 @@ class Journal:
         self._cluster_id = ""
         self._topic_id: bytes | None = None
         self._offset = 0
-        self._sections: dict[str, dict[str, list[str]]] = {}
+        self._sections: dict[tuple[str, str], dict[str, list[str]]] = {}
+        """By source cluster and name."""
 
     @property
     def exists(self) -> bool:
@@ -76,7 +83,13 @@ class Journal:
 
     def section(self, name: str) -> Mapping[str, list[str]]:
         """Return the values of a section, by key."""
-        return self._sections.setdefault(name, {})
+        return self._sections.setdefault((self._cluster_id, name), {})
+
+    def of_all_sources(self, name: str) -> list[tuple[str, list[str]]]:
+        """Return the keys and values of a section, whichever cluster was mirrored."""
+        return [
+            each for key, own in self._sections.items() if key[1] == name for each in own.items()
+        ]
 
     async def create(self, brokers: int) -> None:
         """Create the topic, and wait until the brokers list it."""
@@ -175,9 +188,7 @@ class Journal:
     def _apply(self, record: Record) -> None:
         with suppress(MsgspecError, UnicodeDecodeError):  # no mirror has written it
             cluster_id, name, key = json.decode(record.key or b"", type=tuple[str, str, str])
-            if cluster_id != self._cluster_id:
-                return
-            section = self._sections.setdefault(name, {})
+            section = self._sections.setdefault((cluster_id, name), {})
             if record.value is None:
                 section.pop(key, None)
             else:

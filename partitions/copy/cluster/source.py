@@ -31,6 +31,7 @@ from partitions.copy.model import (
     Cause,
     Chunk,
     CopyError,
+    Group,
     Kind,
     Place,
     Position,
@@ -70,6 +71,7 @@ class ClusterSource:
         self._wanted = wanted
         self._users = users
         self._topics: dict[str, Topic] = {}
+        self._groups: list[Group] = []
         self._finder = RegistryFinder(client)
         self._sees_all_groups = False
         self._checked: dict[Place, tuple[Connection, int, int]] = {}
@@ -78,8 +80,13 @@ class ClusterSource:
     async def survey(self) -> Survey:
         """See `Source`."""
         found = await survey(
-            self._client, self._wanted, with_users=self._users, finder=self._finder
+            self._client,
+            self._wanted,
+            with_users=self._users,
+            finder=self._finder,
+            known=self._groups,
         )
+        self._groups = found.groups
         self._sees_all_groups = HIDDEN_GROUPS not in found.omitted
         self._topics = {topic.id: topic for topic in found.topics}
         self._checked = {p: c for p, c in self._checked.items() if p.topic_id in self._topics}
@@ -134,7 +141,7 @@ class ClusterSource:
         }
         if not overtaken or not self._sees_all_groups:
             return {}
-        groups, found = await group_positions(self._client), {}
+        groups, found = await group_positions(self._client, self._groups), {}
         for place, (_, start, end, _) in overtaken.items():
             partition = self._partition(place)
             readers = [

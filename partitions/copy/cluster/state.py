@@ -23,6 +23,7 @@ from partitions.copy import entries
 from partitions.copy.cluster import settings, survey
 from partitions.copy.cluster.journal import INHERITED, Journal
 from partitions.copy.entries import Entry
+from partitions.copy.in_use import InUse
 from partitions.copy.model import Quota, Rule, Subject, Survey, User, pages
 from partitions.errors import ErrorCode
 
@@ -43,14 +44,17 @@ class StateWriter:
         *,
         acting: Collection[str],
         differs: Callable[[str], None],
+        in_use: Callable[[Survey, Subject], Awaitable[InUse]] | None = None,
     ) -> None:
-        """`differs` gets a sentence for each thing that is not as in the source."""
+        """`differs` gets a sentence for each thing that is not as in the source. `in_use` is asked
+        before each change, for what must stay as it is."""
         self.differs = differs
         self.refusals = 0
         """So many changes were refused, other than those of groups that are in use here."""
         self._client = client
         self._journal = journal
         self._acting = acting
+        self._in_use = in_use
         self._written: dict[Subject, Mapping[str, Entry[object]]] = {}
 
     def forget(self) -> None:
@@ -96,7 +100,12 @@ class StateWriter:
         # A setting that an earlier run was asked to copy is not wanted, but still in the source.
         in_source = entries.of_survey(source)[subject]
         revoked = [key for key in made if key not in in_source]
-        removals = [present[k] for k in revoked if k in present and present[k].value in made[k]]
+        kept = await self._kept(source, subject, [*changes, *revoked], present)
+        changes = {key: entry for key, entry in changes.items() if key not in kept}
+        revoked = [key for key in revoked if key not in kept]
+        removals = [
+            present[k] for k in revoked if k in present and present[k].value in made.get(k, ())
+        ]
         claims = {key: [present.get(key, new).value, new.value] for key, new in changes.items()}
         await self._record(subject, claims)
         refusals = self.refusals
@@ -106,13 +115,34 @@ class StateWriter:
         if self.refusals != refusals:
             return
         dropped = {key: made.get(key, []) for key in revoked}
-        await self._record(subject, claims | dict.fromkeys(revoked))
+        # Once a value is written, the former one or its absence would be the operator's doing. A
+        # former password is nobody's, because of its salt, so a slower copier may still write it.
+        settled = {
+            key: [entry.value]
+            for key, entry in wanted.items()
+            if (own := made.get(key)) and entry.value in own
+            if (own == claims[key] if key in claims else key in equal)
+            if subject is not Subject.USER or len({*own}) == 1
+        }
+        await self._record(subject, claims | settled | dict.fromkeys(revoked))
         # What another copier has written meanwhile keeps its claim, so that it is removed later.
         present = await read() if dropped else {}
         back = {k: own for k, own in dropped.items() if k in present and present[k].value in own}
         await self._record(subject, back)
         if not back:
             self._written[subject] = wanted
+
+    async def _kept(
+        self, source: Survey, subject: Subject, keys: list[str], present: Mapping[str, Entry[T]]
+    ) -> set[str]:
+        """Name and return those of these keys that must not follow the source."""
+        if not keys or self._in_use is None or self._journal is None:
+            return set()
+        in_use, in_source = await self._in_use(source, subject), entries.of_survey(source)[subject]
+        texts = in_use.kept(subject, in_source, present, self._journal.section(subject))
+        for key in filter(texts.__contains__, keys):
+            self.differs(texts[key])
+        return texts.keys() & keys
 
     async def _record(self, section: str, changes: Mapping[str, list[str] | None]) -> None:
         if self._journal is not None:

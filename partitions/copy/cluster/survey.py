@@ -86,10 +86,11 @@ async def survey(
     *,
     with_users: bool,
     finder: RegistryFinder | None = None,
+    known: Iterable[Group] = (),
 ) -> Survey:
     """The cluster now. The order of the questions is a rule of the package. A caller that surveys
-    again and again keeps one `finder`."""
-    before, positions, denied = await group_positions(client)
+    again and again keeps one `finder`, and passes the groups that it has `known`."""
+    before, positions, denied = await group_positions(client, known)
     registry = await (finder or RegistryFinder(client)).name(before)
 
     def is_chosen(name: str) -> bool:
@@ -352,12 +353,27 @@ class GroupPositions(NamedTuple):
     """A sentence for each group that this user may not read."""
 
 
-async def group_positions(client: Client) -> GroupPositions:
-    """Read the offsets of all groups."""
-    return await client.retrying(lambda: _group_positions(client))
+async def group_positions(client: Client, known: Iterable[Group] = ()) -> GroupPositions:
+    """Read the offsets of all groups. The `known` ones are asked for even if they are not listed,
+    because Kafka lists only some groups while its coordinators start, and reports no error."""
+    kinds = {group.name: group.is_share for group in known if group.offsets}
+    return await client.retrying(lambda: _group_positions(client, kinds))
 
 
-async def _group_positions(client: Client) -> GroupPositions:
+async def positions_by_name(
+    client: Client, group: str, is_share: bool
+) -> dict[TopicPartition, progress.Position]:
+    """Ask a group's coordinator, which gives an error unless it knows. A deleted group has none."""
+    kind = descriptions.Kind.SHARE if is_share else descriptions.Kind.CLASSIC
+    try:
+        return await progress.positions(client, group, kind)
+    except ClientError as error:
+        if error.code is not ErrorCode.GROUP_ID_NOT_FOUND:
+            raise
+        return {}
+
+
+async def _group_positions(client: Client, known: Mapping[str, bool]) -> GroupPositions:
     """One attempt. A broker does not list the groups of a coordinator that is moving to it."""
     before = await latest_metadata(client)
     listed, failures = await descriptions.list_groups(client)
@@ -370,14 +386,14 @@ async def _group_positions(client: Client) -> GroupPositions:
     if not is_settled or any(node not in live for node, _ in coordinators):
         raise ClientError.of(ErrorCode.COORDINATOR_NOT_AVAILABLE, "some groups have no coordinator")
 
-    def ask(group: str, is_share: bool) -> Awaitable[dict[TopicPartition, progress.Position]]:
-        kind = descriptions.Kind.SHARE if is_share else descriptions.Kind.CLASSIC
-        return progress.positions(client, group, kind)
-
+    kinds = {**known, **{each.group: each.type == descriptions.Kind.SHARE for each in listed}}
     found: _Positions = {}
     denied: list[str] = []
-    for some in pages([(each.group, each.type == descriptions.Kind.SHARE) for each in listed]):
-        works = {key: _optional(ask(*key), f"the group {key[0]}", denied) for key in some}
+    for some in pages(kinds.items()):
+        works = {
+            key: _optional(positions_by_name(client, *key), f"the group {key[0]}", denied)
+            for key in some
+        }
         found |= {key: own for key, own in results(await client.gather(works)).items() if own}
     return GroupPositions(before, found, sorted(denied))
 
@@ -464,6 +480,11 @@ async def rules(client: Client) -> list[Rule]:
         for on in (await client.request(ANY, request)).resources
         for rule in on.acls
     )
+
+
+async def rules_if_readable(client: Client) -> list[Rule]:
+    """Return no rules if they are turned off, or if this user may not read them."""
+    return await _optional(rules(client), "", []) or []
 
 
 async def quotas(client: Client) -> list[Quota]:

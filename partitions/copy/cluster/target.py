@@ -6,7 +6,7 @@ this mark is ever written to, so nothing is overwritten, and a copy goes on wher
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from functools import partial
 from typing import Final
 
@@ -36,6 +36,7 @@ from partitions.copy.cluster.journal import Journal
 from partitions.copy.cluster.marks import CopyMark, RestoreScope
 from partitions.copy.cluster.state import StateWriter
 from partitions.copy.comparison import Comparison, compare
+from partitions.copy.in_use import InUse
 from partitions.copy.model import (
     JOURNAL,
     Cause,
@@ -46,6 +47,7 @@ from partitions.copy.model import (
     Place,
     Position,
     Read,
+    Subject,
     Survey,
     Topic,
     offsets_text,
@@ -74,16 +76,20 @@ class ClusterTarget:
         replication_factor: int | None = None,
         acting: Collection[str] = (),
         restore: RestoreScope | None = None,
+        in_use: Callable[[Survey, Subject], Awaitable[InUse]] | None = None,
     ) -> None:
-        """With a `journal`, what this has made follows the source. `acting`: the settings to copy
-        although they act. `restore` goes into the marks, which tells copies of one topic apart."""
+        """With a `journal`, what this has made follows the source, unless it is `in_use`. `acting`:
+        the settings to copy although they act. `restore` goes into the marks, which tells copies of
+        one topic apart."""
         self.differences: dict[str, None] = {}
         """A sentence for each thing that is not as in the source, in order."""
         self._client = client
         self._replication_factor = replication_factor
         self._acting = acting
         self._restore = restore
-        self.state = StateWriter(client, journal, acting=acting, differs=self.differs)
+        self.state = StateWriter(
+            client, journal, acting=acting, differs=self.differs, in_use=in_use
+        )
         self._groups = GroupWriter(client, self.state)
         self._recheck_s = 0.0
         self._topics: dict[str, Topic] = {}
@@ -153,8 +159,8 @@ class ClusterTarget:
         """See `Target`."""
         await imports.require(self._client)
         present = await self.existing()
-        own = {source.registry, *[topic.name for topic in source.topics]}
-        await self.state.cluster_settings(source, has_others=bool(present.keys() - own))
+        others = [name for name, (_, own) in present.items() if self._is_other(source, own)]
+        await self.state.cluster_settings(source, has_others=bool({*others} - {source.registry}))
         defaults, brokers = await self.defaults()
         refused: dict[str, Cause] = {}
         absent = [topic for topic in source.topics if topic.name not in present]
@@ -177,6 +183,11 @@ class ClusterTarget:
             await self._recheck(positions)
         await self._find(positions)
         return refused
+
+    def _is_other(self, source: Survey, entries: survey.Entries) -> bool:
+        """Is the topic with these settings open, or filled from elsewhere?"""
+        mark = marks.decode(marks.text_in(entries))
+        return not mark or (mark.cluster_id, mark.restore) != (source.cluster_id, self._restore)
 
     async def held(self) -> Collection[str]:
         """See `Target`. A restore has one round only."""
@@ -230,6 +241,7 @@ class ClusterTarget:
         mark = marks.encode(self.mark(source, topic))
         given = self.settings_of(topic, defaults) | {imports.SOURCE: mark}
         sizes = len(topic.partitions), self.replicas_of(topic, brokers)
+        await self._creating(topic, given)
         try:
             await topics.create(
                 self._client, topic.name, *sizes, given, exist_ok=True, validate_only=validate_only
@@ -247,6 +259,9 @@ class ClusterTarget:
                 )
             return Cause(Kind.UNAVAILABLE, 0, -1, f"it cannot be created: {error.reason}")
         return None
+
+    async def _creating(self, topic: Topic, given: Mapping[str, str]) -> None:
+        """A copy is about to be created with these settings. Only a mirror has to remember them."""
 
     async def _adopt(
         self,
@@ -276,12 +291,24 @@ class ClusterTarget:
             if own.get(key) != wanted.get(key) and (key in wanted or settings.follows_source(key))
         }
         refusals = self.state.refusals
-        if changes:
-            change = configs.alter(self._client, ResourceType.TOPIC, {topic.name: changes})
-            await self.state.attempt(f"the settings of topic {topic.name}", change)
+        await self._change_settings(topic, own, changes)
         if topic.room_target and (DELAY_TARGET in own or self.state.refusals == refusals):
             self._rooms.add(topic.id)
         self._topics[topic.id] = topic
+
+    async def _change_settings(
+        self, topic: Topic, own: Mapping[str, str], changes: Mapping[str, str | None]
+    ) -> None:
+        """The `changes` would make the copy's `own` settings those of its source."""
+        if changes:
+            await self._alter(topic, changes)
+
+    async def _alter(self, topic: Topic, changes: Mapping[str, str | None]) -> bool:
+        """Return whether the cluster has accepted the changes."""
+        refusals = self.state.refusals
+        change = configs.alter(self._client, ResourceType.TOPIC, {topic.name: changes})
+        await self.state.attempt(f"the settings of topic {topic.name}", change)
+        return self.state.refusals == refusals
 
     async def _recheck(self, positions: dict[Place, Position]) -> None:
         """Others may have changed the target, and a forced recovery may have cost it records."""

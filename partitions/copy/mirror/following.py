@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
+from functools import partial
 from typing import Final
 
 from msgspec import json
@@ -15,6 +16,7 @@ from partitions.copy.cluster.journal import (
     CURRENT,
     DENIED,
     INHERITED,
+    OPENED,
     PURGED,
     ROOMS,
     SELECTIONS,
@@ -24,14 +26,17 @@ from partitions.copy.cluster.journal import (
 from partitions.copy.cluster.marks import CopyMark
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.cluster.target import ClusterTarget
-from partitions.copy.copier import Copier, Round
+from partitions.copy.copier import Copier, Round, Task, may_lack_tombstones
 from partitions.copy.entries import of_survey
-from partitions.copy.mirror import resuming
+from partitions.copy.mirror import promoted, resuming
 from partitions.copy.mirror.groups import GroupFollower
-from partitions.copy.mirror.status import PromotedTopics, is_purged
+from partitions.copy.mirror.status import is_purged
+from partitions.copy.mirror.tombstones import Doubts
+from partitions.copy.mirror.topic_settings import TopicSettings
 from partitions.copy.model import (
     JOURNAL,
     Cause,
+    Chunk,
     Exists,
     Fault,
     Kind,
@@ -67,11 +72,17 @@ class MirrorTarget(ClusterTarget):
         """If `wanted` is a Selection, it is recorded as what was asked for."""
         self.journal = Journal(client)
         super().__init__(
-            client, journal=self.journal, replication_factor=replication_factor, acting=acting
+            client,
+            journal=self.journal,
+            replication_factor=replication_factor,
+            acting=acting,
+            in_use=partial(promoted.in_use, client, self.journal),
         )
         self._groups: GroupFollower = GroupFollower(client, self.state, source, self.journal)
         self._wanted = wanted
-        self._promoted_topics = PromotedTopics(source, self._client, self.journal)
+        self._promoted_topics = promoted.PromotedTopics(source, self._client, self.journal)
+        self._settings = TopicSettings(self.journal)
+        self._doubts = Doubts(self.journal)
         self._source = source
         self._held: set[str] = set()
         self._is_copy: dict[tuple[str, bytes], bool] = {}
@@ -96,19 +107,18 @@ class MirrorTarget(ClusterTarget):
         """Create or update the copies of the topics, and return why some cannot be written. After
         a promotion of all, this raises NothingToMirror before it changes even a setting."""
         await imports.require(self._client)
-        names = {topic.name for topic in source.topics}
         present = {t.name: t for t in (await survey.latest_metadata(self._client)).topics if t.name}
         filled = await imports.sources(
             self._client, [n for n in present if n not in INTERNAL_TOPICS and n != JOURNAL]
         )
-        if names and names <= present.keys() and not names & filled.keys():
-            raise NothingToMirror(
-                "the target has all these topics already, and they are open for producers"
-            )
         copies = {name: marks.decode(text) for name, text in filled.items()}
         own = {
             n: mark for n, mark in copies.items() if mark and mark.cluster_id == source.cluster_id
         }
+        if await self._has_ended(source, present.keys() - filled.keys(), own):
+            raise NothingToMirror(
+                "the target has all these topics already, and they are open for producers"
+            )
         # A rule that hides a topic in the source is copied, and may then hide it here too.
         self._held = {*await survey.hidden(self._client, self._held - present.keys()), *own}
         await self._load_journal(source, has_copies=bool(own))
@@ -131,7 +141,22 @@ class MirrorTarget(ClusterTarget):
             ):
                 refused[topic.id] = Cause(Kind.PROMOTED, 0, -1, "it is promoted")
                 self.differs(f"topic {topic.name} is promoted, and no longer mirrored")
+                await self.journal.record(
+                    OPENED, {present[topic.name].topic_id.hex(): [topic.name]}
+                )
         return refused
+
+    async def _has_ended(
+        self, source: Survey, open_names: Collection[str], copies: Collection[str]
+    ) -> bool:
+        """A source without topics is a new one, unless it was cleared out after its promotion."""
+        if source.topics:
+            return all(topic.name in open_names for topic in source.topics)
+        await self.journal.load(source.cluster_id)
+        found = await promoted.open_topics(self._client, self.journal, source)
+        own = {*self.journal.section(OPENED)}.union(*self.journal.section(COPIES).values())
+        names = [name for id, name in found.promoted.items() if id in own]
+        return any(map(self._wanted, names)) and not any(map(self._wanted, copies))
 
     async def _load_journal(self, source: Survey, *, has_copies: bool) -> None:
         """A mirror of a release without journals took all that equals its source for its work."""
@@ -140,6 +165,9 @@ class MirrorTarget(ClusterTarget):
         if not journal.exists:
             await journal.create((await self.defaults())[1])
         if not journal.section(INHERITED):
+            if has_copies:
+                found = await promoted.open_topics(self._client, journal, source)
+                await journal.record(OPENED, {id: [name] for id, name in found.promoted.items()})
             subjects = of_survey(source) if has_copies else ()
             await journal.record(INHERITED, {key: [] for key in (*subjects, "")})
         if isinstance(selection := self._wanted, Selection):
@@ -160,24 +188,81 @@ class MirrorTarget(ClusterTarget):
 
     async def _position(self, place: Place, filled: imports.Filled) -> Position:
         """Timestamps of records are their producers' own. So the journal says how old the copy of a
-        compacted topic is, and where that leaves a doubt, the keys are compared."""
+        compacted topic is."""
         position = await super()._position(place, filled)
         topic, partition = self._topics[place.topic_id], self._partition(place)
         if topic.tombstones_ms is None:
             return position._replace(
                 last_batch=await resuming.last_batch(self._client, partition, filled)
             )
-        since_ms, end = map(int, self.journal.section(CURRENT).get(_key(place), ["0", "0"]))
+        recorded = self.journal.section(CURRENT).get(_key(place))
+        if recorded is None:
+            await self._doubts.add_precaution(*self._in_copy(place), filled.end)
+        since_ms, end = map(int, recorded or ["0", "0"])
         if end <= filled.end and 0 <= position.since_ms - since_ms < topic.tombstones_ms / 2:
             return position._replace(since_ms=since_ms)
-        span = topic.partitions[place.partition]
-        may_lack = span is None or (
-            filled.end < span.end
-            and await resuming.may_lack_tombstones(
-                self._source, self._client, partition, span, filled
-            )
-        )
-        return position._replace(since_ms=0) if may_lack else position
+        return position._replace(since_ms=0)
+
+    def _in_copy(self, place: Place) -> tuple[str, int]:
+        return self._ids[place.topic_id].hex(), place.partition
+
+    async def write(
+        self, chunks: Mapping[Place, Chunk], positions: Mapping[Place, Position]
+    ) -> dict[Place, Cause]:
+        """Record first what a later process could not tell from the records."""
+        now_ms, begun, doubts = self._client.network.wall_ms(), {}, {}
+        for place, chunk in chunks.items():
+            topic, at = self._topics[place.topic_id], positions[place]
+            if topic.tombstones_ms is not None and at.offset == at.first:
+                begun[_key(place)] = [str(at.since_ms), "0"]
+            if may_lack_tombstones(topic, at, chunk, now_ms):
+                doubts[self._in_copy(place)] = chunk.end
+        await self.journal.record(CURRENT, begun)
+        await self._doubts.add(doubts)
+        return await super().write(chunks, positions)
+
+    async def compare_keys(
+        self, positions: Mapping[Place, Position], skipped: Collection[str]
+    ) -> list[tuple[Topic, int, Cause]]:
+        """Settle the doubts about partitions that are copied to their ends, except in the topics
+        with these names."""
+        found = []
+        for topic in [each for each in self._topics.values() if each.name not in skipped]:
+            for place, span in topic.spans():
+                copy_id, number = self._in_copy(place)
+                end, at = self._doubts.end(copy_id, number), positions.get(place)
+                if end is None or not span or not at or at.offset < max(end, span.end):
+                    continue
+                partition = self._partition(place)
+                if cause := await self._doubts.settle(
+                    self._source, self._client, partition, copy_id
+                ):
+                    found.append((topic, number, cause))
+        return found
+
+    def doubts(self) -> list[str]:
+        """Return a sentence for each partition whose keys still have to be compared."""
+        return [
+            text
+            for id, topic in self._topics.items()
+            for text in self._doubts.texts(topic.name, self._ids[id].hex(), len(topic.partitions))
+        ]
+
+    async def existing(self) -> dict[str, tuple[survey.Listed, survey.Entries]]:
+        """The journal is read afterwards, so that it knows the settings of other copiers."""
+        found = await super().existing()
+        await self.journal.catch_up()
+        return found
+
+    async def _creating(self, topic: Topic, given: Mapping[str, str]) -> None:
+        await self._settings.claim(topic, given)
+
+    async def _change_settings(
+        self, topic: Topic, own: Mapping[str, str], changes: Mapping[str, str | None]
+    ) -> None:
+        for text in self._settings.kept(topic, own).values() if changes else ():
+            self.differs(text)
+        await self._settings.follow(topic, own, changes, partial(self._alter, topic))
 
     async def _write_rooms(self, topics: list[Topic], positions: Mapping[Place, Position]) -> None:
         known = self.journal.section(ROOMS)
@@ -190,9 +275,9 @@ class MirrorTarget(ClusterTarget):
     async def _record_times(self, positions: Mapping[Place, Position]) -> None:
         known, times = self.journal.section(CURRENT), {}
         for place, at in positions.items():
-            if (topic := self._topics.get(place.topic_id)) and topic.tombstones_ms:
-                recorded_ms = int(known.get(_key(place), ["0"])[0])
-                if abs(at.since_ms - recorded_ms) > topic.tombstones_ms / 10:
+            if (topic := self._topics.get(place.topic_id)) and topic.tombstones_ms is not None:
+                moved_ms = abs(at.since_ms - int(known.get(_key(place), ["0"])[0]))
+                if _key(place) not in known or 0 < topic.tombstones_ms < 10 * moved_ms:
                     times[_key(place)] = [str(at.since_ms), str(at.offset)]
         await self.journal.record(CURRENT, times)
 
@@ -226,7 +311,7 @@ class MirrorTarget(ClusterTarget):
             if self._client.network.wall_ms() - source.taken_ms > STALE_MS:
                 source = await survey.with_entries(self._source, source, with_users=True)
             await super().finish(source, positions, faults)
-            await self._groups.forget_deleted(source)
+            await self._groups.remove_deleted(source, self._topics)
             await self._record_times(positions)
 
     async def stop(self, source: Survey, topic_id: str, fault: Fault) -> None:
@@ -267,6 +352,21 @@ class Mirror(Copier):
             bytes_per_second=bytes_per_second,
         )
         self._clients = source, target
+
+    async def _copy(self, tasks: dict[Place, Task], survey: Survey) -> None:
+        """Keys are compared after the records, and before anything counts on these."""
+        await super()._copy(tasks, survey)
+        faulty = {fault.topic for fault in self._faults}
+        for topic, partition, cause in await self.target.compare_keys(self.positions, faulty):
+            self._report(topic, partition, cause)
+
+    def _report(
+        self, topic: Topic, partition: int | None, cause: Cause, *, is_copied_anew: bool = False
+    ) -> None:
+        if cause.kind is Kind.TOMBSTONES:  # Without the cure, a new copy may end in the same way.
+            cure = "raise delete.retention.ms in the source above the time that a copy takes"
+            cause = cause._replace(text=f"{cause.text}; {cure}")
+        super()._report(topic, partition, cause, is_copied_anew=is_copied_anew)
 
     async def round(self) -> Round:
         """Copy all that the source has now. The reason why a topic is stopped is written to its

@@ -2,19 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
 
-from partitions.client import Client, ClientError
+from msgspec.structs import replace
+
+from partitions.client import Client, ClientError, TopicPartition, imports, results
+from partitions.client.groups import descriptions, resets
 from partitions.client.groups.progress import Position
 from partitions.copy.cluster import survey
 from partitions.copy.cluster.groups import GroupWriter, Offsets, Positions, commit, positions_of
 from partitions.copy.cluster.journal import OFFSETS, Journal
 from partitions.copy.cluster.state import HAS_MEMBERS, StateWriter
-from partitions.copy.model import Committed, Group, Survey, pages
+from partitions.copy.comparison import Finding, Verdict
+from partitions.copy.model import Committed, Group, Subject, Survey, Topic, pages
 from partitions.errors import ErrorCode
 
 _NOT_THE_MIRRORS: Final = (*HAS_MEMBERS, ErrorCode.GROUP_AUTHORIZATION_FAILED)
+_IN_USE: Final = (*HAS_MEMBERS, ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC)
 
 
 def _key(group: Group, committed: Committed) -> str:
@@ -31,7 +36,8 @@ def _own_offset(recorded: Sequence[str], present: Position | None, wanted: int) 
 
 
 class GroupFollower(GroupWriter):
-    """Moves groups forward. It follows a reset too, but not below a commit in the target."""
+    """Moves groups forward. It follows a reset or a deletion too, but undoes no commit in the
+    target."""
 
     def __init__(
         self, client: Client, state: StateWriter, source: Client, journal: Journal
@@ -82,13 +88,90 @@ class GroupFollower(GroupWriter):
         written = [_key(group, wanted[place]) for place in changes]
         await self._journal.record(OFFSETS, {k: [claims[k][0], claims[k][-1]] for k in written})
 
-    async def forget_deleted(self, source: Survey) -> None:
-        """Drop the records of offsets that the source no longer has. The offsets stay."""
-        ids = {topic.id for topic in source.topics}
+    async def remove_deleted(self, source: Survey, topics: Mapping[str, Topic]) -> None:
+        """Remove the offsets that the source no longer has in these topics, which are given by
+        their ids. Those of a group that has committed in the target stay."""
         live = {_key(group, each) for group in source.groups for each in group.offsets}
+        missing: dict[str, dict[TopicPartition, str]] = {}
+        for key in self._journal.section(OFFSETS):
+            topic_id, number, name = key.split(" ", 2)
+            if key not in live and topic_id in topics:
+                place = TopicPartition(topics[topic_id].name, int(number))
+                missing.setdefault(name, {})[place] = key
+        if not missing:
+            return
+        listed, failures = await descriptions.list_groups(self._client)
+        if failures:  # the next round tries again
+            return
+        shared = {each.group for each in listed if each.type == descriptions.Kind.SHARE}
+        for some in pages(missing):
+            works = {
+                name: self._state.attempt(
+                    f"the deletion of group {name}",
+                    self._remove(Group(name, name in shared), missing[name]),
+                )
+                for name in some
+            }
+            results(await self._client.gather(works))
+
+    async def _remove(self, group: Group, keys: Mapping[TopicPartition, str]) -> None:
+        """A listing may be partial, so only the group's coordinator can confirm a deletion."""
+        try:
+            in_source = await survey.positions_by_name(self._source, group.name, group.is_share)
+        except ClientError:  # The offsets stay, and `status` names them.
+            return
+        filled = await imports.sources(self._client, {place.topic for place in keys})
+        gone = {p: key for p, key in keys.items() if p not in in_source and p.topic in filled}
+        present = await positions_of(self._client, group)
         recorded = self._journal.section(OFFSETS)
-        gone = [key for key in recorded if key not in live and key.partition(" ")[0] in ids]
-        await self._journal.record(OFFSETS, dict.fromkeys(gone))
+        places = {
+            place
+            for place, at in present.items()
+            if place in gone and _is_the_mirrors(recorded.get(gone[place], ()), at.offset)
+        }
+        try:
+            await _delete(self._client, group, places, present)
+        except ClientError as error:
+            if error.code not in _IN_USE:  # else the offsets are those of its members now
+                raise
+        await self._journal.record(OFFSETS, dict.fromkeys(gone.values()))
+
+
+def _is_the_mirrors(recorded: Sequence[str], offset: int) -> bool:
+    """Has a mirror written this offset, and the group itself never one?"""
+    return str(offset) in recorded[1:] and recorded[0] == "-1"
+
+
+async def _delete(
+    client: Client, group: Group, places: Collection[TopicPartition], present: Positions
+) -> None:
+    """A share group can only lose the offsets of whole topics."""
+    codes: Collection[int] = ()
+    if group.is_share:
+        names = {p.topic for p in places} - {p.topic for p in present if p not in places}
+        if names:
+            codes = (await resets.forget_topics(client, group.name, sorted(names))).values()
+    elif places:
+        codes = (await resets.delete_offsets(client, group.name, sorted(places))).values()
+    for code in filter(None, codes):
+        raise ClientError.of(code)
+
+
+def surplus(source: Survey, copy: Survey, journal: Journal) -> Iterator[Finding]:
+    """Name the offsets that only the copies of the source's topics have."""
+    by_name = {topic.name: topic for topic in source.topics}
+    topics = {each.id: by_name[each.name] for each in copy.topics if each.name in by_name}
+    live = {_key(group, each) for group in source.groups for each in group.offsets}
+    for group in copy.groups:
+        for each in [each for each in group.offsets if each.topic_id in topics]:
+            topic = topics[each.topic_id]
+            if (key := _key(group, replace(each, topic_id=topic.id))) in live:
+                continue
+            text = f"group {group.name} has offset {each.offset} in {topic.name}-{each.partition}"
+            if _is_the_mirrors(journal.section(OFFSETS).get(key, ()), each.offset):
+                yield Finding(Subject.GROUP, Verdict.DIFFERENT, f"{text}; the source lists none")
+            else:
+                yield Finding(Subject.GROUP, Verdict.NOTICE, f"{text} only here, and keeps it")
 
 
 async def _unless_moved(

@@ -7,11 +7,12 @@ from contextlib import contextmanager
 
 from partitions.client import Client, ClientError, TopicPartition, delays, offsets, results
 from partitions.copy.cluster import marks, rooms, survey
-from partitions.copy.cluster.journal import PROMOTED, ROOMS, STATELESS, Journal
+from partitions.copy.cluster.journal import OPENED, PROMOTED, ROOMS, STATELESS, Journal
 from partitions.copy.cluster.marks import CopyMark
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.mirror import groups
 from partitions.copy.mirror.status import Partition
+from partitions.copy.mirror.tombstones import Doubts
 from partitions.copy.model import JOURNAL, CopyError, Survey
 
 
@@ -88,15 +89,21 @@ class Opening:
             self.differences.append(f"{effect}: {error}")
 
     async def _update_journal(self, copies: Mapping[str, CopyMark]) -> None:
-        """Learn what the journal knows about rooms, and record where the topics end."""
+        """Learn what the journal knows about rooms and tombstones, and record the promotion."""
         journal = Journal(self._target)
+        listed = (await survey.latest_metadata(self._target)).topics
+        ids = {topic.name: topic.topic_id.hex() for topic in listed}
         for cluster_id in sorted({mark.cluster_id for mark in copies.values()}):
             await journal.load(cluster_id)
             names = {m.topic_id: name for name, m in copies.items() if m.cluster_id == cluster_id}
             for topic_id, value in journal.section(ROOMS).items():
                 if topic_id in names:
                     self._has_state[names[topic_id]] = STATELESS not in value
+            own = {ids[name]: name for name in names.values() if name in ids}
+            for copy_id, name in own.items():
+                self.differences += Doubts(journal).texts(name, copy_id, len(self._ends[name]))
             if journal.exists:
+                await journal.record(OPENED, {copy_id: [name] for copy_id, name in own.items()})
                 ends = {id: [*map(str, self._ends[name])] for id, name in names.items()}
                 await journal.record(PROMOTED, ends)
 

@@ -111,7 +111,7 @@ class Promotion:
             await self._network.sleep(QUIET_S)
             before, now = now, await status(self._target, source, self._wanted)
             self._survey = now.survey
-            obstacles = await self._obstacles(source, before, now)
+            obstacles = await self._obstacles(source, before, now) or mirror.target.doubts()
             notices = [
                 *now.comparison.notices,
                 *mirror.target.differences,

@@ -24,7 +24,9 @@ from partitions.copy.comparison import (
     overtaken_text,
     purge_text,
 )
-from partitions.copy.mirror import tails
+from partitions.copy.mirror import groups, promoted
+from partitions.copy.mirror.tombstones import Doubts
+from partitions.copy.mirror.topic_settings import TopicSettings
 from partitions.copy.model import Selection, Span, Subject, Survey, Topic, offsets_text
 
 
@@ -126,7 +128,7 @@ class _Audit:
         self._wanted = wanted
         self._mirrored = mirrored
         self._journal = Journal(target)
-        self._promoted = PromotedTopics(source, target, self._journal)
+        self._promoted = promoted.PromotedTopics(source, target, self._journal)
 
     async def run(self) -> tuple[Survey, list[Finding]]:
         """Return the source's survey, with the topics that are still to be promoted."""
@@ -154,10 +156,26 @@ class _Audit:
                     "this cluster has its own topic of this name: delete it, or --exclude it"
                 )
         findings += _of_presumed_copies(_with_topics(there, presumed), here)
-        going = [topic for name, topic in topics.items() if not self.reasons.get(name)]
-        made = {subject: self._journal.section(subject) for subject in Subject}
-        findings += compare(_with_topics(there, going), here, made).findings
+        going = _with_topics(there, [t for n, t in topics.items() if not self.reasons.get(n)])
+        findings += await self._compare(going, here, [topic.name for topic in presumed])
         return _with_topics(there, list(topics.values())), findings
+
+    async def _compare(self, there: Survey, here: Survey, presumed: list[str]) -> list[Finding]:
+        """Compare what the mirror still follows. What it must leave alone is a notice."""
+        journal, copies = self._journal, {topic.name: topic for topic in here.topics}
+        in_use = await promoted.in_use_as_surveyed(self._target, journal, there, here, presumed)
+        findings, topics = list(groups.surplus(there, here, journal)), []
+        for topic in there.topics:
+            kept: dict[str, str] = {}
+            if copy := copies.get(topic.name):
+                kept = TopicSettings(journal).kept(topic, copy.settings)
+                findings += [Finding(Subject.TOPIC, Verdict.NOTICE, t) for t in kept.values()]
+                doubts = Doubts(journal).texts(topic.name, copy.id, len(copy.partitions))
+                findings += [Finding(Subject.PARTITION, Verdict.BEHIND, t) for t in doubts]
+            followed = {key: value for key, value in topic.settings.items() if key not in kept}
+            topics.append(replace(topic, settings=followed))
+        made = {subject: journal.section(subject) for subject in Subject}
+        return findings + compare(replace(there, topics=topics), here, made, in_use).findings
 
     def _as_asked_for(self, there: Survey) -> Survey:
         """What every run of the mirror has left out is not missing, unless it is named now."""
@@ -219,35 +237,6 @@ class _Audit:
         return [Finding(Subject.USER, Verdict.NOTICE, text) for text in texts]
 
 
-class PromotedTopics:
-    """Tells the promoted copies among a target's open topics from its own ones."""
-
-    def __init__(self, source: Client, target: Client, journal: Journal) -> None:
-        self._source = source
-        self._target = target
-        self._journal = journal
-        self._copies_in_source: Mapping[str, list[str]] | None = None
-
-    async def has(self, topic: Topic, copy_id: str, partitions: int) -> bool:
-        """Is the open topic with this id the copy of `topic`? One that an earlier release has
-        promoted is not in the journal, and must have the source's last records."""
-        if recorded := self._journal.section(COPIES).get(topic.id):
-            return recorded == [copy_id]
-        return (
-            partitions >= len(topic.partitions)
-            and await tails.has_the_last_records(self._source, self._target, topic)
-            and not await self._is_original(copy_id)
-        )
-
-    async def _is_original(self, topic_id: str) -> bool:
-        """When failing back, the records may be equal because the source has the copy."""
-        if self._copies_in_source is None:
-            reverse = Journal(self._source)
-            await reverse.load((await self._target.metadata([])).cluster_id or "")
-            self._copies_in_source = reverse.section(COPIES)
-        return topic_id in self._copies_in_source
-
-
 def is_purged(source: Survey, topic: Topic, partition: int) -> bool:
     """Are all groups of a partition past the records that the source has deleted?"""
     span = topic.partitions[partition]
@@ -260,11 +249,11 @@ def is_purged(source: Survey, topic: Topic, partition: int) -> bool:
 
 def _with_topics(source: Survey, topics: list[Topic]) -> Survey:
     ids = {topic.id for topic in topics}
-    groups = [
+    own = [
         replace(group, offsets=[each for each in group.offsets if each.topic_id in ids])
         for group in source.groups
     ]
-    return replace(source, topics=topics, groups=groups)
+    return replace(source, topics=topics, groups=own)
 
 
 def _of_presumed_copies(there: Survey, here: Survey) -> Iterator[Finding]:

@@ -214,6 +214,14 @@ def test_a_queue_is_checked(monkeypatch, place, mistake, anomaly):
     assert list(verdict.anomalies) == ([anomaly] if anomaly else [])
 
 
+@pytest.mark.sim
+@pytest.mark.guard
+def test_the_promoted_side_is_checked(monkeypatch):
+    monkeypatch.setattr("partitions.copy.in_use.InUse.kept", lambda *given: {})
+    verdict = simulate(plan_of(2, Draw(activities=("mirror",)))).verdict
+    assert list(verdict.anomalies) == ["changed-after-promotion"]
+
+
 SHOWN_BY = {
     "full-disks-are-healthy": Draw(lone_faults=("disks-small",)),
     "killed-refill-drops-replica": Draw(activities=("refill",)),

@@ -14,7 +14,7 @@ from partitions.copy.backup.target import BackupTarget
 from partitions.copy.cluster import schemas, settings, survey
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.cluster.target import ClusterTarget
-from partitions.copy.copier import Copier
+from partitions.copy.copier import Copier, may_lack_tombstones
 from partitions.copy.model import CopyError
 from partitions.testing.logs import quiet_logs
 from tests.partitions.copy import stories
@@ -53,7 +53,7 @@ MUTANTS = [
     (ClusterSource._diverged, "if ends and", "if False and", "a_truncated_source_is"),
     (ClusterSource._compared, "== at.last_batch", "", "a_truncated_source_stops"),
     (Copier._taken, "task.is_new and read.kind", "read.kind", "retention_that_overtakes"),
-    (Copier._may_lack_tombstones, "behind_ms < kept_ms", "True", "a_missed_tombstone"),
+    (may_lack_tombstones, ">= kept_ms", "< 0", "a_missed_tombstone"),
     (BackupTarget._resumed, "if not segment.key:", "if True:", "a_killed_backup"),
     (Rounds.claim, "if keys != [own]:", "if False:", "another_clusters"),
     (FileWriter._put, "if is_secret:", "if False:", "all_else"),

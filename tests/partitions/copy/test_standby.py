@@ -14,7 +14,7 @@ from partitions.copy import comparison, entries
 from partitions.copy.cluster import journal, survey
 from partitions.copy.cluster.state import StateWriter
 from partitions.copy.cluster.target import RECHECK_S, ClusterTarget
-from partitions.copy.mirror import groups, resuming
+from partitions.copy.mirror import groups, tombstones
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.promotion import Promotion
 from partitions.copy.mirror.status import status
@@ -363,7 +363,7 @@ MUTANTS = [
     (StateWriter._reconcile, "subject in source.unseen", "False", "what_the_mirror_may"),
     (ClusterTarget._recheck, "del positions[place]", "pass", "what_the_target"),
     (comparison.is_purge, "min(", "max(", "a_purge"),
-    (resuming.may_lack_tombstones, "bool(keys)", "False", "future_timestamps"),
+    (tombstones.deleted_keys, "return len(keys)", "return 0", "future_timestamps"),
 ]
 
 

@@ -1,0 +1,104 @@
+"""Decides what a mirror leaves alone in its target, although it has made it.
+
+A promotion ends a mirror's authority. Users, quotas, rules and defaults belong to the whole
+cluster, so they reach a promoted topic although the mirror no longer writes to that topic itself.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Collection, Iterable, Mapping
+from typing import Final
+
+from metadata.cluster.access_rules import WILDCARD, PatternType, Permission, ResourceType
+from partitions.copy import entries
+from partitions.copy.entries import Entry, Made
+from partitions.copy.model import Quota, Rule, Subject, User
+
+_EVERYBODY: Final = f"User:{WILDCARD}"
+_SETTINGS: Final = (Subject.SETTING, Subject.GROUP_SETTING, Subject.QUOTA)
+
+
+class InUse:
+    """The topics of a mirror's target that take producers, and who uses the promoted ones."""
+
+    def __init__(
+        self,
+        promoted: Collection[str] = (),
+        *,
+        has_open_topics: bool = False,
+        rules: Iterable[Rule] = (),
+        groups: Mapping[str, Collection[str]] | None = None,
+    ) -> None:
+        """`rules` are the target's. `groups` has the topics in which its groups have offsets."""
+        self._promoted = sorted(promoted)
+        self._has_open_topics = has_open_topics
+        self._groups = groups or {}
+        self._principals = {r.principal: topic for r in rules if (topic := self._matched_by(r))}
+        """Has a promoted topic for each principal that the rules of one name."""
+
+    def kept(
+        self,
+        subject: Subject,
+        source: Mapping[str, Entry[object]],
+        present: Mapping[str, Entry[object]],
+        made: Made,
+    ) -> dict[str, str]:
+        """Return a sentence for each key whose entry must not follow the source."""
+        found, names = {}, {entry.name for entry in present.values()}
+        for key, entry in {**present, **source}.items():
+            if key in source and key in present and present[key].value == entry.value:
+                continue
+            was_removed = key not in present and entries.was_written(made.get(key, ()))
+            is_new = entry.name not in names and not was_removed
+            what = f"{entry.name} {entries.change_text(key in source, key in present)}"
+            if was_removed and subject in _SETTINGS:
+                found[key] = f"{what}, because it was removed in this cluster"
+            elif topic := self._reached_by(subject, entry.thing, is_new, key in present):
+                found[key] = f"{what}; it stays as it is here, because topic {topic} is promoted"
+            elif subject is Subject.SETTING and key in present and self._has_open_topics:
+                found[key] = f"{what}; it stays as it is here, because there are other topics"
+        return found
+
+    def _reached_by(
+        self, subject: Subject, thing: object, is_new: bool, is_present: bool
+    ) -> str | None:
+        """Return a promoted topic that adding, changing or removing this may affect."""
+        if not self._promoted:
+            return None
+        any_topic = self._promoted[0]
+        match thing:
+            case Rule() if thing.resource_type == ResourceType.TOPIC:
+                return self._matched_by(thing)
+            case Rule() if not is_present and thing.permission == Permission.ALLOW:
+                return None
+            case Rule():  # Clients also need their groups and transactional ids.
+                if thing.principal == _EVERYBODY and self._principals:
+                    return any_topic
+                return self._principals.get(thing.principal) or self._principals.get(_EVERYBODY)
+            case User() if is_new:
+                return self._principals.get(f"User:{thing.user}")
+            case Quota() if is_new and all(name is not None for _, name in thing.entity):
+                return self._principals.get(f"User:{dict(thing.entity).get('user')}")
+            case (str(group), _) if subject is Subject.GROUP_SETTING and (
+                is_new or group in self._groups
+            ):
+                return next(filter(self._is_promoted, self._groups.get(group, ())), None)
+        return any_topic
+
+    def _matched_by(self, rule: Rule) -> str | None:
+        name = rule.resource_name
+        if rule.resource_type != ResourceType.TOPIC:
+            return None
+        if rule.pattern_type == PatternType.PREFIXED:
+            return self._first_with_prefix(name)
+        if name == WILDCARD:
+            return self._first_with_prefix("")
+        return name if self._is_promoted(name) else None
+
+    def _is_promoted(self, name: str) -> bool:
+        return self._first_with_prefix(name) == name
+
+    def _first_with_prefix(self, prefix: str) -> str | None:
+        at = bisect_left(self._promoted, prefix)
+        return next((each for each in self._promoted[at : at + 1] if each.startswith(prefix)), None)

@@ -1,0 +1,100 @@
+"""Finds the promoted topics of a mirror's target."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import NamedTuple
+
+from partitions.client import Client
+from partitions.copy.cluster import marks, survey
+from partitions.copy.cluster.journal import COPIES, INHERITED, OPENED, Journal
+from partitions.copy.cluster.target import ClusterTarget
+from partitions.copy.in_use import InUse
+from partitions.copy.mirror import tails
+from partitions.copy.model import Subject, Survey, Topic
+
+
+class OpenTopics(NamedTuple):
+    """The topics of a target that take producers."""
+
+    promoted: dict[str, str]
+    """Their names, by their ids in the target."""
+    has_any: bool
+    """There is one, promoted or not. The registry's own topic does not count: defaults do not
+    reach it."""
+
+
+async def open_topics(target: Client, journal: Journal, source: Survey) -> OpenTopics:
+    """Ask after the source was surveyed: if no topic is promoted then, the survey has nothing that
+    happened after a promotion. The promoted topics of all sources count."""
+    present = await ClusterTarget(target).existing()
+    await journal.catch_up()
+    texts = {name: marks.text_in(entries) for name, (_, entries) in present.items()}
+    ids = {listed.topic_id.hex(): name for name, (listed, _) in present.items()}
+    opened = dict(journal.of_all_sources(OPENED))
+    copies = {*opened, *[id for _, own in journal.of_all_sources(COPIES) for id in own]}
+    others = {id for id, name in ids.items() if not texts[name] and name != source.registry}
+    if not journal.section(INHERITED) and any(
+        mark and mark.cluster_id == source.cluster_id for mark in map(marks.decode, texts.values())
+    ):
+        copies |= others  # A mirror has run without a journal, and may have promoted any of them.
+    promoted = {id: name for id, name in ids.items() if id in copies and not texts[name]}
+    # A topic that a rule hides from this login is not deleted.
+    unlisted = {name: id for id, own in opened.items() if id not in ids for name in own}
+    promoted |= {unlisted[name]: name for name in await survey.hidden(target, unlisted)}
+    return OpenTopics(promoted, bool(others))
+
+
+async def in_use(target: Client, journal: Journal, source: Survey, subject: Subject) -> InUse:
+    """Read as much of the target as is needed to judge the changes of one subject."""
+    promoted, has_any = await open_topics(target, journal, source)
+    if not promoted or subject is Subject.SETTING:
+        return InUse(promoted.values(), has_open_topics=has_any)
+    if subject is Subject.GROUP_SETTING:
+        positions = (await survey.group_positions(target)).positions
+        groups = {name: [each.topic for each in own] for (name, _), own in positions.items()}
+        return InUse(promoted.values(), groups=groups)
+    return InUse(promoted.values(), rules=await survey.rules_if_readable(target))
+
+
+async def in_use_as_surveyed(
+    target: Client, journal: Journal, source: Survey, here: Survey, presumed: Collection[str]
+) -> InUse:
+    """`here` is a survey of the target. The `presumed` topics are promoted, but not recorded."""
+    promoted, has_any = await open_topics(target, journal, source)
+    names = {topic.id: topic.name for topic in here.topics}
+    groups = {
+        g.name: [names[each.topic_id] for each in g.offsets] for g in here.groups if g.offsets
+    }
+    return InUse(
+        {*promoted.values(), *presumed}, has_open_topics=has_any, rules=here.rules, groups=groups
+    )
+
+
+class PromotedTopics:
+    """Tells the promoted copies among a target's open topics from its own ones."""
+
+    def __init__(self, source: Client, target: Client, journal: Journal) -> None:
+        self._source = source
+        self._target = target
+        self._journal = journal
+        self._copies_in_source: Mapping[str, list[str]] | None = None
+
+    async def has(self, topic: Topic, copy_id: str, partitions: int) -> bool:
+        """Is the open topic with this id the copy of `topic`? One that an earlier release has
+        promoted is not in the journal, and must have the source's last records."""
+        if recorded := self._journal.section(COPIES).get(topic.id):
+            return recorded == [copy_id]
+        return (
+            partitions >= len(topic.partitions)
+            and await tails.has_the_last_records(self._source, self._target, topic)
+            and not await self._is_original(copy_id)
+        )
+
+    async def _is_original(self, topic_id: str) -> bool:
+        """When failing back, the records may be equal because the source has the copy."""
+        if self._copies_in_source is None:
+            reverse = Journal(self._source)
+            await reverse.load((await self._target.metadata([])).cluster_id or "")
+            self._copies_in_source = reverse.section(COPIES)
+        return topic_id in self._copies_in_source

@@ -1,0 +1,121 @@
+"""Makes sure that the copy of a compacted topic has no key that its source has deleted.
+
+A copy that is further behind than `delete.retention.ms` may pass offsets from which a tombstone is
+gone. It records that doubt, copies on to the end, and then compares the keys. An earlier comparison
+would prove nothing, because the source may remove a tombstone just after it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from partitions.client import Client, ClientError, TopicPartition, offsets, results
+from partitions.copy.cluster.journal import DOUBTS, Journal
+from partitions.copy.continuity import KEYS_MAX
+from partitions.copy.mirror import tails
+from partitions.copy.model import Cause, Kind, Unavailable
+
+_PASSES_MAX: Final = 10
+"""So often a comparison reads on to the source's new end."""
+_PRECAUTION: Final = "precaution"
+
+
+class TooManyKeys(Exception):
+    """The copy has more than KEYS_MAX keys."""
+
+
+class Doubts:
+    """The partitions whose keys must be compared. They are known by the ids of their copies."""
+
+    def __init__(self, journal: Journal) -> None:
+        self._journal = journal
+
+    async def add(self, ends: Mapping[tuple[str, int], int]) -> None:
+        """Record that tombstones may be missing before these offsets, ahead of their chunks."""
+        await self._journal.record(
+            DOUBTS, {_key(*at): [str(max(end, self.end(*at) or 0))] for at, end in ends.items()}
+        )
+
+    async def add_precaution(self, copy_id: str, partition: int, end: int) -> None:
+        """Have a copy compared of which the journal knows nothing, unless it is too large."""
+        if self.end(copy_id, partition) is None:
+            await self._journal.record(DOUBTS, {_key(copy_id, partition): [str(end), _PRECAUTION]})
+
+    def end(self, copy_id: str, partition: int) -> int | None:
+        """Return the offset up to which a partition is in doubt, if it is."""
+        recorded = self._journal.section(DOUBTS).get(_key(copy_id, partition))
+        return int(recorded[0]) if recorded else None
+
+    def texts(self, name: str, copy_id: str, partitions: int) -> list[str]:
+        """Return a sentence for each partition of a copy that is in doubt."""
+        return [
+            f"{name}-{number}: the copy may have keys that the source has deleted"
+            for number in range(partitions)
+            if self.end(copy_id, number) is not None
+        ]
+
+    async def settle(
+        self, source: Client, target: Client, place: TopicPartition, copy_id: str
+    ) -> Cause | None:
+        """Compare the keys, and end the doubt. Returns why the copy is not known to be right."""
+        key = _key(copy_id, place.partition)
+        if (recorded := self._journal.section(DOUBTS).get(key)) is None:
+            return None
+        end = int(recorded[0])
+        try:
+            if count := await deleted_keys(source, target, place):
+                text = f"the copy has {count} key(s) whose tombstones the source has removed"
+                return Cause(Kind.TOMBSTONES, 0, end, text)
+        except TooManyKeys:
+            if _PRECAUTION not in recorded:
+                text = f"the copy may lack tombstones, and over {KEYS_MAX:,} keys are not compared"
+                return Cause(Kind.TOMBSTONES, 0, end, text)
+        except (ClientError, Unavailable) as error:
+            return Cause(Kind.UNAVAILABLE, 0, end, f"its keys cannot be compared now: {error}")
+        await self._journal.catch_up()
+        if self._journal.section(DOUBTS).get(key) == recorded:  # else another copier has a new one
+            await self._journal.record(DOUBTS, {key: None})
+        return None
+
+
+def _key(copy_id: str, partition: int) -> str:
+    return f"{copy_id} {partition}"
+
+
+async def deleted_keys(source: Client, target: Client, place: TopicPartition) -> int:
+    """Count the keys that have a value in the copy, and no record in the source. Both clusters may
+    compact meanwhile. Raises TooManyKeys, ClientError and Unavailable."""
+    start = await _offset(source, place, offsets.EARLIEST)
+    keys = await _keys_with_values(target, place, start)
+    # A record that is compacted before it is read has a successor, perhaps beyond the former end.
+    at = start
+    for _ in range(_PASSES_MAX):
+        if not keys or at >= (end := await _offset(source, place, offsets.LATEST)):
+            break
+        while keys and at < end:
+            found, at = await tails.read_some(source, place, at, end)
+            keys.difference_update([hash(record.key) for record in found])
+    if keys:
+        # Retention may have moved on. And the target may have removed a value with its tombstone
+        # after the value was read.
+        start = await _offset(source, place, offsets.EARLIEST)
+        keys &= await _keys_with_values(target, place, start)
+    return len(keys)
+
+
+async def _keys_with_values(client: Client, place: TopicPartition, start: int) -> set[int]:
+    keys: set[int] = set()
+    at = max(start, await _offset(client, place, offsets.EARLIEST))
+    end = await _offset(client, place, offsets.LATEST)
+    while at < end:
+        found, at = await tails.read_some(client, place, at, end)
+        for record in found:
+            (keys.discard if record.value is None else keys.add)(hash(record.key))
+        if len(keys) > KEYS_MAX:
+            raise TooManyKeys
+    return keys
+
+
+async def _offset(client: Client, place: TopicPartition, time: int) -> int:
+    return results(await offsets.list_offsets(client, {place: time}, committed=True))[place].offset

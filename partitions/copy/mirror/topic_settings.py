@@ -1,0 +1,106 @@
+"""Tells the settings that a mirror has given a copy from those that an operator has changed.
+
+The journal has the settings as the mirror left them. While it changes them, it has those before and
+those after. Any other value of a setting is the operator's, and so is its removal.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+
+from msgspec import json
+
+from metadata.settings import TOPIC_CONFIGS
+from partitions.copy.cluster import settings
+from partitions.copy.cluster.journal import TOPIC_SETTINGS, Journal
+from partitions.copy.model import Topic
+
+Settings = Mapping[str, str]
+
+
+class TopicSettings:
+    """Lets the settings of copies follow their sources, except those that were changed here."""
+
+    def __init__(self, journal: Journal) -> None:
+        self._journal = journal
+
+    def kept(self, topic: Topic, own: Settings) -> dict[str, str]:
+        """Return a sentence for each of the operator's settings that is not as in the source.
+        `own` are the settings of the copy."""
+        theirs = topic.effective
+        return {
+            key: f"topic {topic.name}: {key} stays {own.get(key, 'unset')}, as it is in this "
+            f"cluster; the source has {theirs.get(key, 'none')}"
+            for key in sorted(self._foreign(topic, own))
+            if (settings.follows_source(key) or key in topic.settings)
+            and not _is_same(key, own.get(key), theirs.get(key))
+        }
+
+    async def claim(self, topic: Topic, given: Settings) -> None:
+        """Record that the copy may have these settings, also if another copier writes others."""
+        await self._record(
+            topic, [*self._recorded(topic), {k: given[k] for k in filter(_is_copied, given)}]
+        )
+
+    async def follow(
+        self,
+        topic: Topic,
+        own: Settings,
+        changes: Mapping[str, str | None],
+        write: Callable[[Mapping[str, str | None]], Awaitable[bool]],
+    ) -> None:
+        """Make those `changes` that undo nothing of the operator's. `write` returns whether the
+        cluster has accepted them."""
+        if len(self._recorded(topic)) == 1 and changes.keys() <= self._foreign(topic, own):
+            return
+        await self._journal.catch_up()
+        foreign, last = self._foreign(topic, own), self._made(topic, own)[-1]
+        before = {k: v for k, v in own.items() if k not in foreign and _is_copied(k)}
+        before |= {key: last[key] for key in foreign if key in last}
+        changes = {key: value for key, value in changes.items() if key not in foreign}
+        if not changes:
+            await self._record(topic, [before])
+            return
+        after = {key: value for key, value in {**before, **changes}.items() if value is not None}
+        claimed = await self._record(topic, [*self._recorded(topic), before, after])
+        is_accepted = await write(changes)
+        await self._journal.catch_up()
+        if self._recorded(topic) != claimed:
+            await self.claim(topic, after)
+        else:  # From now on, the former value would be the operator's.
+            await self._record(topic, [after if is_accepted else before])
+
+    def _foreign(self, topic: Topic, own: Settings) -> set[str]:
+        made = self._made(topic, own)
+        return {
+            key
+            for key in filter(_is_copied, {*own}.union(*made))
+            if not any(_is_same(key, own.get(key), each.get(key)) for each in made)
+        }
+
+    def _made(self, topic: Topic, own: Settings) -> list[Settings]:
+        """Earlier releases have recorded nothing. What equals the source counts as their work."""
+        if recorded := self._recorded(topic):
+            return recorded
+        theirs = topic.effective
+        return [{key: value for key, value in own.items() if _is_same(key, value, theirs.get(key))}]
+
+    def _recorded(self, topic: Topic) -> list[Settings]:
+        texts = self._journal.section(TOPIC_SETTINGS).get(topic.id, ())
+        return [json.decode(text, type=dict[str, str]) for text in texts]
+
+    async def _record(self, topic: Topic, made: Iterable[Settings]) -> list[Settings]:
+        texts = {json.encode(each, order="sorted").decode(): each for each in made}
+        await self._journal.record(TOPIC_SETTINGS, {topic.id: list(texts)})
+        return list(texts.values())
+
+
+def _is_copied(key: str) -> bool:
+    """The others are a topic's state, such as the mark."""
+    return key not in TOPIC_CONFIGS or TOPIC_CONFIGS[key].copied
+
+
+def _is_same(key: str, one: str | None, other: str | None) -> bool:
+    if one == other or one is None or other is None or key not in TOPIC_CONFIGS:
+        return one == other
+    return settings.is_same(key, one, other)

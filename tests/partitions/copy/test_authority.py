@@ -1,0 +1,349 @@
+"""A mirror changes only what it made, and nothing that reaches a promoted topic."""
+
+from __future__ import annotations
+
+from unittest.mock import patch
+
+import pytest
+
+from metadata.cluster.access_rules import Operation
+from partitions import wire
+from partitions.client import CONTROLLER, ClientError, configs, offsets, topics
+from partitions.client.configs import ResourceType
+from partitions.client.groups import descriptions, progress, resets
+from partitions.copy import entries
+from partitions.copy.cluster import survey
+from partitions.copy.cluster.state import StateWriter
+from partitions.copy.cluster.target import ClusterTarget
+from partitions.copy.in_use import InUse
+from partitions.copy.mirror import groups, promoted
+from partitions.copy.mirror.following import MirrorTarget, NothingToMirror
+from partitions.copy.mirror.promotion import Promotion
+from partitions.copy.mirror.status import status
+from partitions.copy.mirror.topic_settings import TopicSettings
+from partitions.copy.model import JOURNAL, Quota, Rule, Selection, Subject, User
+from partitions.errors import ErrorCode
+from tests.partitions.copy.kit import committed, mutate
+from tests.partitions.copy.test_hidden import show
+from tests.partitions.copy.test_mirror import PLACE, everything
+from tests.partitions.copy.test_standby import SECURE, Standby
+
+TOPIC, GROUP, LITERAL, PREFIXED, DENY, ALLOW = 2, 3, 3, 4, 2, 3
+DAY, WEEK, MONTH = (str(days * 86_400_000) for days in (1, 7, 30))
+DEFAULT = "log.retention.ms"
+
+
+class Move(Standby):
+    """Besides `t`, the topic `u` is mirrored. `app` has a password, and a rule for each topic."""
+
+    def __init__(self, settings=SECURE):
+        super().__init__(settings)
+        self.run(self.topic("u"))
+        self.add_user(self.old, "app", b"1")
+        for name in ("t", "u"):
+            self.allow(self.old, name)
+        self.set_default(self.old, MONTH)
+        self.round()
+
+    def set_default(self, client, value):
+        self.run(configs.alter(client, ResourceType.BROKER, {"": {DEFAULT: value}}))
+
+    def default(self):
+        return self.run(survey.cluster_settings(self.new)).get(DEFAULT)
+
+    def set(self, client, value, key="retention.ms"):
+        self.run(configs.alter(client, ResourceType.TOPIC, {"t": {key: value}}))
+
+    def setting(self, name="t", key="retention.ms"):
+        return self.run(configs.describe(self.new, ResourceType.TOPIC, [name]))[name][key].value
+
+    def notices(self):
+        return self.run(status(self.new, self.old, everything)).comparison.notices
+
+    def clear_out(self):
+        self.run(topics.delete(self.old, "t"))
+        self.drop_user("app")
+        self.run(show(self, self.old))
+        self.set_default(self.old, DAY)
+
+    def state(self):
+        return self.passwords(), self.allowed(), self.default()
+
+
+def rule(name, kind=TOPIC, pattern=LITERAL, principal="User:other", permission=ALLOW):
+    return entries.of_rules([Rule(kind, name, pattern, principal, "*", Operation.READ, permission)])
+
+
+def user(name, mechanism=1):
+    return entries.of_users([User(name, mechanism, 4096, b"", b"", b"")])
+
+
+def quota(name, limit="producer_byte_rate"):
+    return entries.of_quotas([Quota((("user", name),), limit, 1.0)])
+
+
+def group_setting(name):
+    return entries.of_settings({name: {"share.delivery.count.limit": "3"}})
+
+
+@pytest.mark.parametrize(
+    "subject, thing, is_added, is_removed",
+    [
+        (Subject.RULE, rule("orders"), False, False),
+        (Subject.RULE, rule("*"), False, False),
+        (Subject.RULE, rule("ord", pattern=PREFIXED), False, False),
+        (Subject.RULE, rule("ord"), True, True),
+        (Subject.RULE, rule("orders-2", pattern=PREFIXED), True, True),
+        (Subject.RULE, rule("clicks", principal="User:shop"), True, True),
+        (Subject.RULE, rule("orders", GROUP), True, True),
+        (Subject.RULE, rule("g", GROUP, principal="User:shop"), True, False),
+        (Subject.RULE, rule("g", GROUP, principal="User:*", permission=DENY), False, False),
+        (Subject.USER, user("other"), True, False),
+        (Subject.USER, user("shop"), False, False),
+        (Subject.QUOTA, quota("other"), True, False),
+        (Subject.QUOTA, quota("shop"), False, False),
+        (Subject.QUOTA, quota(None), False, False),
+        (Subject.SETTING, entries.of_settings({"": {DEFAULT: DAY}}), False, False),
+        (Subject.GROUP_SETTING, group_setting("packers"), False, False),
+        (Subject.GROUP_SETTING, group_setting("counters"), True, True),
+        (Subject.GROUP_SETTING, group_setting("idle"), True, False),
+    ],
+    ids=lambda each: next(iter(each.values())).name if isinstance(each, dict) else "",
+)
+def test_what_may_change_beside_a_promoted_topic(subject, thing, is_added, is_removed):
+    rules = [each.thing for each in rule("orders", principal="User:shop").values()]
+    readers = {"packers": ["clicks", "orders"], "counters": ["clicks"]}
+    made = {key: [each.value] for key, each in thing.items()}
+    for names, expected in (["audit", "orders"], (is_added, is_removed)), ([], (True, True)):
+        in_use = InUse(names, rules=rules, groups=readers)
+        kept = in_use.kept(subject, thing, {}, {}), in_use.kept(subject, {}, thing, made)
+        assert (not kept[0], not kept[1]) == expected
+
+
+def test_a_user_beside_a_promoted_topic_gets_no_second_password_and_stays_deleted():
+    in_use, ((key, entry),) = InUse(["orders"]), user("app").items()
+    assert in_use.kept(Subject.USER, user("app") | user("app", 2), user("app"), {})
+    assert in_use.kept(Subject.USER, user("app"), {}, {key: [entry.value]})
+    assert not in_use.kept(Subject.USER, user("app"), {}, {key: [entry.value] * 2})
+
+
+def test_clearing_out_the_source_spares_a_promoted_topic_until_that_is_deleted():
+    move = Move()
+    assert move.promote(wanted=Selection(["t"])).is_open
+    move.clear_out()
+    move.add_user(move.old, "new", b"1")
+    move.allow(move.old, "*")
+    move.round()
+    assert move.state() == ([("app", b"1"), ("new", b"1")], ["t"], MONTH)
+    assert (move.setting("t"), move.setting("u"), move.offset()) == (MONTH, DAY, 2)
+    assert move.differences() == []
+    done = move.promote()
+    assert (done.is_open, done.obstacles) == (True, [])
+    assert len([text for text in done.notices if text.endswith("topic t is promoted")]) == 4
+    for name in ("t", "u"):
+        move.run(topics.delete(move.new, name))
+    move.round()
+    assert move.state() == ([("new", b"1")], ["*"], DAY)
+
+
+def test_a_finished_mirror_does_not_begin_again_with_an_empty_source():
+    move = Move()
+    assert move.promote().is_open
+    before = move.state()
+    move.clear_out()
+    move.run(topics.delete(move.old, "u"))
+    with pytest.raises(NothingToMirror):
+        move.round()
+    assert move.state() == before and move.differences() == []
+
+
+def test_a_promotion_during_a_round_counts():
+    move = Move()
+    process = move.process()
+    move.run(move.write("u", b"slow"))
+
+    async def take_over():
+        await Promotion(None, move.new, Selection(["t"])).run(0, force=True)
+        await show(move, move.old)
+        await move.old.network.sleep(6)
+
+    process.before["IMPORT_BATCHES"] = take_over
+    move.run(process.mirror().round())
+    assert move.allowed() == ["t"]
+
+
+def test_a_promotion_without_a_journal_counts():
+    move = Move()
+    move.run(topics.delete(move.new, JOURNAL))
+    move.run(Promotion(None, move.new, Selection(["t"])).run(0, force=True))
+    move.run(topics.delete(move.old, "t"))
+    move.round()
+    move.drop_user("app")
+    move.run(show(move, move.old))
+    move.round()
+    assert move.state() == ([("app", b"1")], ["t"], MONTH)
+
+
+def test_a_hidden_promoted_topic_counts():
+    move = Move()
+    assert move.promote(wanted=Selection(["t"])).is_open
+    move.run(delete_rules(move.new, "u"))
+    broker = move.target.brokers[11]
+    move.run(broker.stop())
+    broker.settings = broker.settings | {"super.users": "User:other"}
+    broker.start()
+    move.run(topics.delete(move.old, "t"))
+    move.run(show(move, move.old))
+    move.round()
+    assert move.allowed() == ["t"]
+
+
+async def delete_rules(client, name):
+    """A topic with the rule of `app` is hidden from a mirror that is no super user."""
+    rules = wire.delete_acls.DeleteAclsFilter(
+        resource_type_filter=TOPIC, resource_name_filter=name, pattern_type_filter=1,
+        principal_filter=None, host_filter=None, operation=1, permission_type=1,
+    )  # fmt: skip
+    await client.request(CONTROLLER, wire.delete_acls.DeleteAclsRequest(filters=[rules]))
+
+
+@pytest.mark.parametrize("name", ["own", "taken"])
+def test_no_default_changes_beside_an_own_topic(name):
+    move = Move()
+    move.run(move.topic("taken"))
+    move.run(move.topic(name, client=move.new))
+    move.set_default(move.old, DAY)
+    move.run(configs.alter(move.old, ResourceType.BROKER, {"": {"log.retention.bytes": "1"}}))
+    move.drop_user("app")
+    move.round()
+    assert move.run(survey.cluster_settings(move.new)) == {DEFAULT: MONTH}
+    assert (move.passwords(), move.setting()) == ([], DAY)
+    assert move.promote(wanted=Selection(["t"])).is_open
+
+
+def test_a_topics_setting_follows_until_the_operator_changes_it():
+    move = Move()
+    for in_source, in_target, expected in (
+        (WEEK, ..., WEEK),
+        (None, ..., MONTH),
+        (WEEK, ..., WEEK),
+        (DAY, ..., DAY),
+        (DAY, WEEK, WEEK),  # the value that the mirror had written before
+        (None, ..., WEEK),
+        (DAY, None, MONTH),
+    ):
+        move.set(move.old, in_source)
+        if in_target is not ...:
+            move.set(move.new, in_target)
+        move.round()
+        assert move.setting() == expected
+    move.set(move.new, "5000", "max.message.bytes")
+    move.set(move.old, DAY, "segment.ms")
+    done = move.promote()
+    assert (done.is_open, done.obstacles) == (True, [])
+    assert [text.split()[2] for text in done.notices] == ["max.message.bytes", "retention.ms"]
+    assert [move.setting(key=key) for key in ("max.message.bytes", "segment.ms")] == ["5000", DAY]
+
+
+def test_a_setting_of_a_killed_mirror_is_still_its_own():
+    move = Move()
+    move.set(move.old, WEEK)
+    process = move.process()
+
+    async def die_afterwards():
+        process.before["LIST_OFFSETS"] = process.kill
+
+    process.before["INCREMENTAL_ALTER_CONFIGS"] = die_afterwards
+    move.source.spawn(process.mirror().round())
+    move.wait(2)
+    assert process.is_killed and move.setting() == WEEK
+    move.set(move.old, DAY)
+    move.round()
+    assert move.setting() == DAY
+
+
+@pytest.mark.parametrize("value", [MONTH, None])
+def test_a_default_that_the_operator_has_set_back_or_removed_stays(value):
+    move = Move()
+    move.set_default(move.old, DAY)
+    move.round()
+    move.set_default(move.new, value)
+    move.round()
+    assert (move.default(), move.differences()) == (value, [])
+    assert any(DEFAULT in text for text in move.notices())
+
+
+def test_only_the_mirrors_offsets_go_with_a_deleted_group():
+    pair, share = Standby(), descriptions.Kind.SHARE
+    pair.run(offsets.commit(pair.old, "used here", {PLACE: 1}))
+    pair.run(resets.set_offsets(pair.old, "q", share, {PLACE: 2}))
+    pair.round()
+    pair.run(offsets.commit(pair.new, "used here", {PLACE: 3}))
+    assert pair.run(progress.positions(pair.new, "q", share))
+    assert not any(pair.run(descriptions.delete(pair.old, ["g", "q", "used here"])).values())
+    assert len(pair.differences()) == 2
+    done = pair.promote()
+    assert (done.is_open, pair.offset()) == (True, None)
+    assert done.notices == ("group used here has offset 3 in t-0 only here, and keeps it",)
+    assert not pair.run(progress.positions(pair.new, "q", share))
+
+
+@pytest.mark.parametrize("is_loading", [False, True])
+def test_a_partial_listing_deletes_no_offset_and_delays_the_promotion(is_loading):
+    pair, list_groups, positions = Standby(), descriptions.list_groups, progress.positions
+
+    async def is_source(client):
+        return pair.source.brokers.keys() == (await client.brokers()).keys()
+
+    async def partial_listing(client):
+        return ([], {}) if await is_source(client) else await list_groups(client)
+
+    async def loading(client, *given):
+        if is_loading and await is_source(client):
+            raise ClientError.of(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
+        return await positions(client, *given)
+
+    with patch.object(descriptions, "list_groups", partial_listing):
+        assert [group.name for group in pair.run(pair.mirror.round()).survey.groups] == ["g"]
+        pair.commit(3)
+        with patch.object(progress, "positions", loading):
+            assert not pair.promote().is_open and pair.offset() == 2
+    pair.commit(1)
+    assert pair.promote().is_open and pair.run(committed(pair.new, "g")) == {PLACE: 1}
+
+
+MUTANTS = [
+    (StateWriter._reconcile, "if key not in kept}", "}", "clearing_out", ()),
+    (StateWriter._reconcile, "revoked if key not in kept", "revoked", "clearing_out", ()),
+    (StateWriter._reconcile, "claims | settled", "claims", "a_default_that", (MONTH,)),
+    (InUse.kept, "was_removed and subject", "False and subject", "a_default_that", (None,)),
+    (InUse.kept, "self._has_open_topics", "False", "no_default", ("own",)),
+    (ClusterTarget._is_other, "not mark or", "mark and", "no_default", ("taken",)),
+    (MirrorTarget._has_ended, "any(map(self._wanted, names))", "False", "a_finished", ()),
+    (promoted.open_topics, "copies |= others", "pass", "a_promotion_without", ()),
+    (promoted.open_topics, "hidden(target, unlisted)", "hidden(target, [])", "a_hidden", ()),
+    (TopicSettings._foreign, "if not any(", "if False and any(", "a_topics_setting", ()),
+    (TopicSettings.follow, "before, after])", "before])", "a_setting_of_a_killed", ()),
+    (groups._is_the_mirrors, "str(offset) in recorded[1:] and", "recorded and", "only_the", ()),
+    (groups.GroupFollower._remove, "p not in in_source and", "", "a_partial", (False,)),
+    (
+        groups.GroupFollower._remove,
+        "        return\n",
+        "        in_source = {}\n",
+        "a_partial",
+        (True,),
+    ),
+    (groups.surplus, "Verdict.DIFFERENT", "Verdict.NOTICE", "a_partial", (False,)),
+    (survey._group_positions, "**known, ", "", "a_partial", (False,)),
+]
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize(
+    "function, right, wrong, name, given", MUTANTS, ids=[each[0].__qualname__ for each in MUTANTS]
+)
+def test_mutant_is_caught(function, right, wrong, name, given, monkeypatch):
+    (test,) = [each for key, each in globals().items() if key.startswith(f"test_{name}")]
+    mutate(monkeypatch, function, right, wrong)
+    with pytest.raises((AssertionError, pytest.fail.Exception)):
+        test(*given)
