@@ -67,6 +67,10 @@ class S3Server(ThreadingHTTPServer):
         """In the bodies of uploads, on their way. Only then is their SHA-256 checked."""
         self.is_locked = False
         """As with Object Lock, an upload needs a checksum in a header."""
+        self.is_versioned = False
+        """Responses name a version. Noncurrent ones are not kept."""
+        self.retained: set[str] = set()
+        """A retention policy keeps the objects with these keys."""
         self.on_piece: Callable[[], object] | None = None
         """It is called before each piece of a body is read or sent, and may block."""
         self.last_headers: Any = {}
@@ -185,6 +189,8 @@ class _Handler(BaseHTTPRequestHandler):
         self.send_header("Content-Length", str(len(data)))
         self.send_header("ETag", '"1"')
         self.send_header("Last-Modified", "Fri, 02 Jan 2026 03:04:05 GMT")
+        if self.server.is_versioned:
+            self.send_header("x-amz-version-id", "1")
         if span:
             self.send_header("Content-Range", f"bytes {span}")
         self.end_headers()
@@ -219,6 +225,8 @@ class _Handler(BaseHTTPRequestHandler):
 
     def _delete(self) -> None:
         """Only GCS's client sends this, and there a missing object is an error."""
+        if self.key in self.server.retained:
+            return self._error(403, "RetentionPolicyNotMet")
         if self.server.objects.pop(self.key, None) is None:
             return self._error(404, "NoSuchKey")
         return self._reply(204)
@@ -227,9 +235,14 @@ class _Handler(BaseHTTPRequestHandler):
         keys = re.findall(r"<Key>(.*?)</Key>", self.body.decode())
         if len(keys) > 1000:
             return self._error(400, "MalformedXML")
+        results = []
         for key in keys:
-            self.server.objects.pop(key, None)
-        return self._reply(200, _xml("DeleteResult", *[_xml("Deleted", Key=key) for key in keys]))
+            if key in self.server.retained:
+                results.append(_xml("Error", Key=key, Code="AccessDenied", Message="retained"))
+            else:
+                self.server.objects.pop(key, None)
+                results.append(_xml("Deleted", Key=key))
+        return self._reply(200, _xml("DeleteResult", *results))
 
     def _begin(self) -> None:
         upload = os.urandom(8).hex()

@@ -33,4 +33,7 @@ class Backend(Protocol):
         """The names of folders."""
 
     def delete(self, keys: Sequence[str]) -> None:
-        """Remove objects."""
+        """Remove objects. One that the store refuses to remove stops no other."""
+
+    def is_versioned(self, key: str) -> bool | None:
+        """Would this object stay as a noncurrent version? None if the store does not tell."""

@@ -28,7 +28,13 @@ from obstore.store import AzureStore, GCSStore, S3Store
 
 from metadata.input import files
 from metadata.settings.tiering.url import ObjectStoreUrl, plain_endpoint
-from partitions.object_stores.cloud_errors import ChecksumWanted, explained, is_past_the_end
+from partitions.object_stores.cloud_errors import (
+    ChecksumWanted,
+    Unexplained404,
+    explained,
+    is_past_the_end,
+    missing,
+)
 from partitions.object_stores.seam import (
     PAGE_OBJECTS_MAX,
     PART_BYTES,
@@ -243,24 +249,52 @@ class Cloud:
         return tuple(sorted(filter(is_key, names)))
 
     def delete(self, keys: Sequence[str]) -> None:
-        """GCS and Azure report a missing object, and the library then stops: so each key is tried
-        alone."""
+        """With GCS and Azure, the library stops at an object that is missing or retained: then each
+        key is tried alone. S3 goes on by itself."""
         if not keys:
             return
         try:
             with self._errors(keys[0]):
                 self._store.delete([self._start + key for key in keys])
-        except ObjectMissing:
-            for key in keys:
+        except (ObjectMissing, ObjectStoreDenied) as error:
+            if isinstance(error, ObjectStoreDenied) and (self._scheme == "s3" or not keys[1:]):
+                raise
+            self._delete_each(keys)
+
+    def _delete_each(self, keys: Sequence[str]) -> None:
+        refusal = None
+        for key in keys:
+            try:
                 with suppress(ObjectMissing), self._errors(key):
                     self._store.delete(self._start + key)
+            except ObjectStoreDenied as error:
+                refusal = refusal or error
+        if refusal:
+            raise refusal
+
+    def is_versioned(self, key: str) -> bool | None:
+        """GCS gives every object a generation, with or without versioning."""
+        if self._scheme == "gs":
+            return None
+        with self._errors(key):
+            meta = self._store.get(self._start + key, options={"range": (0, 1)}).meta
+        return meta["version"] is not None
 
     @contextmanager
     def _errors(self, key: str = "") -> Iterator[None]:
         try:
             yield
         except (BaseError, OSError, ValueError) as error:
-            raise explained(error, self._server, key) from None
+            found = explained(error, self._server, key)
+            if isinstance(found, Unexplained404) and key and self._is_unlisted(key):
+                found = missing(key)
+            raise found from None
+
+    def _is_unlisted(self, key: str) -> bool:
+        """Not every store gives its 404 a code. A gateway that has lost it sends no listing."""
+        page = self.list(key.rpartition("/")[0], key[:-1])
+        keys = [each.key for each in page.objects]
+        return key not in keys and (not page.more or keys[-1] > key)
 
 
 def _variable(name: str) -> str:

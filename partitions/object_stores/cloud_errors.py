@@ -18,13 +18,18 @@ from partitions.object_stores.seam import (
     ObjectStoreUnavailable,
 )
 
-_STATUS = re.compile(r"status code: ([0-9]{3})")
-_CODE = re.compile(r"(?:<Code>|\(code: )([A-Z][a-z][A-Za-z]{2,48}|XAmzContentSHA256Mismatch)[<)]")
+_STATUS = re.compile(r"(?:status code: |\(code: )([0-9]{3})")
+_CODE = re.compile(
+    r"(?:<Code>|\(code: )((?:IDP)?[A-Z][a-z][A-Za-z]{2,48}|XAmzContentSHA256Mismatch)[<)]"
+)
 _OF_CREDENTIALS = re.compile(
     r"token request|/latest/api/token|/latest/meta-data|/metadata/identity|/computeMetadata/"
 )
 _EMPTY_RANGE = re.compile(r'StartTooLarge|"bytes 0--1/0"')
 _OF_CHECKSUMS = re.compile(r"content-?md5|x-amz-checksum|object lock", re.IGNORECASE)
+_NO_OBJECT = re.compile(r"NoSuchKey|BlobNotFound|specified blob does not exist|\(code: 404\)")
+"""The last is how Azure answers for one key of several."""
+_RETAINED = re.compile(r"BlobImmutableDue|blob is immutable|RetentionPolicyNotMet|WORM protected")
 _NO_BUCKET = ("NoSuchBucket", "ContainerNotFound")
 _REGION = "the bucket is in another region: set remote.log.storage.region"
 _MEANINGS = {
@@ -49,10 +54,26 @@ _CAUSES = (
     ("invalid list response", "its response is not a listing: is the endpoint right?"),
 )
 _PASSING = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)
+_THROTTLED = ("SlowDown", "ServerBusy", "Throttling", "ThrottlingException", "RequestLimitExceeded")
+_PASSING_CODES = ("RequestTimeout", "NoSuchUpload", "IDPCommunicationError", *_THROTTLED)
 
 
 class ChecksumWanted(ObjectStoreDenied):
     """The bucket takes no upload without a checksum in a header, as with Object Lock."""
+
+
+class Unexplained404(ObjectStoreUnavailable):
+    """A 404 without the store's code for a missing object, as gateways send while they have no
+    route to the store."""
+
+
+def missing(key: str) -> ObjectMissing:
+    """Return the error for an object that the store does not have."""
+    return ObjectMissing(f"the object {key} does not exist")
+
+
+def _is_passing(status: int, code: str) -> bool:
+    return status in _PASSING or status >= 500 or code in _PASSING_CODES
 
 
 def _status_of(error: Exception) -> int:
@@ -75,6 +96,8 @@ def explained(error: Exception, server: str, key: str = "") -> ObjectStoreError:
     code = found[1] if found else ""
     said = f"({' '.join(filter(None, [str(status or ''), code]))})"
     if _OF_CREDENTIALS.search(text):
+        if _is_passing(status, code):
+            return ObjectStoreUnavailable(f"the token service of {server} has failed {said}")
         return ObjectStoreDenied(
             f"there are no credentials for {server}: the broker's settings and environment have no "
             "key, or the service that gives tokens does not give one"
@@ -83,8 +106,15 @@ def explained(error: Exception, server: str, key: str = "") -> ObjectStoreError:
         return ObjectStoreDenied(f"{_MEANINGS[code]}, says {server} {said}")
     if "redirect without LOCATION" in text:
         return ObjectStoreDenied(_REGION)
-    if status == HTTPStatus.NOT_FOUND and key:
-        return ObjectMissing(f"the object {key} does not exist")
+    if status == HTTPStatus.NOT_FOUND and key and _NO_OBJECT.search(text):
+        return missing(key)
+    if status == HTTPStatus.NOT_FOUND and (key or not code):
+        return Unexplained404(
+            f"{server} does not find the address {said}: are bucket and endpoint right, and does a "
+            "gateway reach the store?"
+        )
+    if 400 <= status < 500 and _RETAINED.search(text):
+        return ObjectStoreDenied(f"{server} has a retention policy or a hold on it {said}")
     if status == HTTPStatus.BAD_REQUEST and code != "BadDigest" and _OF_CHECKSUMS.search(text):
         advice = "set AWS_CHECKSUM_ALGORITHM to one that it knows"
         return ChecksumWanted(f"{server} wants another checksum of uploads {said}: {advice}")
@@ -99,10 +129,9 @@ def _of_response(status: int, code: str, server: str, said: str) -> ObjectStoreE
         return ObjectStoreDenied(f"{server} denies access {said}: {advice}")
     if code in ("BadDigest", "XAmzContentSHA256Mismatch"):
         return ObjectStoreUnavailable(f"{server} has got other bytes than were sent {said}")
-    if status == HTTPStatus.TOO_MANY_REQUESTS or code in ("SlowDown", "ServerBusy"):
+    if status == HTTPStatus.TOO_MANY_REQUESTS or code in _THROTTLED:
         return ObjectStoreUnavailable(f"{server} throttles requests {said}")
-    is_passing = status in _PASSING or code in ("RequestTimeout", "NoSuchUpload")
-    if 300 <= status < 500 and not is_passing:
+    if status >= 300 and not _is_passing(status, code):
         return ObjectStoreDenied(
             f"{server} refuses the request {said}: are bucket and endpoint right?"
         )

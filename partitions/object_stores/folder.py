@@ -207,14 +207,24 @@ class Folder:
         """Remove files, durably, and then the directories that are empty."""
         with self._errors():
             self._check_root()
+            refusal = None
             for key in keys:
-                (self._root / key).unlink(missing_ok=True)
+                try:
+                    (self._root / key).unlink(missing_ok=True)
+                except PermissionError as error:
+                    refusal = refusal or error
             for folder in {key.rpartition("/")[0] for key in keys}:
                 with suppress(FileNotFoundError):
                     self._fs.sync_directory(folder)
                 with suppress(OSError):
                     for each in (Path(folder), *Path(folder).parents)[:-1]:
                         (self._root / each).rmdir()
+            if refusal:
+                raise refusal
+
+    def is_versioned(self, key: str) -> bool:
+        """A removed file is gone."""
+        return False
 
     def _check_root(self) -> None:
         if not self._root.is_dir():

@@ -21,6 +21,7 @@ from metadata.cluster.image import MetadataImage
 from metadata.cluster.live_settings import LiveSettings
 from metadata.settings.tiering.url import parse_url
 from partitions.object_stores import cloud, folder, threads
+from partitions.object_stores.cloud_errors import explained
 from partitions.object_stores.seam import (
     PART_BYTES,
     BytesContent,
@@ -231,6 +232,56 @@ async def test_errors_name_their_cause_and_no_credentials(
         assert isinstance(error, kind) and says in str(error)
         assert not any(word in str(error) for word in ("AKID", SECRET_KEY, "Signature="))
         assert error.__cause__ is None
+
+
+@pytest.mark.parametrize("scheme", ["s3", "gs"])
+async def test_a_404_without_a_code_needs_a_listing_to_mean_a_missing_object(
+    open_store: Open, server: S3Server, scheme: str
+) -> None:
+    store = open_store(f"{scheme}://{BUCKET}/in/here")
+    await put(store, "c/a", "top")
+    server.fault = lambda operation: (404, "")
+    for error in (
+        await ask(store.get, "c/b", 0, 1),
+        await ask(store.put, "c/a", BytesContent(b"")),
+        await ask(store.delete, ["c/a"]),
+    ):
+        assert isinstance(error, ObjectStoreUnavailable) and "gateway" in str(error)
+    server.fault = lambda operation: (404, "") if operation == "get" else None
+    for key in ("c/a", "top"):
+        assert isinstance(await ask(store.get, key, 0, 1), ObjectStoreUnavailable)
+    assert isinstance(await ask(store.get, "c/b", 0, 1), ObjectMissing)
+
+
+@pytest.mark.parametrize(
+    ("text", "kind"),
+    [
+        ("token request: status code: 503 Service Unavailable", ObjectStoreUnavailable),
+        ("GET /metadata/identity/oauth2: status code: 429", ObjectStoreUnavailable),
+        (
+            "status code: 400 Bad Request: <Code>IDPCommunicationError</Code>",
+            ObjectStoreUnavailable,
+        ),
+        ("status code: 400 Bad Request: <Code>Throttling</Code>", ObjectStoreUnavailable),
+        ("token request: status code: 401 Unauthorized", ObjectStoreDenied),
+        ("token request: connection refused", ObjectStoreDenied),
+        ("status code: 409 Conflict: <Code>BlobImmutableDueToPolicy</Code>", ObjectStoreDenied),
+        ("status code: 404 Not Found: <Code>BlobNotFound</Code>", ObjectMissing),
+    ],
+)
+def test_which_errors_of_the_clouds_pass(text: str, kind: type) -> None:
+    assert type(explained(OSError(text), "the store", "key")) is kind
+
+
+@pytest.mark.parametrize("scheme", ["s3", "gs"])
+async def test_a_retained_object_stops_the_removal_of_no_other(
+    open_store: Open, server: S3Server, scheme: str
+) -> None:
+    store, keys = open_store(f"{scheme}://{BUCKET}"), [f"c/{number}" for number in range(40)]
+    server.objects |= dict.fromkeys(keys, b"")
+    server.retained = {"c/0", "c/20"}
+    assert isinstance(await ask(store.delete, keys), ObjectStoreDenied)
+    assert server.objects.keys() == server.retained
 
 
 async def test_a_server_that_is_down_and_a_missing_package(
