@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import dataclasses
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
@@ -15,9 +16,11 @@ from cli.copying import running
 from cli.copying.objects import Location, open_objects
 from cli.copying.scratch import ScratchFile
 from cli.copying.store import BrokersStore, StoreAccess
+from cli.kafka.connecting import security
 from cli.target import Target
 from metadata.input.dates import iso
 from partitions.client import Address, Client, ClientError
+from partitions.client.security.logins import Password
 from partitions.client.trio_sockets import TrioSockets
 from partitions.copy.backup import history, layout, pruning, verification
 from partitions.copy.backup.accidents import offsets_of, some_of
@@ -34,6 +37,7 @@ from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.comparison import Comparison
 from partitions.copy.copier import Round
 from partitions.copy.model import CopyError, Damaged, Fault, Selection, Span, Topic
+from partitions.errors import KafkaError
 from raftlog.system.memory import trim_heap
 
 Document = dict[str, Any]
@@ -255,11 +259,21 @@ async def prune(
     location: Location, *, older_than_ms: int | None, keep: int, dry_run: bool
 ) -> Document:
     """Remove old recovery points, and what only they need."""
-    repository = _repository(location)
+    objects = open_objects(location)
+    repository = Repository(objects, TrioSockets(running.CLIENT_ID), ScratchFile)
     before_ms = None if older_than_ms is None else repository.network.wall_ms() - older_than_ms
     work = pruning.prune(repository, before_ms=before_ms, keep=keep, dry_run=dry_run)
     found = await running.beside(work, running.tell_progress(lambda: "pruning"))
-    return found._asdict() | {"dry_run": dry_run}
+    is_versioned: bool | None = False
+    for marker in (await repository.listed(layout.SOURCES))[:1] if found.bytes else ():
+        is_versioned = await objects.is_versioned(marker.key)
+    if is_versioned is not False:
+        reason = "the bucket has versioning:" if is_versioned else "with versioning,"
+        found.notices.append(
+            f"{reason} {found.bytes:,} bytes stay until a rule expires noncurrent versions"
+        )
+    freed, noncurrent = (0, found.bytes) if is_versioned else (found.bytes, 0)
+    return found._asdict() | {"bytes": freed, "noncurrent_bytes": noncurrent, "dry_run": dry_run}
 
 
 # --- restore
@@ -276,6 +290,7 @@ async def restore(
 ) -> Document:
     """Restore a backup. With `faults`, records are missing, and the topics stay closed."""
     with running.client_of(cluster) as client:
+        options = dataclasses.replace(options, login=_login(cluster), matching=_matching)
         work = Restore(_repository(location), client, choice, options)
         await running.beside(work.prepare(), running.tell_progress(lambda: "reading the backup"))
         brokers_store, faults = BrokersStore(client, store), list[Fault]()
@@ -317,6 +332,20 @@ async def restore(
         "differences": work.differences,
         "faults": _faults(faults),
     }
+
+
+def _login(cluster: Target) -> tuple[str, str] | None:
+    login = security(cluster).login
+    return (login.user, login.password) if isinstance(login, Password) else None
+
+
+def _matching(pattern: str, names: Collection[str]) -> Collection[str]:
+    from partitions.api.framework import topic_patterns  # This loads all of the broker's handlers.
+
+    try:
+        return topic_patterns.matching(pattern, names)
+    except KafkaError:
+        return names
 
 
 def _reached(work: Restore, topic: Topic) -> Topic:

@@ -129,6 +129,13 @@ class ThreadedObjects:
         """List the names of the folders directly in a folder, in order."""
         return await _in_thread(lambda _: self._backend.folders(folder))
 
+    async def is_versioned(self, key: str) -> bool | None:
+        """Would this object's bytes stay after its removal? None if that is not known."""
+        try:
+            return await _in_thread(lambda _: self._backend.is_versioned(key))
+        except ObjectStoreError:
+            return None
+
     async def delete(self, keys: Sequence[str]) -> None:
         """Remove objects. It is no error if some are missing."""
         await _in_thread(lambda _: self._backend.delete(keys))

@@ -236,6 +236,8 @@ class Survey(Struct, frozen=True, kw_only=True):
     """Of these the source may have more than is here, so what is absent need not be deleted."""
     left_out: list[str] = []
     """The topics that were not chosen."""
+    unnamed: list[str] = []
+    """Those of `left_out` that are not excluded, but only not among the topics that were named."""
     unreadable: list[str] = []
     """The chosen topics whose settings this user may not read."""
     registry: str = SCHEMAS

@@ -119,7 +119,8 @@ def restore(
     """Restore everything into a new cluster, or chosen topics into a running one.
 
     Records keep their offsets. Nothing is overwritten, and the backup is only read. Producers are
-    refused until all is there. After an interruption, the same command goes on.
+    refused until all is there. After an interruption, the same command goes on. Stop the members
+    of groups that read the restored topics first: otherwise it refuses.
 
     Exits with 0 if all that was asked for is as it was, with 7 if something is not, which it names,
     and with 1 if it has refused, or if records are missing.

@@ -121,8 +121,9 @@ def prune(
 ) -> None:
     """Remove old recovery points, and the records that only they have.
 
-    A deleted topic is gone with the last recovery point that has it. It is safe while
-    `quorate backup create` runs.
+    A deleted topic is gone with the last recovery point that has it. A topic that only --topic has
+    left out keeps its last one. It is safe while `quorate backup create` runs. Exits with 1 if the
+    object store has refused to remove some objects.
     """
     from cli.copying import backups, running
 
@@ -135,3 +136,8 @@ def prune(
     verb = "would_remove" if dry_run else "removed"
     shown = {f"{verb}_{key}": done[key] for key in ("points", "objects", "bytes", "topics")}
     emit_record(output, done if output == "json" else shown | {"kept_points": done["kept_points"]})
+    if done["refused_objects"]:
+        raise Failed(
+            f"{done['refused_objects']} object(s) could not be removed: {done['refusal']}",
+            "all others are removed, and the next prune tries these again",
+        )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from enum import StrEnum
 from typing import Final, NamedTuple
 
@@ -44,6 +44,9 @@ class Member(NamedTuple):
     client_id: str
     host: str
     assignment: list[TopicPartition]
+    topics: Sequence[str] = ()
+    """It has subscribed to these by name, and to others by the regular expression `pattern`."""
+    pattern: str = ""
 
 
 class Group(NamedTuple):
@@ -133,7 +136,15 @@ async def _consumer(client: Client, name: str) -> Group:
     request = wire.consumer_group_describe.ConsumerGroupDescribeRequest(group_ids=[name])
     (found,) = (await client.request(Coordinator(name), request)).groups
     members = [
-        Member(m.member_id, m.instance_id, m.client_id, m.client_host, _assigned(m.assignment))
+        Member(
+            m.member_id,
+            m.instance_id,
+            m.client_id,
+            m.client_host,
+            _assigned(m.assignment),
+            m.subscribed_topic_names,
+            m.subscribed_topic_regex or "",
+        )
         for m in found.members
     ]
     return Group(name, Kind.CONSUMER, found.group_state, found.assignor_name, members)
@@ -143,7 +154,14 @@ async def _share(client: Client, name: str) -> Group:
     request = wire.share_group_describe.ShareGroupDescribeRequest(group_ids=[name])
     (found,) = (await client.request(Coordinator(name), request)).groups
     members = [
-        Member(m.member_id, None, m.client_id, m.client_host, _assigned(m.assignment))
+        Member(
+            m.member_id,
+            None,
+            m.client_id,
+            m.client_host,
+            _assigned(m.assignment),
+            m.subscribed_topic_names,
+        )
         for m in found.members
     ]
     return Group(name, Kind.SHARE, found.group_state, found.assignor_name, members)
@@ -161,9 +179,11 @@ async def _classic(client: Client, name: str) -> Group:
     (found,) = (await client.request(Coordinator(name), request)).groups
     members = []
     for m in found.members:
-        assigned = _decoded(m.member_assignment) if found.protocol_type == "consumer" else []
+        is_consumer = found.protocol_type == "consumer"
+        assigned = _decoded(m.member_assignment) if is_consumer else []
+        topics = _subscribed(m.member_metadata) if is_consumer else ()
         members.append(
-            Member(m.member_id, m.group_instance_id, m.client_id, m.client_host, assigned)
+            Member(m.member_id, m.group_instance_id, m.client_id, m.client_host, assigned, topics)
         )
     state, is_simple = found.group_state, not found.protocol_type
     return Group(name, Kind.CLASSIC, state, found.protocol_data, members, simple=is_simple)
@@ -178,6 +198,15 @@ def _decoded(assignment: bytes) -> list[TopicPartition]:
     except wire.MalformedFrame:
         return []
     return [TopicPartition(each.topic, n) for each in topics for n in each.partitions]
+
+
+def _subscribed(metadata: bytes) -> Sequence[str]:
+    """This may be anything too, and is empty during a rebalance."""
+    try:
+        layout = wire.consumer_protocol_subscription.ConsumerProtocolSubscription
+        return wire.decode_data(layout, 0, metadata[2:]).topics
+    except wire.MalformedFrame:
+        return ()
 
 
 async def _streams(client: Client, name: str) -> Group:

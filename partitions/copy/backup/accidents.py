@@ -1,6 +1,7 @@
 """Notices when the newest recovery point shows the very accident that a restore is to undo.
 
 A loss is a difference while the topic has fewer offsets than it has lost, and a notice afterwards.
+A trim is always a notice, because somebody has asked for it.
 """
 
 from __future__ import annotations
@@ -22,6 +23,13 @@ class Sign(NamedTuple):
 
     text: str
     is_grave: bool
+    """The restore is refused if it would bring no records."""
+    is_trim: bool = False
+
+    @property
+    def is_difference(self) -> bool:
+        """Otherwise it is a notice."""
+        return self.is_grave and not self.is_trim
 
 
 def offsets_of(topic: Topic) -> int:
@@ -55,13 +63,25 @@ class Accidents:
         survey, signs = self._point.survey, []
         own = [topic for topic in survey.topics if topic.name != survey.registry]
         present = {topic.name for topic in survey.topics}
+        others = [each for each in self._deleted if not each.is_kept]
+        kept = {each.name: each.last_point for each in self._deleted if each.is_kept}
+        if kept:
+            text = (
+                f"not restored, because --topic has left them out of the newest recovery point: "
+                f"{some_of(kept)}; --topic NAME brings one back, and --time "
+                f"{iso(layout.time_of(min(kept.values())))} the state before they were left out"
+            )
+            signs.append(Sign(text, is_grave=True))
         for is_left_out, why in (True, "left out of the backup since"), (False, "deleted"):
-            if names := {d.name for d in self._deleted if d.is_left_out == is_left_out} - present:
+            if names := {d.name for d in others if d.is_left_out == is_left_out} - {
+                *present,
+                *kept,
+            }:
                 text = (
                     f"not restored, because {why}: {some_of(names)}; --topic NAME brings one back"
                 )
                 signs.append(Sign(text, is_grave=False))
-        if not own and (keys := [each.last_point for each in self._deleted if each.is_left_out]):
+        if not own and (keys := [each.last_point for each in others if each.is_left_out]):
             when = iso(layout.time_of(max(keys)))
             text = f"the newest recovery point leaves out all topics: --time {when} restores them"
             signs.append(Sign(text, is_grave=True))
@@ -106,7 +126,7 @@ class Accidents:
         if await self._has_expired(topic, before):
             return []
         text = f"{topic.name} was emptied {text} or --all-records restores them"
-        return [Sign(text, is_grave and not self._is_purged(topic))]
+        return [Sign(text, is_grave and not self._is_purged(topic), is_trim=True)]
 
     async def _has_expired(self, topic: Topic, before: Point) -> bool:
         """Would the retention that the topic had then have deleted these records by now?"""

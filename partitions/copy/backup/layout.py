@@ -75,6 +75,8 @@ class Deleted(Struct, frozen=True):
     """The key of the last recovery point with it."""
     is_left_out: bool = False
     """The source still had it, but it was no longer chosen."""
+    is_kept: bool = False
+    """The source still has it, and only `--topic` leaves it out. So nobody has given it up."""
 
 
 class Setback(Struct, frozen=True):

@@ -176,8 +176,8 @@ async def _look_for_accidents(accidents: Accidents, plan: RestorePlan, choice: C
     signs = [] if choice.topics else await accidents.of_cluster()
     signs += await accidents.of_topics({*plan.origins}, all_records=choice.all_records)
     grave = [sign.text for sign in signs if sign.is_grave]
-    plan.notices += [sign.text for sign in signs if not sign.is_grave]
-    plan.differences += grave
+    plan.notices += [sign.text for sign in signs if not sign.is_difference]
+    plan.differences += [sign.text for sign in signs if sign.is_difference]
     if grave:
         as_it_is = f"--time {iso(plan.point.survey.taken_ms)} takes the newest state as it is"
         if not _has_records(plan.survey.topics, plan):

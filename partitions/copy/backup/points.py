@@ -41,7 +41,7 @@ def make_point(
     }
     point = Point(
         version=layout.VERSION,
-        survey=replace(survey, topics=topics, groups=groups, users=[]),
+        survey=replace(survey, topics=topics, groups=groups, users=[], unnamed=[]),
         copies=copies,
         faults=list(faults),
     )
@@ -49,11 +49,12 @@ def make_point(
         return point
     left_out, oldest = {*survey.left_out}, decided.oldest_point
     gone = [Deleted(t.id, t.name, base_key, t.name in left_out) for t in earlier.values()]
+    deleted = [d for d in (*before.deleted, *gone) if d.id not in copies and d.last_point >= oldest]
+    last = {each.name: each for each in deleted}
+    kept = {last[name].id for name in survey.unnamed if name in last and last[name].is_left_out}
     return replace(
         point,
-        deleted=[
-            d for d in (*before.deleted, *gone) if d.id not in copies and d.last_point >= oldest
-        ],
+        deleted=[replace(each, is_kept=each.id in kept) for each in deleted],
         setbacks=setbacks(before, base_key, point, oldest),
         faults=[*faults, *_faults_of_continued_copies(before, point)],
     )

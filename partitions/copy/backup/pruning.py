@@ -11,13 +11,15 @@ from contextlib import suppress
 from itertools import islice, takewhile
 from typing import Final, NamedTuple
 
+from metadata.input.dates import iso
 from partitions.copy.backup import history, layout
+from partitions.copy.backup.accidents import some_of
 from partitions.copy.backup.decisions import DecisionLog, Decisions
 from partitions.copy.backup.layout import Point
 from partitions.copy.backup.packed import Packed
-from partitions.copy.backup.repository import Repository
+from partitions.copy.backup.repository import Denied, Repository
 from partitions.copy.backup.rounds import Outdated
-from partitions.copy.model import Damaged, Place
+from partitions.copy.model import Damaged, Place, Unavailable
 from partitions.object_stores.seam import ObjectInfo
 from raftlog.thresholds import threshold
 
@@ -37,6 +39,9 @@ class Pruned(NamedTuple):
     topics: list[str]
     """Deleted topics, which cannot be restored any more."""
     notices: list[str]
+    refused_objects: int = 0
+    """The object store has refused to remove these, so they are not counted above."""
+    refusal: str = ""
 
 
 async def prune(
@@ -87,6 +92,8 @@ class _Prune:
         self._dry_run = dry_run
         self._log = DecisionLog(repository)
         self._notices: list[str] = []
+        self._refused: set[str] = set()
+        self._refusal = ""
 
     async def run(self, before_ms: int | None, keep: int) -> Pruned:
         repository = self._repository
@@ -112,15 +119,25 @@ class _Prune:
             await repository.mark_version()
             published = await self._log.publish(news)
             await self._look_again(kept, oldest.key, points)
-            await repository.delete(old)
-            await repository.delete(_keys(_doomed(spare, decided, kept)))
+            await repository.delete(old, self._on_denied)
+            await repository.delete(_keys(_doomed(spare, decided, kept)), self._on_denied)
         if not self._dry_run:
-            await repository.discard(_finished(notes, points, published.oldest_point))
+            with suppress(Unavailable):  # Notes do no harm if they stay.
+                finished = _finished(notes, points, published.oldest_point)
+                await repository.delete(finished, lambda key, error: None)
         count = size = 0
         for each in _doomed(spare, decided, kept):
-            count, size = count + 1, size + each.size
+            if each.key not in self._refused:
+                count, size = count + 1, size + each.size
         topics = sorted([name for id, name in removed.names.items() if id not in kept.names])
-        return Pruned(len(old), len(points) - len(old), count, size, topics, self._notices)
+        gone, left = sum(key not in self._refused for key in old), len(points) - len(old)
+        refusals = len(self._refused), self._refusal
+        return Pruned(gone, left, count, size, topics, self._notices, *refusals)
+
+    def _on_denied(self, key: str, error: Denied) -> None:
+        """It is condemned, so the next prune tries it again."""
+        self._refused.add(key)
+        self._refusal = str(error)
 
     async def _oldest_kept(
         self, points: Packed[ObjectInfo], decided: Decisions, before_ms: int | None, keep: int
@@ -139,7 +156,24 @@ class _Prune:
 
             early = takewhile(is_old, islice(points, first, None))
             index = min(index, first + history.index_at(_keys(early), start_ms))
-        return points[max(first, index)]
+        return points[await self._with_last_points(points, first, max(first, index))]
+
+    async def _with_last_points(self, points: Packed[ObjectInfo], first: int, index: int) -> int:
+        """Go back to the last recovery points of the topics that only `--topic` has left out."""
+        newest = await history.point_or_damage(self._repository, points[-1].key)
+        last_points = {
+            each.name: each.last_point
+            for each in (newest.deleted if isinstance(newest, Point) else ())
+            if each.is_kept and points[first].key <= each.last_point < points[index].key
+        }
+        if not last_points:
+            return index
+        key = min(last_points.values())
+        self._notices.append(
+            f"the recovery points since {iso(layout.time_of(key))} stay, because --topic has left "
+            f"{some_of(last_points)} out of later ones: back up with --exclude to give them up"
+        )
+        return sum(each < key for each in _keys(points))
 
     async def _clock_error_ms(self, newest_ms: int) -> int:
         """Return how far this clock is ahead of both the last writer's and the object store's."""

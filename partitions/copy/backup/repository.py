@@ -36,6 +36,13 @@ DISCARD_PAUSE_S: Final = 600.0
 """After the store has not let a note be removed, that is not tried for this long."""
 
 
+class Denied(Refused):
+    """The object store refuses a request."""
+
+
+OnDenied = Callable[[str, Denied], None]
+
+
 class Objects(Protocol):
     """The operations of an `ObjectStore`, to be awaited. They raise ObjectStoreError."""
 
@@ -84,7 +91,7 @@ class Repository:
             except ObjectMissing as error:
                 raise Damaged(str(error)) from error
             except ObjectStoreDenied as error:
-                raise Refused(str(error)) from error
+                raise Denied(str(error)) from error
             except ObjectStoreError as error:
                 if (pause_s := next(pauses, None)) is None or isinstance(error, ObjectStoreStalled):
                     raise Unavailable(str(error)) from error
@@ -166,10 +173,22 @@ class Repository:
         """Return the names of the folders directly in a folder, in order."""
         return await self._retrying(partial(self._objects.folders, folder))
 
-    async def delete(self, keys: Iterable[str]) -> None:
-        """Remove objects."""
+    async def delete(self, keys: Iterable[str], on_denied: OnDenied | None = None) -> None:
+        """Remove objects. With `on_denied`, one that the store refuses to remove stops no other."""
+
+        async def delete_one(key: str, on_denied: OnDenied) -> None:
+            try:
+                await self._retrying(partial(self._objects.delete, [key]))
+            except Denied as error:
+                on_denied(key, error)
+
         for some in batched(keys, PAGE_OBJECTS_MAX):
-            await self._retrying(partial(self._objects.delete, some))
+            try:
+                await self._retrying(partial(self._objects.delete, some))
+            except Denied:
+                if on_denied is None:
+                    raise
+                await self.each(partial(delete_one, key, on_denied) for key in some)
 
     async def discard(self, keys: Iterable[str]) -> None:
         """Try to remove objects that do no harm if they stay. A writer needs no right to delete."""

@@ -10,14 +10,14 @@ from itertools import islice
 from typing import Final
 
 import msgspec
-from msgspec.structs import replace
+from msgspec.structs import astuple, replace
 
 from metadata.input.text import hint
 from metadata.settings import broker_definition
 from metadata.settings.delays import DELAY_TARGET
 from metadata.settings.tiering import URL
-from partitions.client import Client, configs, imports
-from partitions.copy.backup import layout
+from partitions.client import Client, configs, imports, users
+from partitions.copy.backup import clients, layout, own_login
 from partitions.copy.backup.encryption import Passphrase
 from partitions.copy.backup.files import STORE, USERS
 from partitions.copy.backup.history import index_at, point_keys
@@ -66,6 +66,10 @@ class Options:
     bytes_per_second: int | None = None
     redelivers: bool = False
     """Rooms whose state is not in the backup deliver all their records."""
+    login: tuple[str, str] | None = field(default=None, repr=False)
+    """The user and the password with which the client logs in."""
+    matching: clients.Matching | None = None
+    """Without it, every regular expression of a subscription counts as matching."""
 
 
 class Restore:
@@ -98,6 +102,7 @@ class Restore:
         self._registry_name = SCHEMAS
         self._registries: dict[int, Topic | None] = {}
         self._closed: list[Topic] = []
+        self._further_logins: list[User] = []
         self._histories: dict[tuple[str, int], schemas.History] = {}
 
     @property
@@ -125,6 +130,7 @@ class Restore:
         plan.survey = replace(plan.survey, topics=topics, registry=name)
         self._closed = self._not_opened(topics, present)
         self._check_names(self._closed, present)
+        await self._look_at_clients(present)
         if merges and not self.is_opening:
             if name in present:
                 self._registry = await schemas.read_registry(self._client, name)
@@ -149,6 +155,8 @@ class Restore:
             await schemas.add(
                 self._client, self.additions, self.target.differs, self._registry_name
             )
+        credentials = [users.Credential(*astuple(each)) for each in self._further_logins]
+        await users.import_credentials(self._client, credentials)
         faults = (await self.copier.round()).faults
         if self.is_opening:
             # The last request of the interrupted run may have taken effect since `prepare`.
@@ -260,6 +268,15 @@ class Restore:
                     "with --topic, give one another name with --topic OLD=NEW, or delete it"
                 )
 
+    async def _look_at_clients(self, present: Mapping[str, Entries]) -> None:
+        plan, matching = self.plan, self._options.matching or (lambda pattern, names: names)
+        begun = [topic.name for topic in plan.survey.topics if topic.name in present]
+        if not self.is_opening:
+            groups = await clients.groups_to_restore(self._client, plan, begun, matching)
+            plan.survey = replace(plan.survey, groups=groups)
+        for text in clients.rooms_left_unbound(plan.survey.topics, present):
+            self.target.differs(text)
+
     def _with_settings(self, topic: Topic) -> Topic:
         """With the settings that were asked for, and without a limit that would delete restored
         records at once."""
@@ -314,8 +331,21 @@ class Restore:
     async def _read_files(self) -> None:
         self.store = await self._file(STORE, "the key-value store, which has users, is")
         if data := await self._file(USERS, "the users are"):
-            users = msgspec.json.decode(data, type=list[User])
-            self.plan.survey = replace(self.plan.survey, users=users)
+            saved = msgspec.json.decode(data, type=list[User])
+            self.plan.survey = replace(self.plan.survey, users=await self._with_own_login(saved))
+
+    async def _with_own_login(self, saved: list[User]) -> list[User]:
+        """If this user has the saved password already, only its further mechanisms are added."""
+        login = self._options.login
+        if not login or not (own := await own_login.equivalents(self._client, saved, *login)):
+            return saved
+        present = {(each.user, each.mechanism): each for each in own}
+        self._further_logins = [
+            each
+            for each in saved
+            if each.user == login[0] and (each.user, each.mechanism) not in present
+        ]
+        return [present.get((each.user, each.mechanism), each) for each in saved]
 
     async def _file(self, name: str, what: str) -> bytes | None:
         file, passphrase = self.plan.point.files.get(name), self._options.passphrase

@@ -61,6 +61,11 @@ class BackupTarget:
         """These partitions have no segments beyond their positions. A round that makes no recovery
         point may leave some, which nothing of another history may be written beside."""
 
+    @property
+    def has_published(self) -> bool:
+        """Has this writer made a recovery point?"""
+        return bool(self._published)
+
     async def begin(self, survey: Survey, positions: dict[Place, Position]) -> dict[str, Cause]:
         """Continue each partition's newest copy that is neither condemned nor incomplete."""
         rounds, now_ms = self.rounds, self._repository.network.wall_ms()

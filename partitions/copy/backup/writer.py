@@ -9,12 +9,16 @@ from typing import Final
 from msgspec.structs import replace
 
 from partitions.client import Client, Network
+from partitions.copy.backup.repository import Denied
 from partitions.copy.backup.rounds import Outdated
 from partitions.copy.backup.target import BackupTarget
 from partitions.copy.comparison import Comparison, compare
 from partitions.copy.copier import Copier, Round
-from partitions.copy.model import Source, Span
+from partitions.copy.model import Damaged, Source, Span, Unavailable
+from raftlog.backoff import Backoff
 
+PAUSES_S: Final = 1.0, 30.0
+"""The first and the longest one, before a round that follows a failure of the object store."""
 ATTEMPTS: Final = 6
 """A round is begun this often, if prunes or other writers outdate it."""
 
@@ -39,6 +43,24 @@ class BackupWriter(Copier):
         super().__init__(source, target, network=network, bytes_per_second=bytes_per_second)
         self.target = target
         self._cluster_id = cluster_id
+        self._backoff = Backoff(*PAUSES_S)
+        self._pause_s = 0.0
+
+    async def round(self) -> Round:
+        """Once a recovery point has shown that URL and credentials are right, every error of the
+        object store counts as one that passes."""
+        if self._pause_s:
+            await self._network.sleep(self._pause_s)
+        try:
+            done = await super().round()
+        except (Denied, Damaged, Unavailable) as error:
+            self._pause_s = self._backoff.next()
+            if isinstance(error, Unavailable) or not self.target.has_published:
+                raise
+            raise Unavailable(str(error)) from error
+        self._backoff.reset()
+        self._pause_s = 0.0
+        return done
 
     async def _round(self) -> Round:
         bytes_before, damage_before = self.progress.bytes, len(self.target.rounds.damage)

@@ -11,6 +11,8 @@ from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from typing import Final
 
+from msgspec.structs import replace
+
 from partitions import wire
 from partitions.client import (
     Address,
@@ -36,6 +38,7 @@ from partitions.copy.model import (
     Place,
     Position,
     ReadBack,
+    Selection,
     Span,
     Survey,
     Topic,
@@ -90,6 +93,8 @@ class ClusterSource:
         self._sees_all_groups = HIDDEN_GROUPS not in found.omitted
         self._topics = {topic.id: topic for topic in found.topics}
         self._checked = {p: c for p, c in self._checked.items() if p.topic_id in self._topics}
+        if isinstance(selection := self._wanted, Selection):
+            return replace(found, unnamed=[n for n in found.left_out if not selection.excludes(n)])
         return found
 
     async def hidden(self, names: Collection[str]) -> list[str]:

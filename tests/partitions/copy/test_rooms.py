@@ -132,6 +132,18 @@ def test_a_restored_room_delivers_into_another_topic_on_request(acting):
     assert site.arrived() == [b"waits"]
 
 
+def test_a_restore_names_the_room_of_a_topic_that_it_brings_back():
+    site = Rooms()
+    site.run(site.backup())
+    site.run(site.old.delete_topic("mails"))
+    assert site.run(site.restore(into=site.source, topics={"mails": "other"})).differences == []
+    (text,) = site.run(site.restore(into=site.source, topics={"mails": None})).differences
+    assert f"quorate topic alter room --config {DELAY_TARGET}=mails" in text
+    site.run(configs.alter(site.old, ResourceType.TOPIC, {"room": {DELAY_TARGET: "mails"}}))
+    site.wait(WAIT_S)
+    assert site.run(values(site.old, "mails")) == [b"done", b"waits"]
+
+
 def test_a_restored_room_without_a_state_delivers_only_new_records(old_source):
     site = Rooms()
     site.run(site.backup())

@@ -7,6 +7,7 @@ from functools import wraps
 import pytest
 
 from bench.backup_history import generate
+from metadata.cluster import scram_credentials
 from metadata.input.dates import iso
 from partitions.client import ClientError, TopicPartition, imports, offsets, topics, users
 from partitions.copy.backup import history, layout, pruning, verification
@@ -16,11 +17,11 @@ from partitions.copy.cluster import survey
 from partitions.copy.cluster.groups import GroupWriter
 from partitions.copy.model import Damaged, Exists, Refused
 from partitions.errors import ErrorCode
-from partitions.object_stores.seam import ObjectStoreDenied
+from partitions.object_stores.seam import ObjectMissing, ObjectStoreDenied
 from partitions.records import imported
 from partitions.testing.logs import quiet_logs
 from partitions.testing.object_store import Fate
-from tests.partitions.copy.kit import SECOND_US, Site, values
+from tests.partitions.copy.kit import SECOND_US, Site, secret, values
 
 DAY_MS = 86_400_000
 SAVED = [b"0", b"1", b"2"]
@@ -85,8 +86,10 @@ async def test_a_restore_of_the_accident_is_refused_or_named(site, accident):
     if accident != "deleted":
         await site.write("t", b"new")
         newest = await point(site)
-        (difference,) = (await site.restore(topics={"t": "a"})).differences
-        assert accident in difference and iso(good) in difference
+        restore = await site.restore(topics={"t": "a"})
+        text = [*restore.differences, *restore.plan.notices][0]
+        assert accident in text and iso(good) in text
+        assert len(restore.differences) == (accident == "made anew")
         assert (await site.restore(topics={"t": "b"}, time_ms=newest)).differences == []
     assert (await site.restore(time_ms=good)).differences == []
     assert await values(site.new, "t") == SAVED
@@ -200,6 +203,100 @@ async def test_topics_that_are_left_out_are_named_and_continued_later(site):
     await site.restore(topics={"t": None})
     assert await values(site.new, "t") == SAVED
     assert (await site.backup()).bytes == 0
+
+
+@simulated
+async def test_a_backup_of_one_topic_hides_no_other(site):
+    async def prune():
+        return await pruning.prune(site.process().repository, before_ms=None)
+
+    await site.topic("extra")
+    await site.write("extra", b"e")
+    made = [await point(site, topics=names) for names in ([], [], ["extra"], ["extra"])]
+    (difference,) = (await site.restore()).differences
+    assert ": t;" in difference and f"--time {iso(made[1])}" in difference
+    done = await prune()
+    assert times(site) == made[1:] and done.topics == [] and "left t out" in done.notices[0]
+    await site.restore(topics={"t": None})
+    assert await values(site.new, "t") == SAVED
+    await point(site, excluded=["t"])
+    assert (await prune()).topics == ["t"] and len(times(site)) == 1
+
+
+@simulated
+async def test_topics_that_were_never_chosen_are_no_difference(site):
+    await site.topic("other")
+    for _ in range(2):
+        await point(site, topics=["t"])
+    assert (await site.restore()).differences == []
+    assert (await pruning.prune(site.process().repository, before_ms=None)).points == 1
+
+
+@pytest.mark.parametrize(("here", "given"), [("same", "same"), ("own", "own"), ("own", "same")])
+@simulated
+async def test_the_user_who_restores_may_have_the_saved_password(site, here, given):
+    def credential(mechanism, password, salt):
+        salted = scram_credentials.salted(mechanism, password, salt, 4096)
+        keys = scram_credentials.credential(mechanism, salted, salt, 4096)
+        return users.Credential("admin", mechanism, **keys._asdict())
+
+    mechanisms = list(scram_credentials.Mechanism)
+    await users.import_credentials(site.old, [credential(m, "same", b"a" * 16) for m in mechanisms])
+    await users.import_credentials(site.new, [credential(mechanisms[0], here, b"b" * 16)])
+    await point(site, passphrase="p")
+    restore = await site.restore(options=Options(passphrase=secret("p"), login=("admin", given)))
+    assert len(restore.differences) == (here != "same")
+    salts = [each.salt[:1] for each in await users.export_credentials(site.new)]
+    assert sorted(salts) == [b"a"] * (here == "same") + [b"b"]
+
+
+@pytest.mark.parametrize(
+    "error", [ObjectStoreDenied("it has expired"), ObjectMissing("it is gone")]
+)
+@simulated
+async def test_only_the_first_cycle_of_a_follower_ends_at_an_error_of_the_store(site, error):
+    def fail(is_failing):
+        site.bucket.fate = lambda *_: Fate(effect_us=None, error=error) if is_failing else Fate()
+
+    fail(True)
+    with pytest.raises((Refused, Damaged)):
+        await site.process().backup().follow(0.1, pytest.fail)
+    fail(False)
+    process, results = site.process(), []
+    writer = process.backup()
+    await writer.round()
+    fail(True)
+    site.source.spawn(writer.follow(0.1, results.append))
+    await site.sleep(20 * SECOND_US)
+    assert [str(each) for each in results] == [str(error)] * 5  # after 0, 1, 2, 4 and 8 s
+    assert writer.progress.failed_rounds == 5
+    fail(False)
+    await site.sleep(14 * SECOND_US)
+    await process.kill()
+    assert writer.progress.rounds > 2
+
+
+@simulated
+async def test_a_retained_object_stops_the_removal_of_no_other(site):
+    async def delete(keys):
+        for key in keys:
+            if key in retained:
+                raise ObjectStoreDenied("it is retained")
+            site.bucket.objects.pop(key, None)
+
+    for _ in range(3):
+        await point(site, is_full=True)
+    points, records = site.keys(layout.POINTS), site.keys(layout.RECORDS)
+    process, retained = site.process(), {points[0], records[0]}
+    process.delete = delete
+    done = await pruning.prune(process.repository, before_ms=None)
+    assert (done.points, done.objects, done.refused_objects) == (1, 1, 2)
+    assert site.keys(layout.RECORDS) == [records[0], records[2]]
+    verified = await verification.verify(process.repository)
+    assert (verified.points, verified.faults) == (1, [])
+    retained.clear()
+    done = await pruning.prune(process.repository, before_ms=None)
+    assert (done.points, done.objects, done.refused_objects) == (1, 1, 0)
 
 
 @simulated

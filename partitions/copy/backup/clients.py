@@ -1,0 +1,102 @@
+"""Looks at the groups and waiting rooms that would use a topic, before a restore brings it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+
+from msgspec.structs import replace
+
+from partitions.client import Client, ClientError, TopicPartition, results
+from partitions.client.groups import descriptions
+from partitions.copy.backup.accidents import some_of
+from partitions.copy.backup.plan import RestorePlan
+from partitions.copy.cluster import marks, rooms, survey
+from partitions.copy.cluster.groups import positions_of
+from partitions.copy.model import Group, Refused, Topic, pages
+from partitions.errors import ErrorCode
+
+Matching = Callable[[str, Collection[str]], Collection[str]]
+"""Returns the names of topics that a subscription's regular expression matches."""
+
+
+async def groups_to_restore(
+    client: Client, plan: RestorePlan, present: Collection[str], matching: Matching
+) -> list[Group]:
+    """Return the plan's groups, without the offsets that a group with members has no use for.
+
+    A group with members takes no offsets. So this raises Refused if they would read a topic that is
+    restored, because they would repeat what the group has done. `present` are the topics that an
+    interrupted restore has made."""
+    topics = {topic.id: topic for topic in plan.survey.topics}
+    live = await _with_members(client, [g.name for g in plan.survey.groups if g.offsets])
+    groups, obstacles = [], dict[str, set[str]]()
+    for group in plan.survey.groups:
+        if group.name not in live:
+            groups.append(group)
+            continue
+        written = await positions_of(client, group) if present else {}
+        lacking = {
+            each.topic_id
+            for each in group.offsets
+            if (name := topics[each.topic_id].name) not in present
+            or TopicPartition(name, each.partition) not in written
+        }
+        unused = set()
+        for topic in [topics[id] for id in sorted(lacking)]:
+            is_renamed = topic.name != plan.origins[topic.id].topic.name
+            if _would_read(live[group.name], topic.name, is_renamed, matching):
+                obstacles.setdefault(group.name, set()).add(topic.name)
+            elif is_renamed:
+                unused.add(topic.id)
+                plan.notices.append(
+                    f"group {group.name} gets no offsets in {topic.name}, because it has members, "
+                    "which read other topics"
+                )
+        groups.append(
+            replace(group, offsets=[e for e in group.offsets if e.topic_id not in unused])
+        )
+    if obstacles:
+        raise Refused(
+            f"the members of group {some_of(obstacles)} would read "
+            f"{some_of(set().union(*obstacles.values()))} without the group's offsets, and repeat "
+            "finished work: stop them for the restore, or choose another name with --topic OLD=NEW"
+        )
+    return groups
+
+
+async def _with_members(client: Client, names: list[str]) -> dict[str, descriptions.Group]:
+    async def describe(name: str) -> descriptions.Group | None:
+        try:
+            return await descriptions.describe(client, name)
+        except ClientError as error:
+            if error.code is not ErrorCode.GROUP_AUTHORIZATION_FAILED:
+                raise
+            return None  # Its offsets are refused too, which is named as a difference.
+
+    found: dict[str, descriptions.Group] = {}
+    for some in pages(names):
+        described = results(await client.gather({name: describe(name) for name in some}))
+        found |= {name: group for name, group in described.items() if group and group.members}
+    return found
+
+
+def _would_read(group: descriptions.Group, name: str, is_renamed: bool, matching: Matching) -> bool:
+    """Classic members need not name a topic that does not exist, so their group's past counts."""
+    if not is_renamed and group.kind in (descriptions.Kind.CLASSIC, descriptions.Kind.STREAMS):
+        return True
+    return name in group.source_topics or any(
+        name in member.topics or (member.pattern and matching(member.pattern, [name]))
+        for member in group.members
+    )
+
+
+def rooms_left_unbound(topics: list[Topic], present: Mapping[str, survey.Entries]) -> list[str]:
+    """Return a sentence for each of the cluster's own waiting rooms whose target is among these
+    topics. It stays bound to the id of the deleted one."""
+    names = {topic.name for topic in topics}
+    return [
+        rooms.unbound_text(name, target, "its target was deleted, and is a new topic now")
+        for name, entries in sorted(present.items())
+        if (target := survey.room_target(entries)) in names and name not in names
+        if not marks.text_in(entries)
+    ]

@@ -1,0 +1,35 @@
+"""Recognizes the user who runs a restore among the users of the backup.
+
+A new cluster needs an administrator before it can be restored into. Equal passwords have different
+salts, so only the password itself shows that this one is as in the backup.
+"""
+
+from __future__ import annotations
+
+from metadata.cluster import scram_credentials
+from partitions.client import Client, ClientError, users
+from partitions.copy.model import User
+
+
+async def equivalents(client: Client, saved: list[User], name: str, password: str) -> list[User]:
+    """Return the cluster's credentials of this user, if they and the saved ones all have this
+    password."""
+    own = [each for each in saved if each.user == name]
+    if not own or not all(_has_password(each, password) for each in own):
+        return []
+    try:
+        present = [User(*e) for e in await users.export_credentials(client) if e.user == name]
+    except ClientError as error:
+        if error.retriable:
+            raise
+        return []
+    return present if all(_has_password(each, password) for each in present) else []
+
+
+def _has_password(user: User, password: str) -> bool:
+    if user.mechanism not in scram_credentials.NUMBERS:
+        return False
+    mechanism = scram_credentials.Mechanism(user.mechanism)
+    salted = scram_credentials.salted(mechanism, password, user.salt, user.iterations)
+    found = scram_credentials.credential(mechanism, salted, user.salt, user.iterations)
+    return found.stored_key == user.stored_key
