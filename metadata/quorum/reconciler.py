@@ -14,6 +14,7 @@ from typing import Any
 
 from metadata.cluster.decisions import Decision
 from metadata.cluster.decisions.balance import Place
+from metadata.cluster.decisions.topics import is_draining
 from metadata.cluster.decisions.wishes import cancel_for_broker, cancel_for_partition, state_wish
 from metadata.cluster.feature_levels import REASSIGNMENTS, WISHES
 from metadata.cluster.image import ImageDelta, MetadataImage
@@ -76,6 +77,8 @@ class Reconciler:
         self._has_news = False
         """Something has changed since the last turn began."""
         self._may_be_uneven = False
+        self._usable: dict[int, int] = {}
+        """How many percent of each broker's disk automatic balancing may use."""
         self._signs: object = None
         """What the last look has seen, as far as a change of it calls for a turn."""
         self._history = History()
@@ -137,12 +140,25 @@ class Reconciler:
     def _changed(self, image: MetadataImage, delta: ImageDelta) -> None:
         if not self._is_active:
             return
-        if delta.brokers or any(each.type is ResourceType.BROKER for each in delta.configs_changed):
+        has_settings = any(each.type is ResourceType.BROKER for each in delta.configs_changed)
+        if delta.brokers or (has_settings and self._note_settings()):
             self._brokers_changed()
-        elif delta.cluster or delta.partitions_assigned or delta.topics_deleted:
+        elif has_settings or delta.cluster or delta.partitions_assigned or delta.topics_deleted:
             self._wake()
 
+    def _note_settings(self) -> bool:
+        """Has balancing been switched on, or may it use a broker or more of a disk again? Other
+        settings are no reason to undo what operators have reassigned."""
+        image, settings = self._app.image, self._settings()
+        takers = [node for node in image.brokers if not is_draining(image, node)]
+        before = self._usable
+        self._usable = dict.fromkeys(
+            takers if settings.is_enabled else (), settings.disk_percent_max
+        )
+        return any(percent > before.get(node, 0) for node, percent in self._usable.items())
+
     def _brokers_changed(self) -> None:
+        self._note_settings()
         fenced = [node for node, broker in self._app.image.brokers.items() if broker.fenced]
         self._history.fenced.update(fenced, self._reactor.now_us())
         self._may_be_uneven = True

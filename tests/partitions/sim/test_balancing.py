@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from collections import Counter
 
+from metadata.cluster.records import ConfigResource, ResourceType
+from metadata.quorum.controller_operations import ALTER_CONFIGS
 from partitions.testing import SimCluster
 from tests.partitions.sim.test_voters import until_voters
 
 STEP_US = 100_000
 TOPICS, PARTITIONS = 3, 20
+EVERY_BROKER = ConfigResource(ResourceType.BROKER, "")
 ENABLED = {
     "auto.replica.rebalance.enable": "true",
     "auto.replica.rebalance.broker.failure.threshold.ms": "60000",
@@ -143,3 +146,31 @@ def test_a_broker_with_a_new_directory_is_refilled_where_a_majority_is_left() ->
         assert with_new_directory("one") == 0
 
     cluster.run(story(), limit_us=120_000_000)
+
+
+def test_only_the_settings_of_balancing_start_it() -> None:
+    cluster = SimCluster(1, 4, voters=(1, 2, 3), settings=ENABLED)
+    cluster.start()
+    client, uneven = cluster.client(), dict.fromkeys((1, 2, 3), 4)
+
+    async def change(name: str, value: str) -> None:
+        item = {"type": 4, "name": "", "changes": [["set", name, value]], "replace": False}
+        arguments, replies = {"items": [item], "validate_only": False}, []
+        cluster.brokers[1].broker.control.access.call(ALTER_CONFIGS, arguments, replies.append)
+        await cluster.sleep(30 * STEP_US)
+        assert cluster.brokers[1].broker.metadata.image.config(EVERY_BROKER)[name] == value
+
+    async def story() -> None:
+        await cluster.all_alive()
+        await client.create_topic("t", 4, 3)
+        await cluster.sleep(30 * STEP_US)
+        for number in range(4):
+            await client.reassign("t", number, [1, 2, 3])
+        await until(cluster, uneven)
+        await change("leader.replication.throttled.rate", "1000000")
+        assert held(cluster) == uneven
+        await change("auto.replica.rebalance.enable", "false")
+        await change("auto.replica.rebalance.enable", "true")
+        await until(cluster, dict.fromkeys((1, 2, 3, 4), 3))
+
+    cluster.run(story())
