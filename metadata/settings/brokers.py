@@ -480,7 +480,7 @@ LIMITS: tuple[ConfigDef, ...] = (
         "Disk space of `log.dirs` to keep free, never less than twice `wal.part.bytes`. Below it, "
         "the broker transfers its leaderships, and refuses produce requests to partitions that "
         "only it can lead (KAFKA_STORAGE_ERROR). Below half of it, its follower replicas stop "
-        "accepting entries too.",
+        "accepting entries too. It applies to each file system that holds folders of the broker.",
         dynamic=True,
         kafka=False,
     ),

@@ -101,10 +101,10 @@ MEANINGS: dict[E, Meaning] = {
         "Choose another name.",
     ),
     E.NOT_ENOUGH_REPLICAS: Meaning(
-        "Fewer replicas are connected than `min.insync.replicas`, the schemas of records cannot "
+        "Fewer replicas are in sync than `min.insync.replicas`, the schemas of records cannot "
         "be looked up, the transaction's coordinator is not ready, or the request has too many "
         "records to decode. The batch was not written.",
-        "Restart the missing brokers; clients retry.",
+        "`quorate cluster status` names the brokers that are missing; clients retry.",
     ),
     E.NOT_ENOUGH_REPLICAS_AFTER_APPEND: Meaning(
         "The batch is committed and stays, but fewer replicas than `min.insync.replicas` have it: "

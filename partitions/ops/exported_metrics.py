@@ -287,7 +287,8 @@ _UNDER_REPLICATED = Metric(
     _G,
     (),
     "Partitions led here with an assigned replica that is not in sync: it is disconnected, "
-    "offline, or lacks records that were committed 2 s ago.",
+    "offline or shutting down, its disk stores nothing, or it lacks records that were committed "
+    "2 s ago.",
 )
 _UNDER_MIN_ISR = Metric(
     "quorate_partitions_under_min_isr",
@@ -630,7 +631,12 @@ CLUSTER = Section(
             (),
             "1 while writes are refused because the disk is nearly full.",
         ),
-        Metric("quorate_disk_size_bytes", _G, (), "Size of the file system of log.dirs."),
+        Metric(
+            "quorate_disk_size_bytes",
+            _G,
+            (),
+            "Size of the file system of log.dirs; of several, that with the least free space.",
+        ),
         Metric("quorate_disk_free_bytes", _G, (), "Free space on that file system."),
         Metric(
             "quorate_disk_free_min_bytes",
