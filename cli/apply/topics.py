@@ -15,7 +15,7 @@ from cli.apply.declarations import (
     at,
 )
 from cli.errors import AlreadyExists
-from cli.kafka import configs, delays
+from cli.kafka import configs, delays, two_replicas
 from cli.kafka.configs import GROUP, TOPIC, Owner
 from cli.kafka.connecting import complete
 from cli.kafka.topic_partitions import why_unlisted
@@ -83,8 +83,13 @@ class TopicComparison:
         complete(create(validate_only=True))
         rows = [Difference("topic", name, "create", "partitions", None, _number(count))]
         rows += [Difference("topic", name, "set", key, None, x) for key, x in topic.config.items()]
+
+        def create_and_warn() -> None:
+            complete(create())
+            complete(two_replicas.warn(client, [name], factor))
+
         if not topic.target:
-            return Step(topic.place, rows, lambda: complete(create()))
+            return Step(topic.place, rows, create_and_warn)
         rows[0] = Difference("room", name, "create", "target", None, topic.target)
         room = partial(delays.create, client, topic.target, name, config, if_not_exists=True)
         return Step(topic.place, rows, lambda: complete(room()))

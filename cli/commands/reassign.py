@@ -139,6 +139,7 @@ def reassign(
         emit_json(to_document(plan))
     elif listing:
         emit_rows(output, run(target, moving.list_moving, set(plan)), COLUMNS)
+        _count_hidden(there, is_wanted=name is None and file is None)
     elif verify:
         _verify(plan, there, output)
     elif dry_run:
@@ -147,6 +148,13 @@ def reassign(
         _begin(_changes(plan, there, cancel=cancel), there, target)
         _warn_of_two_replicas(plan if moves else {}, target)
         _finish(set(plan), target, wait_s, output)
+
+
+def _count_hidden(there: Layout, *, is_wanted: bool) -> None:
+    from metadata.input.partition_names import not_described
+
+    if is_wanted and (hidden := there.arriving.keys() - there.replicas.keys()):
+        note(f"quorate: also moving: {not_described(len(hidden), 'partition')}")
 
 
 def _changes(
@@ -207,8 +215,8 @@ def _warn_of_two_replicas(plan: Mapping[Place, Sequence[int]], target: Target) -
     from cli.kafka.connecting import run
 
     topics = sorted({topic for (topic, _), nodes in plan.items() if len(nodes) == 2})
-    if topics and (warning := run(target, two_replicas.warning, topics, 2)):
-        note(f"quorate: warning: {warning}")
+    if topics:
+        run(target, two_replicas.warn, topics, 2)
 
 
 def _check_names(name: str | None, file: Path | None, *, has_plan: bool, needs_name: bool) -> None:

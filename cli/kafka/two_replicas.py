@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from cli.kafka.cluster_description import levels
+from cli.terminal.output import note
 from partitions.client import Client, ClientError
 from partitions.health_causes import two_replicas_text
 
@@ -25,3 +26,9 @@ async def warning(client: Client, names: Sequence[str], factor: int = -1) -> str
         if found and await levels(client) is not None:
             return two_replicas_text(found)
     return None
+
+
+async def warn(client: Client, names: Sequence[str], factor: int = -1) -> None:
+    """Print the `warning`, if there is one."""
+    if text := await warning(client, names, factor):
+        note(f"quorate: warning: {text}")

@@ -92,8 +92,10 @@ def test_two_replicas_are_a_warning(quorate, simulated):
 
 
 @pytest.mark.parametrize("simulated", [{"default.replication.factor": "2"}], indirect=True)
-def test_two_replicas_by_default_are_a_warning_too(quorate, simulated):
-    assert "tolerate no failure" in quorate("topic", "create", "t").err
+def test_two_replicas_by_default_are_a_warning_too(quorate, simulated, tmp_path):
+    (tmp_path / "topics.toml").write_text("[topics.declared]\n")
+    for words in ("topic create t", "queue create jobs", f"apply {tmp_path}/topics.toml"):
+        assert "tolerate no failure" in quorate(*words.split()).err
 
 
 @with_rules
@@ -110,6 +112,8 @@ def test_hidden_topics_count_without_their_names(quorate, simulated):
     simulated.run(wishes.state(client, "decommission", 3))
     simulated.run(simulated.network().sleep(6))
 
+    simulated.run(client.reassign("payroll", 0, [1]))
+    assert "1 partition that you may not describe" in quorate("topic", "reassign", "--list").err
     found = health(quorate)
     assert found["verdict"] == "unavailable"
     assert {"broker 3: down", "1 partition without a leader"} <= set(found["reasons"])

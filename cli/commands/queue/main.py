@@ -20,7 +20,7 @@ from cli.input.completion import complete_topics
 from cli.input.former_spellings import former_name
 from cli.input.paths import InputFile
 from cli.input.values import Separator
-from cli.kafka import configs, delays
+from cli.kafka import configs, delays, two_replicas
 from cli.kafka.connecting import doing, run
 from cli.kafka.groups import COORDINATOR
 from cli.kafka.queues.lookup import PREFIX, all_queues, find_queue, require_queue
@@ -99,7 +99,10 @@ async def _create(
     await _set(client, configs.Owner(configs.GROUP, name), settings)
     if not await _create_topic(client, letters, 1, OF_DEAD_LETTERS):
         await _set(client, configs.Owner(configs.TOPIC, letters), OF_DEAD_LETTERS)
-    return await _create_topic(client, name, partitions, {})
+    is_new = await _create_topic(client, name, partitions, {})
+    if is_new:
+        await two_replicas.warn(client, [name, letters])
+    return is_new
 
 
 @queue.command(epilog="Example: quorate queue alter thumbnails --backoff 30s --backoff-max 1h")

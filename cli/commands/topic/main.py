@@ -108,8 +108,8 @@ def create(
     if len(errors) == 1 and (error := errors[names[0]]) and error.code not in harmless:
         raise failure(error, f"creating topic {names[0]!r}")
     created = [name for name in errors if errors[name] is None]
-    if created and (warning := run(target, two_replicas.warning, created, sizes[1])):
-        note(f"quorate: warning: {warning}")
+    if created:
+        run(target, two_replicas.warn, created, sizes[1])
     _report(output, errors, "creating", "created", harmless)
 
 
