@@ -63,6 +63,7 @@ if TYPE_CHECKING:
         StoreError,
         TooLarge,
         Unavailable,
+        UnrelatedStore,
     )
     from metadata.store.member import StoreLimits
     from metadata.store.tls import Tls
@@ -127,6 +128,7 @@ __all__ = [
     "TooLarge",
     "TxnResult",
     "Unavailable",
+    "UnrelatedStore",
     "View",
     "aio",
     "blocking",

@@ -13,7 +13,6 @@ from cli.offline.recovery import read_report, refuse_comparison
 from cli.offline.recovery_text import compared_row
 from cli.terminal.output import echo, emit_json, emit_record
 from metadata.quorum.groups import STORE_GROUP
-from metadata.store.snapshots import GAP
 from partitions import recover
 from partitions.recover import Copy, Directory, Forced, Report
 from partitions.recover.open_peers import image_of
@@ -116,7 +115,7 @@ def _show(data: Path, here: Directory, copy: Copy, plan: Forced | None, report: 
         echo("", "Nothing to do: this copy is the only voter already. Just start it.")
         return
     became = "would become" if report is None else "became"
-    echo("", f"This copy {became} the only voter, with revisions that are {GAP:,} higher.")
+    echo("", f"This copy {became} the only voter, with far higher revisions.")
     echo("MAY BE LOST: acknowledged writes that only the other voters had.")
     echo("FAILED WRITES MAY APPEAR: all entries of this copy count as committed.")
     if copy.last.index:

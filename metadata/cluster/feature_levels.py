@@ -29,6 +29,7 @@ Until then, brokers only write what the release of the present level reads.
 | | updates of the states of share groups |
 | 10 | `format.version=7` in `meta.properties` |
 | | a committed offset without any leader epoch is of its partition's first history |
+| | the entry with which the store skips revisions after a restore from volume snapshots |
 
 A new format belongs to a new level, unless the newest level was never in use. A new level
 needs a new `directory_version`.
@@ -77,6 +78,7 @@ WISHES: Final = 9
 STOP_RESERVATIONS: Final = 9
 SHARE_UPDATES: Final = 9
 OFFSET_HISTORIES: Final = 10
+STORE_SKIPS: Final = 10
 """The level from which on the cluster may use each of these."""
 
 

@@ -36,7 +36,7 @@ from metadata.store.state.machine import Answer as Written
 from metadata.store.state.machine import refuse_invalid
 from metadata.store.tls import Tls
 from metadata.store.values import MemberStatus, Status
-from metadata.store.watchers import Changes
+from metadata.store.watchers import Changes, check_watchable
 from raftlog.addresses import join, split
 from raftlog.backoff import Backoff
 from raftlog.host.connecting import Patience
@@ -147,7 +147,7 @@ class RemoteStore(Store):
                     patience.succeeded()
                     backoff.reset()
                     lost = False
-                    self.cluster_id = hello.get("cluster")
+                    self._recognize(hello, join(*address))
                     self._addresses.sort(key=address.__eq__)  # Next time it is tried last.
                     await self._use(sock, join(*address))
                 else:
@@ -157,6 +157,18 @@ class RemoteStore(Store):
                         self.on_unreachable()
                     lost = True
             await trio.sleep(min(backoff.next(), RETRY_MAX_S * self._haste()))
+
+    def _recognize(self, hello: dict[str, Any], address: str) -> None:
+        """Raise UnrelatedStore before anything is sent to one. A member that waits for its store
+        has no id yet, and those of earlier releases do not say whether it was restored."""
+        found = hello.get("cluster")
+        is_other = found and self.cluster_id and found != self.cluster_id
+        if is_other and hello.get("restored") is False:
+            raise errors.UnrelatedStore(
+                f"{address} belongs to the store {found}, and this client was connected to "
+                f"{self.cluster_id}: was that one wiped and created again, or is an address wrong?"
+            )
+        self.cluster_id = found or self.cluster_id
 
     @contextmanager
     def _keeping(self, ttl: int) -> Iterator[None]:
@@ -402,8 +414,12 @@ class _Watch:
     async def begin(self, after: int) -> None:
         """Start the watch at the connected member, for changes after that revision."""
         self._seen, self._parts = after, []
-        await self._store.ask("watch", [self.number, *self._range, after])
-        self._connection, self._asked = self._store.connection, None
+        reached = await self._store.ask("watch", [self.number, *self._range, after])
+        connection = self._store.connection
+        if reached is not None and reached < after:  # The member may only lag.
+            reached, _ = await self._store._read(Range(self._range[0], count_only=True), None)
+            check_watchable(after, reached)
+        self._connection, self._asked = connection, None
 
     def request_progress(self) -> None:
         """Members of earlier releases refuse this, and answer at the end of the poll."""

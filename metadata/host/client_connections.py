@@ -23,6 +23,7 @@ from metadata.rpc import FRAME_BYTES_MAX, UNREACHABLE, Answer, Rpc
 from metadata.store.auth.guests import Guest
 from metadata.store.member import Member
 from metadata.store.service import StoreService
+from metadata.store.snapshots import is_successor
 from raftlog import system
 from raftlog.addresses import join, split
 from raftlog.boundary import Boundary
@@ -308,7 +309,11 @@ class Guests:
         secret, alternate = protection.secret, protection.alternate_secret
         if _says(hello, "member"):
             secret, alternate = protection.peer_secret, protection.alternate_peer_secret
-        mine = encode_hello(cluster=self._cluster_id, nonce=draw_nonce(secret.encode()))
+        mine = encode_hello(
+            cluster=self._cluster_id,
+            restored=is_successor(self._cluster_id),
+            nonce=draw_nonce(secret.encode()),
+        )
         try:
             decode_hello(hello, secret.encode())
         except PeerFault:

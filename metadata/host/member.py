@@ -24,7 +24,7 @@ from metadata.store.state.rows import Row
 from metadata.store.state.transactions import read
 from metadata.store.tls import Tls
 from metadata.store.values import MemberStatus, Status
-from metadata.store.watchers import Changes
+from metadata.store.watchers import Changes, check_watchable
 from raftlog.errors import CannotSave, Misconfigured
 from raftlog.host import RaftHost
 from raftlog.host.reactor import Wake
@@ -192,6 +192,9 @@ class LocalStore(Store):
         if after is None:
             await self._current()
             after = self.member.machine.keys.revision
+        elif after > self.member.machine.keys.revision:  # This member may only lag.
+            await self._current()
+            check_watchable(after, self.member.machine.keys.revision)
         woken = Wake()
         watcher = self.member.watchers.add(key, end, after, woken.set)
         self.member.watchers.report_progress(watcher)

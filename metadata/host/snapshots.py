@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import time
 from collections.abc import AsyncGenerator, AsyncIterable
 from contextlib import aclosing
 from errno import EEXIST
@@ -17,7 +18,7 @@ from metadata.etcd.bbolt.reader import is_database
 from metadata.input.files import MIB, InvalidFile, Kind, read_bytes
 from metadata.store import arguments, level_mark
 from metadata.store.membership import check_address
-from metadata.store.snapshots import MAGIC, read, sealed, successor
+from metadata.store.snapshots import MAGIC, RESTORED, read, sealed, successor
 from metadata.store.stale_snapshots import STALE, WARNING
 from metadata.store.state.machine import GROUP, StoreMachine
 from metadata.store.values import Saved
@@ -111,8 +112,9 @@ def restore(file: str | os.PathLike[str], directory: str | os.PathLike[str], add
     """Create a new store from a snapshot file of a store or an etcd, with `directory` as its only
     member. That must not exist, or be empty.
 
-    Its revisions start far above the saved ones, so that watchers of the old store get Compacted.
-    Open it at `address`. This call blocks. Raises Misconfigured and OSError.
+    Its revisions start at the clock's microseconds, so that lock tokens rise, and watchers of the
+    old store get Compacted. Open it at `address`. This call blocks. Raises Misconfigured and
+    OSError.
     """
     file, directory = arguments.path("file", file), Path(arguments.path("directory", directory))
     check_address(address)
@@ -159,7 +161,7 @@ def restore_into(
         (fs.unlink if each == _WAL_MARK else fs.rmtree)(each)
         fs.sync_directory("")
     me = ReplicaId(1, os.urandom(DIRECTORY_ID_BYTES))
-    properties = Properties(str(uuid4()), *me, (Voter(*me, *split(address)),))._replace(
+    properties = Properties(f"{RESTORED}{uuid4()}", *me, (Voter(*me, *split(address)),))._replace(
         formatting=os.urandom(FORMATTING_BYTES), upgraded=level_mark.VERSION - FORMATTING_VERSION
     )
     fs.mkdir(DRAFT)
@@ -180,7 +182,8 @@ def _read(path: Path) -> StoreMachine:
         file = read_bytes(path, SNAPSHOT, lambda head: head.startswith(MAGIC) or is_database(head))
         if file.startswith(MAGIC + STALE):
             log.warning(WARNING, file=str(path))
-        return successor(_read_etcd(file) if is_database(file) else read(file))
+        saved = _read_etcd(file) if is_database(file) else read(file)
+        return successor(saved, time.time_ns() // 1_000_000)
     except InvalidFile as error:
         if isinstance(error.__cause__, OSError):
             raise error.__cause__ from None

@@ -201,7 +201,8 @@ class Store(AuthMethods):
 
         Yields every change after revision `after` exactly once; without it, only new changes. To
         continue after an interruption, watch again after `events.revision`. If the history does not
-        go back that far, Compacted has the oldest possible revision.
+        go back that far, Compacted has the oldest possible revision. A revision that the store has
+        not reached raises FutureRevision.
         """
         low, high = _readable(*span(key, prefix, start, end))
         after = None if after is None else arguments.whole("after", after)

@@ -15,7 +15,7 @@ from typing import Any, Final, NoReturn, Protocol
 import trio
 
 from metadata.host.events import Events
-from metadata.store.errors import Closed, Compacted, StoreError
+from metadata.store.errors import Closed, Compacted, FutureRevision, StoreError
 from metadata.store.operations import Range
 from metadata.store.state.rows import KEY, VALUE, VERSION, Row
 from metadata.store.values import Key, as_bytes
@@ -128,7 +128,7 @@ class _Follower:
                 try:
                     try:
                         await self._follow()
-                    except Compacted:
+                    except (Compacted, FutureRevision):
                         await self.load()
                 except StoreError as error:
                     self.view.error = error

@@ -39,6 +39,11 @@ class Removed(Closed):
     more."""
 
 
+class UnrelatedStore(Closed):
+    """A client has reached another store than before, and no restore has made that one. Its
+    revisions, leases and lock tokens mean nothing there: connect again, and read all anew."""
+
+
 class MemberLost(StoreError):
     """The store knows this address with another directory, whose acknowledged state is lost."""
 

@@ -399,7 +399,7 @@ class StoreService:
         watch.watcher = self._member.watchers.add(key, end, after, wake)
         self._member.watchers.report_progress(watch.watcher)
         self._watches[sender.node, number] = watch
-        on_answer(Answer())
+        on_answer(Answer(self._member.machine.keys.revision))
 
     def _changes(self, sender: ReplicaId, number: int, on_answer: OnAnswer) -> None:
         watch = self._watches.get((sender.node, number))

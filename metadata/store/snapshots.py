@@ -4,9 +4,9 @@ A file is MAGIC, the parts of a snapshot of the machine, and a CRC-32C of everyt
 member sends the parts one by one: each takes a few milliseconds. `metadata.etcd.snapshots` has the
 files of etcd, and `stale_snapshots` the parts that a member without a majority sends.
 
-A restored store is a new store. Its revisions and sessions start GAP above the saved ones, above
-any that the lost store may have reached later. So lock tokens keep rising, watchers get an error
-that the changes since are not available, and no new write is mistaken for an old one.
+A restored store is a new store. Its revisions (`first_revision`) and sessions start above any that
+the lost store may have reached later. So lock tokens keep rising, watchers get an error that the
+changes since are not available, and no new write is mistaken for an old one.
 """
 
 from __future__ import annotations
@@ -29,6 +29,9 @@ from raftlog.seams import Reactor, Timer
 MAGIC: Final = b"quorate store 1\n"
 CRC_BYTES: Final = 4
 GAP: Final = 1_000_000_000
+RESTORED: Final = "restored-"
+RECOVERED: Final = "recovered-"
+"""The ids of stores that continue another one begin with these."""
 OPEN_MAX: Final = 4
 """Maximum concurrent snapshots of one member: each keeps versions that were deleted since."""
 IDLE_US: Final = 30_000_000
@@ -60,13 +63,29 @@ def read(file: bytes) -> StoreMachine:
     return restored(*unframed(content)) if content.startswith(STALE) else restored(content)
 
 
-def successor(saved: StoreMachine) -> StoreMachine:
+def first_revision(saved: int, wall_ms: int) -> int:
+    """Return the revision with which a store goes on that has lost what came after `saved`.
+
+    A snapshot cannot know how often it was restored before. So this is the clock in microseconds,
+    which no store overtakes. It is exact as a float until the year 2255. If the clock is behind the
+    saved revision, it is wrong, or an earlier one was.
+    """
+    now_us = wall_ms * 1000
+    return now_us if now_us > saved else saved + GAP
+
+
+def is_successor(cluster_id: str) -> bool:
+    """Has a restore or a forced recovery made the store with this id?"""
+    return cluster_id.startswith((RESTORED, RECOVERED))
+
+
+def successor(saved: StoreMachine, wall_ms: int = 0) -> StoreMachine:
     """The initial state of a new store with the keys, leases, users and roles of a saved one."""
     new = StoreMachine()
     new.level = LEVEL_MAX
     for lease, ttl in saved.keys.leases.captured():
         new.keys.leases.grant(lease, ttl)
-    revision = saved.keys.revision + GAP
+    revision = first_revision(saved.keys.revision, wall_ms)
     rows = sorted(saved.keys.rows(b"\0", b""), key=itemgetter(MODIFIED))
     new.keys.restore(revision, revision, rows)
     new.auth.restore(saved.auth.captured(tokens=False))

@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import chain
 from typing import Final, NamedTuple
 
-from metadata.store.errors import Compacted
+from metadata.store.errors import Compacted, FutureRevision
 from metadata.store.operations import prefix_end
 from metadata.store.state.machine import StoreMachine
 from metadata.store.state.results import Change, ChangeList
@@ -40,6 +40,16 @@ class Changes(NamedTuple):
     revision: int
     changes: Iterable[Change]
     """On a member, a `results.ChangeList`."""
+
+
+def check_watchable(after: int, current: int) -> None:
+    """Raise FutureRevision for a watch that would silently miss the changes up to `after`."""
+    if after > current:
+        raise FutureRevision(
+            f"the store has not reached revision {after}, but only {current}: was it wiped and "
+            "created again? Read the keys, and watch from there",
+            current,
+        )
 
 
 class Watcher:

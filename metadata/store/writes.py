@@ -17,6 +17,7 @@ from metadata.store import errors
 from metadata.store.auth.changes import ACTOR_BYTES_MAX
 from metadata.store.errors import InvalidRequest, Refused
 from metadata.store.operations import REQUEST_BYTES_MAX
+from metadata.store.snapshots import first_revision
 from metadata.store.state.feature_levels import LEVEL_MAX
 from metadata.store.state.machine import (
     WRITE_HEAD_BYTES_MAX,
@@ -24,10 +25,12 @@ from metadata.store.state.machine import (
     StoreMachine,
     checked_write,
     encode_entry,
+    encode_skip,
     level_of_write,
 )
 from metadata.store.upgrades import Upgrades
 from raftlog.cbor_schema import Bytes, Items
+from raftlog.disk.forced_recovery import TERM_JUMP
 from raftlog.engine import MachineReplica
 from raftlog.errors import GroupOffline, NotLeader, Overloaded, PeerFault
 from raftlog.seams import Reactor, Timer
@@ -84,6 +87,8 @@ class _Proposals:
         """Those that wait for the next entry."""
         self._senders: list[OnTaken] = []
         self._timer: Timer | None = None
+        self.skips_after_restore = False
+        self._checked_term = 0
 
     def add(self, writes: Sequence[bytes], on_taken: OnTaken) -> None:
         """Propose writes after those that were added before."""
@@ -106,11 +111,25 @@ class _Proposals:
     def propose(self, writes: list[bytes], senders: list[OnTaken]) -> bool:
         """Propose writes at once; False when this member cannot."""
         try:
+            if self.skips_after_restore and self._checked_term != self._replica.state.term:
+                self._skip_if_restored()
             for batch in _batches(writes):
                 self._propose_entry(writes[batch], senders)
         except (NotLeader, Overloaded, GroupOffline):
             return False
         return True
+
+    def _skip_if_restored(self) -> None:
+        """A restore from volume snapshots has raised the term, and taken the last revisions away.
+        They must not be used again, so this comes before all writes of a leadership."""
+        state, machine = self._replica.state, self._machine
+        last_term = max(machine.term, self._replica.log.snapshot().position.term)
+        if state.term - last_term >= TERM_JUMP // 2:
+            if not state.confirmed:
+                raise NotLeader("this member has not applied all committed entries yet")
+            revision = first_revision(machine.keys.revision, self._reactor.wall_ms())
+            self._replica.propose(encode_skip(revision, machine.level), lambda *ended: None)
+        self._checked_term = state.term
 
     def _propose_entry(self, writes: list[bytes], senders: list[OnTaken]) -> None:
         entry, count = encode_entry(writes, self._machine.level), len(writes)
@@ -155,6 +174,11 @@ class Writes:
 
     def __len__(self) -> int:
         return len(self._waiting)
+
+    def skip_after_restore(self) -> None:
+        """From now on, raise the revisions if the log was restored from volume snapshots. All
+        members must be able to read `encode_skip`."""
+        self._proposals.skips_after_restore = True
 
     def submit(self, key: Key, write: bytes, on_answer: OnAnswer) -> None:
         """Apply an encoded write; `on_answer` is called once, unless the write is forgotten."""
@@ -210,6 +234,8 @@ class Writes:
         leader = self._leader()
         if leader is not None and leader != self._led_by:
             self._led_by = leader
+            if leader[1] == self._me and self._proposals.skips_after_restore:
+                self._reactor.call_soon(lambda: self._proposals.add([], lambda taken: None))
             self._send_again(self._waiting)
 
     def _leader(self) -> tuple[int, int] | None:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import structlog
 
-from metadata.cluster.feature_levels import STORE_MEMBERS
+from metadata.cluster.feature_levels import STORE_MEMBERS, STORE_SKIPS, directory_version
 from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.quorum.client import ControllerClient
 from metadata.quorum.controller_operations import FOUND_STORE
@@ -141,6 +141,8 @@ class BrokerStore:
         parts = self._engine, self._rpc, replica, self._properties, limits
         member = self.member = member_of(*parts, fixed=FIXED, survey=survey)
         member.disk_refusal, replica.has_room = self._disk.refusal, self._disk.takes_command
+        if self._properties.format_version >= directory_version(STORE_SKIPS):
+            member.writes.skip_after_restore()  # The image may still be old when it leads.
         replica.keep_free(self._disk.upkeep_floor)
         member.membership.address_of = self._address_of
         FollowedVoters(self._engine.reactor, self._rpc, replica, self._metadata, self._is_current)

@@ -70,14 +70,14 @@ def saved_parts(fs: FileSystem) -> Iterator[Iterator[bytes]]:
         found.close(clean=False)
 
 
-def recovered_state(found: Opened, copy: Copy, after: Properties) -> bytes:
+def recovered_state(found: Opened, copy: Copy, after: Properties, wall_ms: int = 0) -> bytes:
     """The snapshot that the store continues with. Raises Misconfigured."""
     try:
         parts: Sequence[bytes] = list(parts_of_log(_log(found, copy))) if copy.last.index else []
         saved = replayed(b"".join(parts)) if parts else StoreMachine()
     except (CannotSave, ValueError) as error:
         raise Misconfigured(f"store: this copy cannot be recovered: {error}") from error
-    new = successor(saved)
+    new = successor(saved, wall_ms)
     if copy.group == STORE_GROUP:
         new.level = saved.level  # other brokers may run an earlier release
     else:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shutil
+import time
 from pathlib import Path
 
 import pytest
@@ -12,7 +13,6 @@ import trio
 import metadata
 import metadata.blocking
 from cli.exits import ExitCode
-from metadata.store.snapshots import GAP
 from raftlog import free_ports
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import read_properties
@@ -66,7 +66,7 @@ def restored_keys(file: Path) -> list[bytes]:
 
 
 def test_one_survivor_becomes_a_new_store(quorate, stopped, survivor, tmp_path) -> None:
-    before = read_properties(OsFileSystem(survivor))
+    before, began_us = read_properties(OsFileSystem(survivor)), int(time.time()) * 10**6
     assert "Nothing was changed" in quorate("meta", "recover", "-d", str(survivor)).out
     assert read_properties(OsFileSystem(survivor)) == before
     assert quorate("meta", "recover", "-d", str(survivor), FORCE).code == ExitCode.OK
@@ -76,7 +76,7 @@ def test_one_survivor_becomes_a_new_store(quorate, stopped, survivor, tmp_path) 
     peers = stopped[1]
     with metadata.blocking.open(survivor, peers[1], peers) as store:
         assert keys(store) == [b"early", b"late"]
-        assert store.put("more", "") == 3 + GAP + 1
+        assert store.put("more", "") > began_us, "also if this directory is recovered again"
         assert quorate("meta", "recover", "-d", str(survivor)).code == ExitCode.PRECONDITION
         store.add_member(peers[0])
         with metadata.blocking.open(tmp_path / "new", peers[0], [peers[1]]) as other:

@@ -5,12 +5,14 @@ arrived, operation]`; one entry has all writes that a leader got in one pass of 
 is `[revision, error or None, value]`: plain data, because the session stores it.
 
 A write may have a fifth field, its actor: a user, or the mark of a member. Members add it.
+
+An entry with a number in place of the list skips to that revision (`encode_skip`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import chain
+from itertools import chain, islice
 from struct import Struct
 from typing import Any, Final, Protocol, TypeVar
 
@@ -58,7 +60,7 @@ from metadata.store.operations import (
 from metadata.store.state.feature_levels import LEVEL_MAX, LEVEL_MIN, unknown_level
 from metadata.store.state.keyspace import STEP_ROWS, Keyspace, StoredRows
 from metadata.store.state.members import Members
-from metadata.store.state.rows import KEY, VALUE, Row
+from metadata.store.state.rows import KEY, VALUE, VERSION, Row
 from metadata.store.state.sessions import RANDOM_IDS, Sessions, size
 from metadata.store.state.transactions import perform
 from raftlog.cbor_schema import ANYTHING, Int, SchemaError, tuple_of
@@ -170,9 +172,16 @@ def encode_entry(writes: Sequence[bytes], level: int = LEVEL_MIN) -> bytes:
     return b"".join([_ENTRY_HEAD.pack(level, _ARRAY, len(writes)), *writes])
 
 
+def encode_skip(revision: int, level: int) -> bytes:
+    """The payload of an entry that gives up the history, and continues at a higher revision. Only
+    the store in brokers has such entries, from the cluster's feature level 10 on."""
+    return bytes([level]) + cbor2.dumps(revision)
+
+
 def changes_auth(entry: Buffer) -> bool:
     """Whether the payload of an entry has a change of users or roles."""
-    return any(KINDS[write[3][0]] is ChangeAuth for write in _stored(entry[1:]))
+    writes = _stored(entry[1:])
+    return type(writes) is list and any(KINDS[write[3][0]] is ChangeAuth for write in writes)
 
 
 class Objects(Protocol):
@@ -196,6 +205,8 @@ class StoreMachine:
         self.objects = objects
         self.level = LEVEL_MIN
         """The store's feature level."""
+        self.term = 0
+        """The term of the last applied command. It is not part of a snapshot."""
         self.keys = Keyspace()
         self.sessions = Sessions()
         self.members = Members()
@@ -220,7 +231,8 @@ class StoreMachine:
             if not LEVEL_MIN <= command[0] <= LEVEL_MAX:
                 raise CorruptLog(unknown_level(f"entry {position.index} of the store", command[0]))
             self.level = max(self.level, command[0])
-        self._work = self._apply(_stored(self._counted(command)[1:]))
+        content, self.term = _stored(self._counted(command)[1:]), position.term
+        self._work = self._skip(content) if type(content) is int else self._apply(content)
         while not self.in_steps and self.step():
             pass
 
@@ -247,6 +259,24 @@ class StoreMachine:
     def busy(self) -> bool:
         """Whether reading the keys would take long now, because work on them is unfinished."""
         return self._restoring or self.keys.busy
+
+    def _skip(self, revision: int) -> Iterator[None]:
+        """Move the live keys to a new keyspace, as a restore does."""
+        old, new = self.keys, Keyspace()
+        if revision <= old.revision:
+            return
+        if old.compacted < old.revision:
+            old.compact(old.revision)
+        while old.step():
+            yield
+        for lease, ttl in old.leases.captured():
+            new.leases.grant(lease, ttl)
+        new.operations = old.operations
+        new.begin_restore(revision, revision, _live_parts(old.captured()), old)
+        self.keys, self._restoring = new, True
+        while new.step():
+            yield
+        self._restoring = False
 
     def _apply(self, writes: list[Any]) -> Iterator[None]:
         keys = self.keys
@@ -436,6 +466,12 @@ def _rows(
         elif table != _ROWS:
             tables[table] += items
         yield items if table == _ROWS else ()
+
+
+def _live_parts(rows: Iterator[Row]) -> Iterator[StoredRows]:
+    """These rows without deletions, in parts."""
+    while part := list(islice(rows, SLICE_ITEMS)):
+        yield [row for row in part if row[VERSION]]
 
 
 def _actor(given: list[Any]) -> Actor:

@@ -10,9 +10,11 @@ from pathlib import Path
 import pytest
 import trio
 
-from metadata.host.client import connect
+from metadata.host.client import RemoteStore, connect
 from metadata.host.opening import open_store
 from metadata.host.snapshots import DRAFT, restore
+from metadata.store import snapshots
+from metadata.store.errors import Compacted, FutureRevision, UnrelatedStore
 from metadata.store.snapshots import GAP
 from raftlog.errors import Misconfigured
 from tests.metadata.host.test_store import free_ports
@@ -32,11 +34,84 @@ async def test_a_saved_store_is_opened_elsewhere(tmp_path: Path, remote: bool) -
         found = await store.range()
     assert (tmp_path / "file").stat().st_size == size
     restore(tmp_path / "file", tmp_path / "new", second)
-    for again in range(2):
+    revisions = []
+    for _ in range(2):
         async with open_store(tmp_path / "new", second) as store:
             assert (await store.range())[:3] == found
-            assert await store.put("more", "") == 4 + GAP + 1 + again
+            revisions.append(await store.put("more", ""))
+    assert revisions[1] - 1 == revisions[0] > 4 + GAP
     assert sorted(os.listdir(tmp_path)) == ["file", "new", "old"]
+
+
+async def test_revisions_rise_however_often_a_snapshot_is_restored(tmp_path: Path) -> None:
+    address, file = f"127.0.0.1:{free_ports(1)[0]}", tmp_path / "file"
+    async with connect(address, timeout=60) as client:
+        async with open_store(tmp_path / "0", address):
+            seen = await client.put("key", "")
+            await client.save(file)
+        for number in range(1, 5):
+            restore(file, tmp_path / str(number), address)
+            async with open_store(tmp_path / str(number), address):
+                assert await client.put("key", "") > seen, "repeated"
+                with pytest.raises(Compacted):
+                    async with client.watch("key", after=seen) as events:
+                        await anext(events)
+                if number == 2:  # The last two restore the snapshot of a restored store.
+                    await client.save(file)
+                seen = await client.put("key", "")
+
+
+async def test_a_client_and_its_watch_refuse_a_wiped_store(tmp_path: Path) -> None:
+    address = f"127.0.0.1:{free_ports(1)[0]}"
+
+    async def serve(name: str, *, task_status=trio.TASK_STATUS_IGNORED) -> None:
+        async with open_store(tmp_path / name, address) as store:
+            await store.put("key", name)
+            task_status.started()
+            await trio.sleep_forever()
+
+    async with trio.open_nursery() as members:
+        with pytest.raises(UnrelatedStore, match="wiped"):
+            async with connect(address, timeout=60) as client:
+                async with open_store(tmp_path / "old", address):
+                    await client.put("key", "old")
+                await members.start(serve, "new")
+                async with client.watch("key", after=1) as events:
+                    await anext(events)
+        members.cancel_scope.cancel()
+
+
+async def test_a_watch_does_not_wait_for_a_revision_of_another_store(tmp_path: Path) -> None:
+    address = f"127.0.0.1:{free_ports(1)[0]}"
+    async with open_store(tmp_path / "new", address) as store, connect(address) as client:
+        for each in store, client:
+            with pytest.raises(FutureRevision, match="wiped"):
+                async with each.watch("key", after=2):
+                    pass
+
+
+@pytest.mark.parametrize(
+    ("owner", "name", "wrong", "test"),
+    [
+        (
+            snapshots,
+            "first_revision",
+            lambda saved, wall_ms: saved + GAP,
+            test_revisions_rise_however_often_a_snapshot_is_restored,
+        ),
+        (
+            RemoteStore,
+            "_recognize",
+            lambda *arguments: None,
+            test_a_client_and_its_watch_refuse_a_wiped_store,
+        ),
+    ],
+)
+async def test_mutants(owner, name, wrong, test, tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(owner, name, wrong)
+    with pytest.raises((AssertionError, BaseExceptionGroup)) as caught:
+        await test(tmp_path)
+    assert "repeated" in repr(caught.value) or "DID NOT RAISE" in repr(caught.value)
 
 
 async def test_saving_replaces_files_and_nothing_else(tmp_path: Path) -> None:

@@ -46,7 +46,7 @@ def test_who_got_no_answer_in_time_begins_the_same_watch_again() -> None:
     client = Client(store)
     store.do(1, Put(b"a", b""))
     for after in (0, 0, 1):
-        assert client.ask("watch", [7, b"a", None, after]) == [Answer()]
+        assert client.ask("watch", [7, b"a", None, after]) == [Answer(2)]
     changes = client.ask("changes", 7)
     store.run_until(lambda: bool(changes))
     seen, found, _ = changes[0].value

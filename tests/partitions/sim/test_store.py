@@ -2,17 +2,25 @@
 
 from __future__ import annotations
 
+from random import Random
 from typing import Any
 
 import pytest
 
-from metadata.store.errors import NoSpace, StoreError
+from metadata.quorum.groups import STORE_GROUP
+from metadata.store.errors import Compacted, NoSpace, StoreError
 from metadata.store.member import Member, StoreLimits
-from metadata.store.operations import Operation, Put
+from metadata.store.operations import Delete, Grant, Operation, Put
 from metadata.store.snapshots import GAP
+from metadata.store.state.untrusted import restored
+from metadata.store.writes import Writes
+from partitions import recover
 from partitions.testing import SimCluster
+from raftlog.disk.forced_recovery import TERM_JUMP
+from raftlog.disk.properties import read_properties
+from raftlog.types import HardState
 from tests.partitions.sim.test_operations import told
-from tests.partitions.sim.test_recover import force_all
+from tests.partitions.sim.test_recover import PART_BYTES, force_all
 
 SETTINGS = {"store.listener": "127.0.0.1:7"}
 
@@ -63,6 +71,45 @@ def test_what_was_written_survives_a_power_cut_and_a_forced_recovery() -> None:
     cluster.brokers[3].start()
     assert cluster.run(value(cluster, 3, b"a")) == b"2"
     assert cluster.run(write(cluster, 3, Put(b"a", b"3"))) > GAP
+
+
+def raise_terms(disk) -> None:
+    """Do to the store's group what a restore from volume snapshots does."""
+    found = recover.opened(disk, read_properties(disk), PART_BYTES, (), Random(1))
+    term = found.known[STORE_GROUP].hard_state.term + TERM_JUMP
+    found.wal.stage_hard_state(STORE_GROUP, HardState(term, None))
+    found.write()
+    found.close(clean=True)
+
+
+def test_revisions_jump_once_after_a_restore_from_volume_snapshots() -> None:
+    cluster = SimCluster(1, settings=SETTINGS)
+    cluster.start()
+    cluster.run(write(cluster, 1, Grant(7, 600)))
+    for operation in Put(b"a", b"0"), Put(b"a", b"1", 7), Put(b"b", b""), Delete(b"b"):
+        seen = cluster.run(write(cluster, 1, operation))
+    for is_restored in True, False:
+        for broker in cluster.running():
+            broker.crash()
+            if is_restored:
+                raise_terms(broker.disk)
+        began_us = cluster.reactor.wall_ms() * 1000
+        cluster.start()
+        before, seen = seen, cluster.run(write(cluster, 2, Put(b"c", b"")))
+        assert seen > began_us if is_restored else seen == before + 1, "repeated"
+        for node in cluster.brokers:
+            assert [cluster.run(value(cluster, node, key)) for key in (b"a", b"b")] == [b"1", None]
+            machine = member(cluster, node).machine
+            assert machine.keys.leases.keys(7) == [b"a"]
+            assert restored(b"".join(machine.snapshot())).keys.revision == seen
+    with pytest.raises(Compacted):
+        member(cluster, 3).watchers.add(b"a", None, 5, lambda: None).take()
+
+
+def test_and_would_be_repeated_without_that_entry(monkeypatch) -> None:
+    monkeypatch.setattr(Writes, "skip_after_restore", lambda self: None)
+    with pytest.raises(AssertionError, match=r"^repeated"):
+        test_revisions_jump_once_after_a_restore_from_volume_snapshots()
 
 
 def test_writes_through_followers_do_not_wait_for_heartbeats() -> None:
