@@ -12,10 +12,11 @@ from partitions.object_stores.seam import ObjectStoreError
 from partitions.storage.remote.objects import Packer
 from partitions.storage.remote.segments import parse_key
 from partitions.storage.remote.tier import Tier
-from partitions.tiering import deleted_topics, local_copies
+from partitions.tiering import deleted_topics, local_copies, ownership
 from partitions.tiering.claim import Claim
 from partitions.tiering.garbage import Garbage
 from partitions.tiering.leader import TierLeader
+from partitions.tiering.ownership import Ownership
 
 
 @mutant()
@@ -189,3 +190,69 @@ def never_upload_again(patch: Patch) -> None:
 def take_not_found_for_lost(patch: Patch) -> None:
     """An object counts as lost, although the cluster's mark is missing too."""
     patch.setattr(ClusterObjectStore, "_sure", lambda self, done: done)
+
+
+@mutant()
+def know_every_owners_token(patch: Patch) -> None:
+    """A cluster takes any token in the object store for its own."""
+    patch.setattr(ownership, "is_known", lambda *_: True)
+
+
+@mutant()
+def never_renew_the_owners_token(patch: Patch) -> None:
+    """A cluster renews its token only once after a start, so its copies know it for long."""
+    renew = Ownership._renew
+
+    async def once(self: Ownership, own: Any, stored: Any) -> None:
+        if own == self._first:
+            await renew(self, own, stored)
+
+    patch.setattr(Ownership, "_renew", once)
+
+
+@mutant()
+def write_at_once_after_a_start(patch: Patch) -> None:
+    """A cluster that knows the token does not wait whether an original renews it."""
+    patch.setattr(Ownership, "_has_started", lambda self: True)
+
+
+@mutant()
+def wait_by_the_clones_interval(patch: Patch) -> None:
+    """A cluster waits for an original by its own interval, and not by the token's."""
+    patch.setattr(Ownership, "_start_wait_us", lambda self: 3 * self._interval_us())
+
+
+@mutant()
+def remove_at_once_after_a_start(patch: Patch) -> None:
+    """A cluster removes objects as soon as it may write."""
+    patch.setattr(ownership, "removal_wait_us", lambda limits: 0)
+
+
+@mutant()
+def yield_to_a_clone(patch: Patch) -> None:
+    """An original that runs leaves its folder to a clone that has stored a token first."""
+    patch.setattr(Ownership, "_was_displaced_by", lambda self, other: False)
+
+
+@mutant()
+def undo_a_take_over(patch: Patch) -> None:
+    """An original that runs takes its folder back also after an operator's take-over."""
+    patch.setattr(Ownership, "_was_displaced_by", lambda self, other: self._first is None)
+
+
+@mutant()
+def trust_an_old_look_at_the_owner(patch: Patch) -> None:
+    """A broker that was once allowed to write does not compare the token again."""
+    patch.setattr(Ownership, "_is_fresh", lambda self: True)
+
+
+@mutant()
+def own_the_objects_after_a_recovery(patch: Patch) -> None:
+    """A cluster with a new recovery id stays the owner if it knows the token."""
+    patch.setattr(Ownership, "_was_recovered", lambda self: False)
+
+
+@mutant()
+def look_for_clones_only_in_sweeps(patch: Patch) -> None:
+    """Without tokens, an idle leader notices a clone later than that begins to remove."""
+    patch.setattr(TierLeader, "_is_check_due", lambda self: False)

@@ -126,6 +126,7 @@ MEANINGS: Final = {
     "growth-at-rest": "files, entries, terms or timers kept growing without any client",
     "hidden-leader": "clients were not told of a leader that serves",
     "ignored-sync-error": "a broker continued after a failed sync",
+    "clone-writes": "a clone of the cluster has written to the object store of the original",
     "leftover-object": "an object of a deleted topic stayed in the object store",
     "lost-object": "an object that is still needed was removed or replaced",
     "lowered-redundancy": "a move left a partition with fewer voters than anybody had asked for",

@@ -122,6 +122,16 @@ WISH_FIELDS: tuple[tuple[str, Kind], ...] = (
     ("subject", EPOCH),
     ("nodes", Maybe(Items(NODE, REPLICAS_MAX))),
 )
+OWNER_TOKEN_FIELDS: tuple[tuple[str, Kind], ...] = (
+    ("generation", EPOCH),
+    ("number", EPOCH),
+    ("token", UUID),
+    ("previous", Maybe(UUID)),
+    ("url", Text(CONFIG_VALUE_CHARACTERS_MAX)),
+    ("recovery", Text(64)),
+    ("interval_ms", COUNT),
+    ("may_remove", BOOL),
+)
 
 ROWS: tuple[Row, ...] = (
     Row(1, 1, r.ClusterCreated, (("cluster_id", Text(64, low=1)), ("feature_level", LEVEL))),
@@ -205,6 +215,7 @@ ROWS: tuple[Row, ...] = (
     ),
     Row(18, 1, r.StoreFoundersSet, (("founders", Items(REPLICA, VOTERS_MAX)),)),
     Row(19, 1, r.RemoteTopicSet, (("topic_id", UUID), ("name", NAME), ("exists", BOOL))),
+    Row(22, 1, r.OwnerTokenSet, OWNER_TOKEN_FIELDS),
     Row(25, 1, r.WishSet, WISH_FIELDS),
     Row(
         26,

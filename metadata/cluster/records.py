@@ -172,6 +172,27 @@ class RemoteTopicSet:
 
 
 @dataclass(frozen=True, slots=True)
+class OwnerTokenSet:
+    """The cluster's next token, which is written to the object store after this is committed.
+    `partitions.tiering.ownership` has the rules."""
+
+    generation: int
+    """It rises when the folder is taken from another cluster."""
+    number: int
+    token: bytes
+    """16 random bytes."""
+    previous: bytes | None
+    """The token that the object store has until then."""
+    url: str
+    recovery: str
+    """The controller's recovery id."""
+    interval_ms: int
+    """The next token is due after this time."""
+    may_remove: bool
+    """The cluster's wait after its start is over."""
+
+
+@dataclass(frozen=True, slots=True)
 class PartitionAssigned:
     """A new partition, or a new target assignment of one that exists.
 
@@ -344,6 +365,7 @@ Record = (
     | TopicCreated
     | TopicDeleted
     | RemoteTopicSet
+    | OwnerTokenSet
     | PartitionAssigned
     | PartitionHistory
     | PartitionRecreated

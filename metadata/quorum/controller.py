@@ -15,6 +15,7 @@ from typing import Any, NamedTuple, TypeVar
 from metadata.cluster import decisions as decide
 from metadata.cluster.decisions import Capacity, Sessions, TopicDefaults
 from metadata.cluster.decisions.lost_partitions import recreate_lost
+from metadata.cluster.decisions.object_store_owner import set_owner_token
 from metadata.cluster.decisions.space import Sizes
 from metadata.cluster.decisions.tiering import is_tiered, store_url
 from metadata.cluster.decisions.topics import CreatedTopic
@@ -46,6 +47,7 @@ from metadata.quorum.controller_operations import (
     REMOVE_VOTER,
     REPLACE_VOTER,
     RESERVE_STOP,
+    SET_OWNER_TOKEN,
     SETTLE,
     UPDATE_FEATURES,
 )
@@ -134,6 +136,7 @@ class Controller:
             (CREATE_TOPICS, self._create_topics),
             (DELETE_TOPICS, self._delete_topics),
             (FORGET_REMOTE_TOPIC, self._forget_remote_topic),
+            (SET_OWNER_TOKEN, self._set_owner_token),
             (CREATE_PARTITIONS, self._create_partitions),
             (REASSIGN, self._reassign),
             (REMOVE_BROKER, self._remove_broker),
@@ -343,6 +346,13 @@ class Controller:
         self._deciding.decide(
             lambda image: decide.forget_remote_topic(image, *arguments),
             lambda result: on_answer(Answer(None)),
+            on_answer,
+        )
+
+    def _set_owner_token(self, arguments: Any, on_answer: OnAnswer) -> None:
+        self._deciding.decide(
+            lambda image: set_owner_token(image, *arguments),
+            lambda is_set: on_answer(Answer(is_set)),
             on_answer,
         )
 

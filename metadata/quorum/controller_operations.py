@@ -10,11 +10,12 @@ from typing import Final
 
 from metadata import rpc
 from metadata.cluster.access_rules import AclFilter
-from metadata.cluster.codec import FEATURE, STOPPING_MAX
+from metadata.cluster.codec import FEATURE, OWNER_TOKEN_FIELDS, STOPPING_MAX
 from metadata.cluster.decisions import ConfigOperation
 from metadata.cluster.records import (
     Acl,
     Listener,
+    OwnerTokenSet,
     QuotaEntity,
     ResourceType,
     ScramCredential,
@@ -77,6 +78,8 @@ FOUND_STORE: Final = "found_store"
 """A broker wants a store, and the cluster has none yet. -> null"""
 FORGET_REMOTE_TOPIC: Final = "forget_remote_topic"
 """The objects of a deleted topic are gone. -> null"""
+SET_OWNER_TOKEN: Final = "set_owner_token"
+"""-> whether the record has replaced the token `seen`"""
 ALTER_WISHES: Final = "alter_wishes"
 """An item without a kind takes wishes back."""
 RECREATE_LOST: Final = "recreate_lost_partitions"
@@ -150,6 +153,7 @@ ARGUMENTS: Final[dict[str, Kind]] = {
     RESERVE_STOP: tuple_of(nodes=Items(_INT, STOPPING_MAX), seen=_INT),
     FOUND_STORE: tuple_of(),
     FORGET_REMOTE_TOPIC: tuple_of(topic_id=_ID),
+    SET_OWNER_TOKEN: tuple_of(seen=Maybe(_ID), record=Struct(OwnerTokenSet, OWNER_TOKEN_FIELDS)),
     UPDATE_FEATURES: _items(level=_INT),
     SETTLE: tuple_of(topic_id=_ID, partition=_INT, assignment_epoch=_INT, term=_INT),
     CREATE_ACLS: _items(validate_only=False, acl=_ACL),

@@ -281,6 +281,7 @@ ADMIN: list[Api[AdminServices]] = [
     _api(ApiKey.DESCRIBE_STORED_TOPIC, 0, 0, tiering.describe_stored),
     _api(ApiKey.DESCRIBE_TIERS, 0, 0, tiering.describe),
     _api(ApiKey.RESUME_TIERING, 0, 0, tiering.resume),
+    _api(ApiKey.TAKE_OVER_OBJECT_STORE, 0, 0, tiering.take_over),
     _api(ApiKey.ALTER_WISHES, 0, 0, wishes.alter),
     _api(ApiKey.LIST_WISHES, 0, 0, wishes.show),
     _api(ApiKey.COMPACT_TOPIC, 0, 0, compaction.compact),

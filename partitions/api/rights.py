@@ -145,6 +145,7 @@ RIGHTS: Final[Mapping[ApiKey, tuple[Right, ...]]] = {
     ApiKey.LIST_STORED_FOLDERS: ((Op.ALTER, Kind.CLUSTER),),
     ApiKey.DESCRIBE_STORED_TOPIC: ((Op.ALTER, Kind.CLUSTER),),
     ApiKey.DESCRIBE_TIERS: ((Op.DESCRIBE_CONFIGS, Kind.TOPIC),),
+    ApiKey.TAKE_OVER_OBJECT_STORE: ((Op.ALTER, Kind.CLUSTER),),
     ApiKey.RESUME_TIERING: ((Op.DELETE, Kind.TOPIC),),
     ApiKey.IMPORT_BATCHES: ((Op.ALTER, Kind.CLUSTER), (Op.WRITE, Kind.TOPIC)),
     ApiKey.EXPORT_SCRAM_CREDENTIALS: ((Op.ALTER, Kind.CLUSTER),),

@@ -62,6 +62,7 @@ class ControlPlane:
         capacity: Capacity | None,
     ) -> None:
         self.node_id, self.cluster_id = properties.node_id, properties.cluster_id
+        self.recovery, self.watch_image = properties.recovery, metadata.watch
         reactor, reach, me = engine.reactor, engine.reachability, engine.me
         session_us = settings.integer("broker.session.timeout.ms") * 1000
         client = ControllerClient(reactor, rpc, metadata, reach.is_up, reach.connected_nodes)

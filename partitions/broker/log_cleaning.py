@@ -8,11 +8,13 @@ Without a controller nothing is deleted, unless the disk is nearly full.
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import astuple
 from functools import partial
 
-from metadata.cluster.image import MetadataImage
+from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.cluster.live_settings import LiveSettings
-from metadata.quorum.controller_operations import FORGET_REMOTE_TOPIC
+from metadata.cluster.records import OwnerTokenSet
+from metadata.quorum.controller_operations import FORGET_REMOTE_TOPIC, SET_OWNER_TOKEN
 from metadata.settings import BrokerSettings
 from metadata.settings.tiering import SCRUB_RATE, UPLOAD_AGE, UPLOADS_MAX
 from partitions.broker.component_settings import compaction_settings
@@ -23,14 +25,17 @@ from partitions.broker.table_upkeep import TableUpkeep
 from partitions.replicas.compaction import Compactions, Compactor
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.times import Times
+from partitions.tiering.owned_store import OwnedStore
+from partitions.tiering.ownership import ClusterAccess, Ownership
 from partitions.tiering.scheduler import Limits, Queues
-from partitions.tiering.service import ClusterAccess, Tiering
+from partitions.tiering.service import Tiering
 from partitions.tiering.surroundings import Surroundings
 from raftlog.boundary import PAUSE_US, Duty
+from raftlog.cbor_schema import BOOL
 from raftlog.seams import FileSystem, Reactor
 
 SOON_US = 20_000
-FORGET_US = 5_000_000
+CONTROLLER_US = 5_000_000
 CatchUp = Callable[[Callable[[bool], None]], None]
 
 
@@ -120,11 +125,20 @@ class LogUpkeep:
         self._compact = _AfterCatchUp(control.catch_up, self._check_compactions)
         queues = Queues(reactor, partial(_tiering_limits, live), objects.requests)
         cluster = ClusterAccess(
-            control.cluster_id, control.is_controller, partial(_forget, control)
+            cluster_id=control.cluster_id,
+            recovery=control.recovery,
+            url=lambda: objects.url,
+            image=image,
+            catch_up=control.catch_up,
+            is_controller=control.is_controller,
+            forget=partial(_forget, control),
+            set_token=partial(_set_token, control),
         )
-        self.tiering = Tiering(
-            Surroundings(reactor, fs, objects, queues, image, control.catch_up), manager, cluster
-        )
+        ownership = Ownership(reactor, objects, cluster, queues.limits, self.tier_soon)
+        owned = OwnedStore(objects, ownership)
+        around = Surroundings(reactor, fs, owned, ownership, queues, image, control.catch_up)
+        self.tiering = Tiering(around, manager, cluster)
+        control.watch_image(self._image_changed)
         self._retention = PeriodicJob(
             reactor,
             "retention",
@@ -156,6 +170,10 @@ class LogUpkeep:
         for job in self._jobs:
             job.interval_changed()
         self.scrub.settings_changed()
+
+    def _image_changed(self, image: MetadataImage, delta: ImageDelta) -> None:
+        if self._has_started():
+            self.tiering.ownership.image_changed()
 
     def compact(self) -> None:
         """Start the compactions that are due."""
@@ -199,4 +217,18 @@ def _tiering_limits(live: LiveSettings) -> Limits:
 
 def _forget(control: ControlPlane, topic_id: bytes) -> None:
     """It is asked again while the image has the topic."""
-    control.client.call(FORGET_REMOTE_TOPIC, [topic_id], lambda answer: None, timeout_us=FORGET_US)
+    control.client.call(
+        FORGET_REMOTE_TOPIC, [topic_id], lambda answer: None, timeout_us=CONTROLLER_US
+    )
+
+
+def _set_token(
+    control: ControlPlane, seen: bytes | None, record: OwnerTokenSet, done: Callable[[bool], None]
+) -> None:
+    control.client.call(
+        SET_OWNER_TOKEN,
+        [seen, list(astuple(record))],
+        lambda answer: done(answer.error is None and answer.value),
+        timeout_us=CONTROLLER_US,
+        answer=BOOL,
+    )

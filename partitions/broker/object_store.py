@@ -12,13 +12,13 @@ from metadata.settings.tiering import URL
 from metadata.settings.tiering.url import ObjectStoreUrl, parse_url
 from partitions.object_stores.seam import (
     Content,
+    DeferredUpload,
     Done,
     Listing,
     ObjectMissing,
     ObjectStore,
     ObjectStoreDenied,
     ObjectStoreError,
-    ObjectStoreUnavailable,
     OnBytes,
     OnFolders,
     OnListing,
@@ -32,19 +32,6 @@ MARK_US: Final = 60_000_000
 """A bucket's mark is not looked for again within this time, unless something is missing."""
 OpenObjectStore = Callable[[ObjectStoreUrl, LiveSettings, Reactor], ObjectStore]
 """The host's stores. It neither blocks nor fails: requests do. Callbacks use the reactor."""
-
-
-class _Later:
-    """An upload that may not have begun."""
-
-    def __init__(self) -> None:
-        self.is_cancelled = False
-        self.begun: Upload | None = None
-
-    def cancel(self) -> None:
-        self.is_cancelled = True
-        if self.begun is not None:
-            self.begun.cancel()
 
 
 class _Counted:
@@ -124,15 +111,8 @@ class ClusterObjectStore:
 
     def put(self, key: str, content: Content, done: Done) -> Upload:
         """See `ObjectStore`."""
-        upload = _Later()
-
-        def begin(store: ObjectStore) -> None:
-            if upload.is_cancelled:
-                done(ObjectStoreUnavailable("the upload was cancelled"))
-            else:
-                upload.begun = store.put(key, content, done)
-
-        self._when_marked(begin, done)
+        upload = DeferredUpload(key, content, done)
+        self._when_marked(upload.begin, done)
         return upload
 
     def copy(self, source: str, key: str, done: Done) -> None:

@@ -66,13 +66,13 @@ from partitions.coordinators.transactions.markers import MarkerSender, MarkerWri
 from partitions.errors import ErrorCode
 from partitions.health_causes import HealthWarning
 from partitions.loggers import LOGGERS
-from partitions.object_stores.seam import ObjectStore
+from partitions.object_stores.seam import ObjectStore, ObjectStoreError
 from partitions.replicas.compaction import CompactedPartition, Compactions
 from partitions.replicas.interface import Replica
 from partitions.replicas.leadership_transfers import LeadershipTransfers
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.redundancy import Redundancy
-from partitions.replicas.tier_state import PartitionTiers
+from partitions.replicas.tier_state import PartitionTiers, TakeOver
 from partitions.replicas.watchers import Watchers
 from partitions.security import AllowAll, AuditLog, Authorizer, RuleAuthorizer
 from partitions.security.quotas import ClientQuotas
@@ -83,6 +83,7 @@ from raftlog.boundary import boundary_of
 from raftlog.disk.properties import Voter
 from raftlog.engine import Engine
 from raftlog.seams import Reactor
+from raftlog.tasks import run
 from raftlog.timeouts import Timeouts
 from raftlog.types import ReplicaId
 
@@ -208,6 +209,17 @@ class ConfigAccess:
         """See `Tiering.resume`."""
         topic_id = self._image().topic_ids.get(topic)
         return topic_id is not None and self._tiering.resume(topic_id, partition, stop_id)
+
+    def take_over(
+        self,
+        done: Callable[[TakeOver | ObjectStoreError], None],
+        *,
+        is_trial: bool,
+        is_forced: bool,
+    ) -> None:
+        """See `Ownership.take_over`."""
+        work = self._tiering.ownership.take_over(is_trial=is_trial, is_forced=is_forced)
+        run(work, done, ObjectStoreError)
 
     def tiering_problem(self) -> str | None:
         """See `Tiering.problem`."""

@@ -24,6 +24,7 @@ _R = TypeVar(
     "_R",
     "wire.list_stored_folders.ListStoredFoldersResponse",
     "wire.describe_stored_topic.DescribeStoredTopicResponse",
+    "wire.take_over_object_store.TakeOverObjectStoreResponse",
 )
 
 
@@ -57,6 +58,16 @@ async def stored_partitions(
         )
         for number, said in [(int(key), json.loads(text)) for key, text in entries.items() if text]
     ]
+
+
+async def take_over(
+    client: Client, *, validate_only: bool = False, force: bool = False
+) -> wire.take_over_object_store.TakeOverObjectStoreResponse:
+    """Make the cluster the owner of its objects. The response says whether that was done."""
+    request = wire.take_over_object_store.TakeOverObjectStoreRequest(
+        validate_only=validate_only, force=force
+    )
+    return await _from_object_store(client, request)
 
 
 async def _from_object_store(client: Client, request: wire.Request[_R]) -> _R:

@@ -151,6 +151,29 @@ class ObjectStore(Protocol):
         """Remove up to PAGE_OBJECTS_MAX objects. Missing ones are no error."""
 
 
+class DeferredUpload:
+    """An `Upload` that begins after a check, and can be cancelled before that."""
+
+    def __init__(self, key: str, content: Content, done: Done) -> None:
+        self._request = key, content, done
+        self._is_cancelled = False
+        self._begun: Upload | None = None
+
+    def begin(self, store: ObjectStore) -> None:
+        """The check has passed."""
+        key, content, done = self._request
+        if self._is_cancelled:
+            done(ObjectStoreUnavailable("the upload was cancelled"))
+        else:
+            self._begun = store.put(key, content, done)
+
+    def cancel(self) -> None:
+        """See `Upload`."""
+        self._is_cancelled = True
+        if self._begun is not None:
+            self._begun.cancel()
+
+
 async def page_of(store: ObjectStore, folder: str, after: str) -> tuple[list[str], bool]:
     """The keys of a page of a listing, and whether there are more."""
     page = await Call[Listing](partial(store.list, folder, after))

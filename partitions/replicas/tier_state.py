@@ -1,4 +1,4 @@
-"""What a leader tells operators about a tiered partition."""
+"""What a broker tells operators about tiered storage."""
 
 from __future__ import annotations
 
@@ -27,3 +27,17 @@ class PartitionTiers(NamedTuple):
     pending_seconds: int
     """Since the oldest of that was written."""
     bad_segments: int
+
+
+class TakeOver(NamedTuple):
+    """What a broker has found when it was asked to take over the object store."""
+
+    reason: str
+    """Why the cluster was not the owner; empty if it was."""
+    token_age_ms: int
+    """Of the newest token in the object store; -1 if there is none."""
+    is_owner_active: bool
+    """Another cluster has stored that token so lately that it may still run."""
+    is_done: bool
+    deleted_topics: list[str]
+    """The owner removes the objects of these."""

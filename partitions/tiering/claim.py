@@ -7,8 +7,9 @@ folder may then have the last copy of those records. The leader stops, until an 
 up. It leaves a note, which keeps the folder if the topic is deleted.
 
 A leader claims the folder with a manifest above all others, and looks for a higher one before each
-manifest and each removal. If there is one, and it still leads, another cluster writes there. The
-first of the two to notice takes the folder back with a *contested* manifest, which stops the other.
+manifest and each removal. If there is one, and it still leads, another cluster writes there, which
+`ownership` could not tell from this one. The first of the two to notice takes the folder back with
+a *contested* manifest, which stops the other.
 """
 
 from __future__ import annotations
@@ -56,7 +57,8 @@ class Stop(NamedTuple):
     end: int
     """The offsets of the other history's objects; none if `start` is not below this."""
     id: str
-    """It changes with what was found, so an operator gives up only what was shown."""
+    """It changes with what was found, so an operator gives up only what was shown. It is empty if
+    the cluster does not own the folder: then nothing can be given up."""
     folder: str
     """The topic's."""
 
@@ -124,6 +126,8 @@ class Claim:
                 reason=stop.reason,
             )
         self.stop = stop
+        if not self._around.ownership.may_write:
+            return False  # after a start, the stop is shown before anything can be written
         if (stop is not None or is_overtaken) and not self._has_note:
             put = partial(self._around.store.put, keep_key(self._prefix), BytesContent(_NOTE))
             await Call[None](put)
@@ -132,6 +136,11 @@ class Claim:
             self._writer.rise_above(found.head, contested=is_overtaken)
             self.is_held = True
         return self.is_held
+
+    @property
+    def lacks_note(self) -> bool:
+        """Is the leader stopped, and has it yet to leave its note?"""
+        return self.stop is not None and not self._has_note
 
     async def holds(self) -> bool:
         """Look again. The claim is lost if there is a higher manifest."""

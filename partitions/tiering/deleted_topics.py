@@ -58,13 +58,16 @@ class DeletedTopic:
         self._all_heard = all_heard
         if not all_heard:
             self._quiet_us = None
-        if self._around.reactor.now_us() >= self._due_us:
+        if self._is_due():
             self.job.want()
+
+    def _is_due(self) -> bool:
+        return self._around.ownership.may_remove and self._around.reactor.now_us() >= self._due_us
 
     async def _turn(self) -> bool:
         """Remove a page of objects."""
         around = self._around
-        if around.reactor.now_us() < self._due_us:
+        if not self._is_due():
             return False
         keys, more = await page_of(around.store, self._prefix, self._after)
         if own := [key for key in keys if self._is_of_a_broker(key)]:

@@ -26,6 +26,7 @@ from partitions.storage.remote.objects import Packer, Upload
 from partitions.storage.remote.segments import RemoteList, RemoteSegment
 from partitions.tiering.claim import Claim, new_serial
 from partitions.tiering.garbage import Garbage
+from partitions.tiering.ownership import removal_wait_us
 from partitions.tiering.restore import Restore
 from partitions.tiering.scheduler import Job
 from partitions.tiering.scrub import Scrub
@@ -44,6 +45,8 @@ requests that have failed, or are a former leader's, may still take effect."""
 REPAIR_INTERVALS_MIN: Final = 2
 REPAIR_INTERVALS_MAX: Final = 128
 """An object that is bad again after its repair waits for the next one, longer each time."""
+CLAIM_CHECKS: Final = 4
+"""Without tokens, a leader looks for a clone's manifest so often while that waits to remove."""
 BAD_MAX: Final = 1000
 """Segments with a bad object that a leader remembers: the newest, which it may still have."""
 
@@ -111,6 +114,8 @@ class TierLeader:
         self._sweep_intervals = Backoff(SWEEP_INTERVALS_MIN, SWEEP_INTERVALS_MAX)
         self._after: str | None = None
         """The last key of a listing of the whole folder that has not ended."""
+        self._checked_us = 0
+        """When the folder was last found to have no higher manifest."""
 
     @property
     def leads(self) -> bool:
@@ -138,29 +143,46 @@ class TierLeader:
             for job in self.jobs:
                 job.cancel()
             return
+        ownership = self._around.ownership
         if self.replica.is_restoring and self._is_wanted():
-            self._restores.want()  # nothing is removed meanwhile: copies are unnamed for a moment
+            if ownership.may_write:
+                self._restores.want()  # nothing is removed meanwhile: copies are unnamed at first
             return
         named = self.replica.log.tier.segments
         for segment in [each for each in self.bad if not named.names(each.data_key)]:
             del self.bad[segment]
         self._beyond_repair &= self.bad.keys()
         self._scrub.look()
+        if not ownership.refusal:
+            self._want_what_is_due()
+
+    def _want_what_is_due(self) -> None:
         if self.claim.stop is not None:
             if self._is_sweep_due():
                 self._swept()
                 self._manifests.want()
+            elif self.claim.lacks_note and self._around.ownership.may_write:
+                self._manifests.want()
             return
-        if self._is_off == self._is_wanted() or self._description() != self._described:
+        is_outdated = self._is_off == self._is_wanted() or self._description() != self._described
+        if is_outdated or self._is_check_due():
             self._manifests.want()
         self._want_the_rest()
+
+    def _is_check_due(self) -> bool:
+        around = self._around
+        due_us = self._checked_us + removal_wait_us(around.queues.limits()) // CLAIM_CHECKS
+        return (
+            not (around.ownership.has_tokens or self._is_off) and around.reactor.now_us() >= due_us
+        )
 
     def _want_the_rest(self) -> None:
         if self._may_upload and (self.replica.uploads.upload_lag()[0] or self._to_repair()):
             self._uploads.want()
         if (garbage := self._garbage) is not None:
             has_moved = self._swept_start < garbage.log_start
-            if self._former_heads or has_moved or self.claim.discards or self._is_sweep_due():
+            sweeps = self._around.ownership.may_remove and (has_moved or self._is_sweep_due())
+            if self._former_heads or self.claim.discards or sweeps:
                 self._removals.want()
 
     def resume(self, stop_id: str) -> bool:
@@ -174,16 +196,16 @@ class TierLeader:
     def safe_end(self) -> int:
         """No local copy may go from this offset on: a stored manifest names the segments below it,
         and none of their objects is known to be bad."""
-        if self._described is None or not self.claim.is_held:
+        if self._described is None or not (self.claim.is_held and self._around.ownership.may_write):
             return 0
         start = self.replica.local_start_offset
         return min([self._described.segments.end, *[x.base for x in self.bad if x.end > start]])
 
     async def _turn(self, work: Callable[[], Coroutine[Any, Any, bool]]) -> bool:
         try:
-            return self.leads and await work()
+            return self.leads and not self._around.ownership.refusal and await work()
         except ObjectStoreError:
-            if not self.leads:
+            if not self.leads or self._around.ownership.refusal:
                 return False
             self._sweep_intervals.reset()
             self._sweep_us = min(self._sweep_us, self._time_after(SWEEP_INTERVALS_MIN))
@@ -225,6 +247,8 @@ class TierLeader:
     # --- the claim, turning off, and the manifest
 
     async def _manage(self) -> bool:
+        if self._is_check_due():
+            await self._holds_claim()
         if not self.claim.is_held and not await self.claim.take():
             return False
         await self._follow_settings()
@@ -234,10 +258,11 @@ class TierLeader:
         return False
 
     async def _holds_claim(self) -> bool:
-        was_held = self.claim.is_held
+        was_held, began_us = self.claim.is_held, self._around.reactor.now_us()
         if not await self.claim.holds() and was_held:
             self._described = self._garbage = None
             self._manifests.want()
+        self._checked_us = began_us
         return self.claim.is_held
 
     async def _follow_settings(self) -> None:
@@ -417,6 +442,8 @@ class TierLeader:
             return False
         if self.claim.discards:
             await self._discard()
+            return False
+        if not self._around.ownership.may_remove:
             return False
         if self._swept_start < garbage.log_start:
             last, more = await self._sweep_page(garbage, self._trimmed)

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from functools import partial
 from itertools import islice
-from typing import Final, NamedTuple
+from typing import Final
 
 from metadata.cluster.image import MetadataImage, Topic
 from metadata.input.text import hint
@@ -18,9 +18,11 @@ from partitions.replicas.tier_state import PartitionTiers
 from partitions.storage.remote.folders import partition_of, partition_prefix, topic_prefix
 from partitions.storage.remote.manifest import TopicFacts
 from partitions.storage.remote.segments import RemoteList
+from partitions.tiering.claim import Stop
 from partitions.tiering.deleted_topics import DeletedTopic
 from partitions.tiering.leader import TierLeader
 from partitions.tiering.local_copies import LocalCopies
+from partitions.tiering.ownership import ClusterAccess
 from partitions.tiering.scheduler import Job
 from partitions.tiering.surroundings import Surroundings
 from raftlog.boundary import boundary_of
@@ -31,15 +33,6 @@ ROLL_BYTES: Final = 8 * 1024 * 1024
 _PLACE: Final = "duty tiering"
 
 
-class ClusterAccess(NamedTuple):
-    """What the service uses of the metadata quorum."""
-
-    cluster_id: str
-    is_controller: Callable[[], bool]
-    forget: Callable[[bytes], None]
-    """Tells the controller that a deleted topic has no objects any more."""
-
-
 class Tiering:
     """One per broker."""
 
@@ -47,6 +40,7 @@ class Tiering:
         self, around: Surroundings, manager: ReplicaManager, cluster: ClusterAccess
     ) -> None:
         self.queues = around.queues
+        self.ownership = around.ownership
         self.leaders: dict[int, TierLeader] = {}
         """By group. One may have been deposed since the last look."""
         self.deleted: dict[bytes, DeletedTopic] = {}
@@ -183,7 +177,7 @@ class Tiering:
         """End a leader's stop, at an operator's word. False unless it is the present one."""
         replica = self._manager.replica(topic_id, partition)
         leader = None if replica is None else self._leading(replica)
-        return leader is not None and leader.resume(stop_id)
+        return leader is not None and not self.ownership.refusal and leader.resume(stop_id)
 
     def _leading(self, replica: PartitionReplica) -> TierLeader | None:
         leader = self.leaders.get(replica.group)
@@ -244,6 +238,8 @@ class Tiering:
 
     def problem(self) -> str:
         """A sentence about what fails on this broker; empty if nothing does."""
+        if refusal := self.ownership.problem():
+            return refusal
         stopped = [each for each in self.leaders.values() if each.leads and each.claim.stop]
         if stopped:
             more = f" and {len(stopped) - 1} more" if len(stopped) > 1 else ""
@@ -253,6 +249,8 @@ class Tiering:
             more = f" and {len(failing) - 1} more" if len(failing) > 1 else ""
             work = f"{failing[0].name}{more}"
             return f"tiered storage fails for {work}, and local data is kept: {failing[0].problem}"
+        if failure := self.ownership.failure:
+            return f"tiered storage fails for the token of its owner: {failure}"
         if unread := self._manager.remote.last_error:
             return f"the last read from tiered storage has failed: {unread}"
         for first in (damaged := self._with_damage())[:1]:
@@ -273,7 +271,10 @@ class Tiering:
         local, stop = self._local.get(replica.group), leader.claim.stop if leader else None
         jobs = [*(leader.jobs if leader else ()), *([local.job] if local else ())]
         problem = next((job.problem for job in jobs if job.problem), "")
-        if leader is not None and stop is not None:
+        if refusal := self.ownership.problem():
+            folder = topic_prefix(self._cluster.cluster_id, replica.topic_id)
+            problem, stop = refusal, Stop(refusal, 0, 0, "", folder)
+        elif leader is not None and stop is not None:
             problem = f"it {_stop_of(leader)}"
         pending_bytes, pending_ms = (
             replica.uploads.pending(self._around.reactor.wall_ms()) if copies else (0, 0)
@@ -314,7 +315,7 @@ def _stop_of(leader: TierLeader) -> str:
     return (
         f"is stopped, and neither uploads nor removes objects: {leader.claim.stop.reason}. That "
         "happens after a forced recovery, on an old copy of the brokers' directories, and in a "
-        f"clone. See {preview}"
+        f"clone. In a clone, leave it so: the objects are the original's. Otherwise see {preview}"
     )
 
 

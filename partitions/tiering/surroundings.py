@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from metadata.cluster.image import MetadataImage
 from partitions.object_stores.seam import ObjectStore
+from partitions.tiering.ownership import Ownership
 from partitions.tiering.scheduler import Queues
 from raftlog.seams import FileSystem, Reactor
 
@@ -19,6 +20,7 @@ class Surroundings(NamedTuple):
     reactor: Reactor
     fs: FileSystem
     store: ObjectStore
+    ownership: Ownership
     queues: Queues
     image: Callable[[], MetadataImage]
     catch_up: Callable[[OnDone], None]

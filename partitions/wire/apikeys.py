@@ -125,6 +125,7 @@ class ApiKey(IntEnum):
     IMPORT_ROOM_STATE = 21034
     ALTER_WISHES = 21060
     LIST_WISHES = 21061
+    TAKE_OVER_OBJECT_STORE = 21080
 
     @property
     def is_own(self) -> bool:

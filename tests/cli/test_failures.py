@@ -82,6 +82,7 @@ GUARDED = {
     "cluster balance": "--sample 0",
     "cluster quorum": "",
     "cluster wishes list": "",
+    "cluster take-over": "",
     "cluster upgrade": "",
     "broker can-stop": "1",
     "broker drain": "1",

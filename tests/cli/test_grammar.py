@@ -35,7 +35,7 @@ OTHER_VERBS = {
         container ready, container can-stop, backup verify, mirror status""",
     "it is a step of a procedure, and not the change of one thing": """
         topic compact, topic restore, topic resume, broker drain, broker refill, cluster balance,
-        cluster recover, cluster wishes cancel, container found, container apply,
+        cluster recover, cluster take-over, cluster wishes cancel, container found, container apply,
         backup prune, backup restore, mirror promote""",
     "it prints one value for a script": "container rack",
     "it handles messages, and not the queue": "queue send, queue dead-letters",

@@ -8,6 +8,7 @@ import click
 
 from cli.commands.cluster.balance import balance
 from cli.commands.cluster.recover import recover
+from cli.commands.cluster.take_over import take_over
 from cli.commands.cluster.wishes import wishes
 from cli.errors import Denied, Failed, Invalid, LoginFailed, error_fields
 from cli.exits import ExitCode, exit_code
@@ -29,6 +30,7 @@ def cluster() -> None:
 
 cluster.add_command(balance)
 cluster.add_command(recover)
+cluster.add_command(take_over)
 cluster.add_command(wishes)
 
 

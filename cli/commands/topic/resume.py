@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.errors import Invalid, TimedOut, Unavailable
+from cli.errors import Failed, Invalid, TimedOut, Unavailable
 from cli.input.completion import complete_topics
 from cli.input.names import name_argument
 from cli.shared_options import (
@@ -54,11 +54,12 @@ def resume(
     A leader stops if the object store has records of its partition that its log does not name:
     after a forced recovery, on an old copy of the brokers' directories, and in a clone. They may be
     the last copy, so first save them with `quorate topic restore`. Never use this while another
-    cluster still uses these objects. It takes the right DELETE on the topic.
+    cluster still uses these objects. A cluster that does not own them refuses it: see `quorate
+    cluster take-over`. It takes the right DELETE on the topic.
 
     Exits with 0 when no partition is stopped any more, or --dry-run has listed those that are; with
-    1 when a partition has no leader that responds, also in a dry run; with 4 when one is still
-    stopped after --wait.
+    1 when a partition has no leader that responds or the cluster is not the owner, also in a dry
+    run; with 4 when one is still stopped after --wait.
     """
     from cli.kafka.connecting import run
 
@@ -75,6 +76,8 @@ async def end_stops(
     from metadata.input.text import hint
 
     found, unknown = await stops.stopped(client, name, partitions)
+    if refusals := [each.reason for each in found.values() if not each.id]:
+        raise Failed(refusals[0])
     left = found if wait_s is None else await stops.end(client, name, found, wait_s)
     rows: list[dict[str, Any]] = []
     for number, each in found.items():
@@ -89,6 +92,7 @@ async def end_stops(
         save = hint("quorate topic restore", first.folder, options="--as NAME -c retention.ms=-1")
         note(f"quorate: partition {min(found)} is stopped: {first.reason}")
         note(f"quorate: to keep the stored records, first run {save}")
+        note("quorate: in a clone, they are the original's, which loses them by --discard")
     elif left:
         text = f"{len(left)} of {len(found)} partitions are still stopped: {left[min(left)].reason}"
         raise TimedOut(text)

@@ -9,6 +9,7 @@ from cli.errors import BadReference
 from cli.kafka.connecting import doing
 from cli.kafka.tiering.states import states, tiered
 from cli.kafka.topics import partition_rows
+from partitions import wire
 from partitions.client import Client, TopicPartition, tiering
 
 POLL_S: Final = 0.25
@@ -65,3 +66,11 @@ async def end(
         if client.network.now_s() >= give_up_s:
             break
     return left
+
+
+async def take_over(
+    client: Client, *, validate_only: bool, force: bool
+) -> wire.take_over_object_store.TakeOverObjectStoreResponse:
+    """End the stop of all partitions in a cluster that does not own its objects."""
+    with doing("taking over the object store", "the controller and the object store"):
+        return await tiering.take_over(client, validate_only=validate_only, force=force)

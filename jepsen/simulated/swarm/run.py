@@ -15,7 +15,7 @@ from jepsen.simulated.context import CLIENT_POOLS, ClientPool, SimulatedContext
 from jepsen.simulated.draw import FEATURES, STORM_S, UNSYNCED_BYTES, Draw
 from jepsen.simulated.plan import Plan
 from jepsen.simulated.run import LIMIT_US, REPLICAS, Run
-from jepsen.simulated.swarm import commands, lone_faults, recovering, stop_hooks
+from jepsen.simulated.swarm import commands, lone_faults, recovering, staging, stop_hooks
 from jepsen.simulated.swarm.backups import Backups
 from jepsen.simulated.swarm.copying import Copying, Mirroring
 from jepsen.simulated.swarm.findings import Findings
@@ -168,6 +168,8 @@ class SwarmRun(Run):
             await fault.run(name)
         if "refill" in draw.activities:
             await commands.refill(cluster, lone_faults.TOPIC, self._plan.random("refill"), findings)
+        if "staging" in draw.activities:
+            await staging.run_beside(cluster, self._plan.random("staging"), findings)
         await check_rest(cluster)
         for ledger in self._ledgers:
             await ledger.check(findings)

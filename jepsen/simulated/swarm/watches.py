@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections import Counter
 from typing import Final
+from unittest.mock import patch
 
 from metadata.cluster.image import ImageDelta, MetadataImage
 from partitions.testing.broker import SimBroker
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import Violation
 from partitions.testing.network import US
+from partitions.tiering.ownership import Ownership
 
 LOOK_US: Final = 50_000
 REST_US: Final = 3 * US // 2
@@ -73,7 +75,17 @@ def _sizes(cluster: SimCluster) -> dict[str, int]:
 
 
 async def check_rest(cluster: SimCluster) -> None:
-    """Without clients, each size must stand still for longer than the intervals of the duties."""
+    """Without clients, each size must stand still for longer than the intervals of the duties.
+    The token for the object store is meant to be renewed for ever, so that pauses meanwhile."""
+    with patch.object(Ownership, "_renew", _do_nothing):
+        await _require_rest(cluster)
+
+
+async def _do_nothing(*arguments: object) -> None:
+    pass
+
+
+async def _require_rest(cluster: SimCluster) -> None:
     growing = _sizes(cluster)
     for _ in range(RESTS_MAX):
         await cluster.sleep(REST_US)

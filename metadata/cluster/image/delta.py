@@ -48,6 +48,8 @@ class ImageDelta:
     """Includes the resources of deleted topics that had a configuration."""
     security: bool = False
     """Access rules, credentials or quotas changed. Compare the images' mappings by identity."""
+    owner_token: bool = False
+    """The cluster has a new token for the object store."""
 
     def __bool__(self) -> bool:
         """False when there are no changes for watchers."""
@@ -59,6 +61,7 @@ class ImageDelta:
             or self.partitions_assigned
             or self.configs_changed
             or self.security
+            or self.owner_token
         )
 
 
@@ -101,6 +104,7 @@ def compare(old: MetadataImage, new: MetadataImage, touched: Touched) -> ImageDe
         security=_differ(old.acls, new.acls)
         or _differ(old.credentials, new.credentials)
         or _differ(old.quotas, new.quotas),
+        owner_token=old.owner_token != new.owner_token,
     )
 
 

@@ -93,6 +93,7 @@ class _Draft:
         self._configured_groups = image.configured_groups
         self._users_bytes = image.users_bytes
         self._voters = image.voters
+        self._owner_token = image.owner_token
         self._stop_reservation = image.stop_reservation
         self._store_founders = image.store_founders
         self._next_group_id = image.next_group_id
@@ -129,6 +130,7 @@ class _Draft:
             quotas=self._quotas.result(),
             wishes=self._wishes.result(),
             remote_topics=self._remote_topics.result(),
+            owner_token=self._owner_token,
             users_bytes=self._users_bytes,
             voters=self._voters,
             stop_reservation=self._stop_reservation,
@@ -226,6 +228,9 @@ class _Draft:
 
     def remote_topic_set(self, record: r.RemoteTopicSet) -> None:
         _set(self._remote_topics, record.topic_id, record.name if record.exists else None)
+
+    def owner_token_set(self, record: r.OwnerTokenSet) -> None:
+        self._owner_token = record
 
     def partition_assigned(self, record: r.PartitionAssigned) -> None:
         if not record.replicas or len({x.node for x in record.replicas}) < len(record.replicas):
@@ -369,6 +374,7 @@ _APPLY: Mapping[type[Any], Callable[[_Draft, Any], None]] = {
     r.TopicCreated: _Draft.topic_created,
     r.TopicDeleted: _Draft.topic_deleted,
     r.RemoteTopicSet: _Draft.remote_topic_set,
+    r.OwnerTokenSet: _Draft.owner_token_set,
     r.PartitionAssigned: _Draft.partition_assigned,
     r.PartitionHistory: _Draft.partition_history,
     r.PartitionRecreated: _Draft.partition_recreated,

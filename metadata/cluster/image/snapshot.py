@@ -103,6 +103,7 @@ def snapshot_records(image: MetadataImage) -> Iterator[r.Record]:
             yield r.ConfigSet(resource.type, resource.name, key, value)
     for topic_id, name in sorted(image.remote_topics.items()):
         yield r.RemoteTopicSet(topic_id, name, True)
+    yield from filter(None, [image.owner_token])
     yield from [r.WishSet(*key, nodes) for key, nodes in sorted(image.wishes.items())]
     yield from _security_records(image)
     yield r.CountersSet(image.next_group_id, image.next_producer_id, image.next_broker_epoch)

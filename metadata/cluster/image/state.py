@@ -11,6 +11,7 @@ from metadata.cluster.records import (
     Acl,
     BrokerRegistered,
     ConfigResource,
+    OwnerTokenSet,
     QuotaEntity,
     ResourceType,
     ScramCredential,
@@ -149,6 +150,7 @@ class MetadataImage:
     remote_topics: Mapping[bytes, str] = field(default_factory=dict)
     """Names by id of the topics that were ever tiered. A deleted one stays until the controller has
     removed its objects."""
+    owner_token: OwnerTokenSet | None = None
     users_bytes: int = 0
     """Bytes of the text and keys in `configs`, `acls`, `credentials` and `quotas`; derived, for
     their limit."""

@@ -1,4 +1,4 @@
-"""Our own requests about tiered storage: what the object store holds, and the state of partitions.
+"""Our own requests about tiered storage: the object store, its owner, and the state of partitions.
 
 With the first two, `quorate topic restore` needs no key to the object store. They read folders and
 manifests, and never another object.
@@ -10,6 +10,8 @@ import re
 from functools import partial
 from typing import Final
 
+from metadata.cluster.errors import MetadataError
+from metadata.cluster.feature_levels import OBJECT_STORE_OWNER, require_level
 from metadata.settings.tiering import TOPIC_FOLDER, URL
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, R, RequestContext, guarded
@@ -22,7 +24,7 @@ from partitions.object_stores.seam import (
     ObjectStoreError,
     is_key,
 )
-from partitions.replicas.tier_state import PartitionTiers
+from partitions.replicas.tier_state import PartitionTiers, TakeOver
 from partitions.security import CLUSTER, Operation, topic_resource
 from partitions.storage.remote.manifest import BadManifest, Manifest, Page, newest_head
 from partitions.wire import (
@@ -30,6 +32,7 @@ from partitions.wire import (
     describe_tiers,
     list_stored_folders,
     resume_tiering,
+    take_over_object_store,
 )
 from raftlog.tasks import run
 
@@ -40,6 +43,7 @@ TIMEOUT_US: Final = 20_000_000
 _LATE: Final = "the object store did not respond in time"
 _Folders = list_stored_folders.ListStoredFoldersResponse
 _Stored = describe_stored_topic.DescribeStoredTopicResponse
+_TakenOver = take_over_object_store.TakeOverObjectStoreResponse
 
 
 def list_folders(
@@ -197,3 +201,36 @@ def resume(
         raise KafkaError(ErrorCode.INVALID_CONFIG, text)
     services.access.audit.changed(context, [(f"stored:{topic} {number}", ErrorCode.NONE.name)])
     return resume_tiering.ResumeTieringResponse()
+
+
+def take_over(
+    services: AdminServices,
+    context: RequestContext,
+    request: take_over_object_store.TakeOverObjectStoreRequest,
+) -> Answer[_TakenOver]:
+    """TakeOverObjectStore."""
+    _object_store(services, context)
+    try:
+        require_level(services.image(), OBJECT_STORE_OWNER, "take-overs of the object store")
+    except MetadataError as error:
+        raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, error.message) from None
+    body = _TakenOver(error_code=ErrorCode.REQUEST_TIMED_OUT.value, error_message=_LATE)
+    gather = Gather[_TakenOver]()
+
+    def ended(found: TakeOver | ObjectStoreError) -> None:
+        if isinstance(found, ObjectStoreError):
+            fail(body, ErrorCode.KAFKA_STORAGE_ERROR, str(found))
+        else:
+            body.error_code, body.error_message = 0, None
+            body.reason, body.token_age_ms = found.reason or None, found.token_age_ms
+            body.owner_active, body.taken_over = found.is_owner_active, found.is_done
+            body.deleted_topics = found.deleted_topics
+            if found.is_done:
+                services.access.audit.changed(context, [("stored:owner", ErrorCode.NONE.name)])
+        gather.arrived()
+
+    gather.expect()
+    services.configs.take_over(
+        guarded(context, ended), is_trial=request.validate_only, is_forced=request.force
+    )
+    return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)

@@ -16,12 +16,12 @@ from partitions.coordinators.groups.share.share_partition import Limits
 from partitions.errors import ErrorCode
 from partitions.health_causes import HealthWarning
 from partitions.loggers import Loggers
-from partitions.object_stores.seam import ObjectStore
+from partitions.object_stores.seam import ObjectStore, ObjectStoreError
 from partitions.replicas.compaction import CompactedPartition
 from partitions.replicas.interface import DiskUsage, Replica
 from partitions.replicas.leadership_transfers import Begun, Transfer
 from partitions.replicas.redundancy import Redundancy
-from partitions.replicas.tier_state import PartitionTiers
+from partitions.replicas.tier_state import PartitionTiers, TakeOver
 from partitions.replicas.watchers import Watchers
 from partitions.storage.readers.pool import ReadPool
 from raftlog.engine.pacing.write_back import Backlog
@@ -242,6 +242,15 @@ class Configs(Protocol):
 
     def resume_tiering(self, topic: str, partition: int, stop_id: str) -> bool:
         """End the stop of a partition that is led here; False unless it has this id."""
+
+    def take_over(
+        self,
+        done: Callable[[TakeOver | ObjectStoreError], None],
+        *,
+        is_trial: bool,
+        is_forced: bool,
+    ) -> None:
+        """Make the cluster the owner of its objects in tiered storage."""
 
     def stored(self) -> ObjectStore | None:
         """The object store at the cluster's URL, if it has one."""

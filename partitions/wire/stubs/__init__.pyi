@@ -115,6 +115,7 @@ from . import streams_group_heartbeat as streams_group_heartbeat
 from . import streams_group_topology_description_update as streams_group_topology_description_update
 from . import streams_records as streams_records
 from . import sync_group as sync_group
+from . import take_over_object_store as take_over_object_store
 from . import transaction_records as transaction_records
 from . import txn_offset_commit as txn_offset_commit
 from . import unregister_broker as unregister_broker

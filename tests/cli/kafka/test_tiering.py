@@ -306,3 +306,36 @@ def test_the_schema_ids_of_restored_records_go_to_no_other_schema(quorate, simul
     assert ("such as refunds-value" in result.err) == (subject == "refunds-value")
     state = simulated.run(review.read(client, "_schemas", 5))
     assert state.contexts[names.DEFAULT].max_id == (7 if subject else 1_000_007)
+
+
+def test_a_cluster_that_is_not_the_owner_discards_nothing_until_it_takes_over(
+    ask, quorate, simulated
+):
+    bucket = simulated.world.bucket
+    for name in ("u", "gone"):
+        simulated.run(simulated.client().create_topic(name, 1, 1, TIERED))
+    assert "nothing to take over" in quorate("cluster", "take-over").out
+    other = f"{broker.CLUSTER_ID}/owner/{2:010d}-{0:018d}-{'0' * 32}"
+    bucket.objects[other], bucket.modified_ms[other] = b"", simulated.reactor.wall_ms()
+    for each in simulated.running():
+        each.kill()
+    simulated.start()
+    until(simulated, lambda: all(b.broker.upkeep.tiering.problem() for b in simulated.running()))
+    ask("topic delete gone")
+    assert "does not own its objects" in quorate("topic", "describe", "u").err
+    for option in ("--dry-run", "--discard"):
+        result = quorate("topic", "resume", "u", option)
+        assert result.code == ExitCode.FAILED and "In a clone, leave it so" in result.err
+    for options in ([], ["--dry-run"]):
+        result = quorate("cluster", "take-over", *options)
+        assert result.code == ExitCode.FAILED and "the owner seems to run" in result.err
+    bucket.modified_ms[other] -= 60_000
+    planned = ask("cluster take-over --dry-run")
+    assert (planned["owner"], planned["deleted_topics"]) == (False, ["gone"])
+    assert max(key for key in bucket.objects if "/owner/" in key) == other
+    assert ask("cluster take-over")["taken_over"]
+    until(
+        simulated, lambda: not any(b.broker.upkeep.tiering.problem() for b in simulated.running())
+    )
+    again = ask("cluster take-over")
+    assert (again["owner"], again["taken_over"]) == (True, False)

@@ -273,3 +273,18 @@ def test_the_checks_catch_a_mutant(mutant, monkeypatch):
     MUTANTS[mutant].patch(monkeypatch)
     found = (simulate(plan_of(seed, given)).verdict.anomalies for seed in range(10))
     assert any(anomaly in each for each in found)
+
+
+@pytest.mark.sim
+@pytest.mark.guard
+@pytest.mark.parametrize("mutant", ["", "know-every-owners-token"])
+def test_a_staging_clone_is_checked(mutant, monkeypatch):
+    if mutant:
+        MUTANTS[mutant].patch(monkeypatch)
+    verdict = simulate(plan_of(1, Draw(activities=("staging",)))).verdict
+    if mutant:
+        assert verdict.anomalies.keys() & {"lost-object", "clone-writes"}
+    else:
+        assert verdict.valid, verdict.anomalies
+        checked = verdict.figures[CHECKED]
+        assert checked["staging clones"] and checked["changes in clones"]

@@ -33,6 +33,7 @@ SAMPLES: list[r.Record] = [
     r.TopicCreated(uuid(5), "t"),
     r.TopicDeleted(uuid(5)),
     r.RemoteTopicSet(uuid(5), "t", True),
+    r.OwnerTokenSet(2, 7, uuid(8), uuid(9), "s3://b", "1.0123456789abcdef", 10_000, True),
     r.StopReserved(1, (r.StoppingBroker(1, uuid(6)),)),
     r.PartitionAssigned(uuid(5), 0, 2**63 - 1, (replica(1), replica(2)), 3),
     r.PartitionHistory(uuid(5), 0, 3, (replica(1),), 7),

@@ -46,6 +46,7 @@ from partitions.replicas.interface import (
     TrimOutcome,
 )
 from partitions.replicas.leadership_transfers import Begun, Transfer
+from partitions.replicas.tier_state import TakeOver
 from partitions.replicas.watchers import Watchers
 from partitions.security import (
     AllowAll,
@@ -560,6 +561,9 @@ class FakeServices(BrokerServices):
 
     def resume_tiering(self, topic: str, partition: int, stop_id: str) -> bool:
         return stop_id == "shown"
+
+    def take_over(self, done: Any, *, is_trial: bool, is_forced: bool) -> None:
+        done(TakeOver("", -1, False, False, []))
 
     def stored(self) -> Any:
         """An object store without objects."""

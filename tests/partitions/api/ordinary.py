@@ -113,6 +113,7 @@ def _own_requests(m: Any) -> dict[int, Any]:
         21000: lambda: m.ListStoredFoldersRequest(folder=""),
         21001: lambda: m.DescribeStoredTopicRequest(folder="c/" + "0" * 32, partitions=[0]),
         21002: lambda: m.DescribeTiersRequest(topics=["t"]),
+        21080: lambda: m.TakeOverObjectStoreRequest(validate_only=True),
         21003: lambda: m.ResumeTieringRequest(topic="t", stop_id="shown"),
         21060: lambda: m.AlterWishesRequest(action="refill", broker_id=1),
         21061: lambda: m.ListWishesRequest(),  # noqa: PLW0108

@@ -61,6 +61,7 @@ def test_a_forced_replica_leaves_the_objects_of_records_that_it_lacks_until_it_i
         survivor.start()
         segments = rig.keys(".log")
         await rig.write(2)
+        await stops.take_over(rig.client, validate_only=False, force=True)
         await rig.cluster.sleep(US)
         assert rig.keys(".log") == segments and len(segments) == 7
         found, _ = await stops.stopped(rig.client, TOPIC, ())

@@ -21,6 +21,8 @@ TOPIC = "t"
 ON = {"remote.storage.enable": "true", "segment.bytes": "1024", "local.retention.bytes": "1"}
 OFF = {"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"}
 GONE = ObjectStoreUnavailable("the store does not respond")
+AFTER_A_START_US = 5 * US // 2
+"""Longer than a cluster waits before it writes, and then before it removes."""
 
 
 class Rig:

@@ -161,7 +161,8 @@ def test_the_removal_of_a_deleted_topic_comes_to_rest_beside_foreign_keys(has_ef
         await rig.cluster.sleep(4 * US)
         before = rig.bucket.requests.total()
         await rig.cluster.sleep(3 * US)
-        assert rig.bucket.requests.total() - before < 50
+        renewals = 0 if has_effect else 30 * 5  # the topic is not forgotten, so tokens are needed
+        assert rig.bucket.requests.total() - before < 50 + renewals
         if has_effect:
             assert rig.keys() == foreign
             rig.bucket.objects.clear()

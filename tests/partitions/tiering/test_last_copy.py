@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from contextlib import nullcontext, suppress
 from copy import deepcopy
+from unittest.mock import patch
 
 import pytest
 
 from jepsen.mutants import MUTANTS
-from partitions.client import ClientError, configs, topics
+from metadata.cluster.feature_levels import OBJECT_STORE_OWNER
+from metadata.quorum import controller
+from partitions.client import ClientError, configs, tiering, topics
 from partitions.client.configs import ResourceType
 from partitions.storage.remote.folders import mark_key
 from partitions.storage.remote.manifest import Manifest
@@ -20,7 +24,7 @@ from partitions.testing.object_store import Fate
 from partitions.testing.tiering import check_deleted, check_objects, stored_manifest
 from partitions.tiering import leader
 from raftlog.boundary import watching
-from tests.partitions.tiering.rig import GONE, OFF, ON, TOPIC, Rig
+from tests.partitions.tiering.rig import AFTER_A_START_US, GONE, OFF, ON, TOPIC, Rig
 
 KEEPING = {**ON, "local.retention.bytes": "-2"}
 
@@ -39,8 +43,8 @@ async def uploaded(rig: Rig, count: int) -> None:
     await check_objects(rig.cluster, TOPIC, 1)
 
 
-async def restart(rig: Rig, disk=None):
-    """Returns a copy of the disk as it was."""
+async def restart(rig: Rig, disk=None, *, takes_over=True):
+    """Returns a copy of the disk as it was. On another `disk`, an operator takes over."""
     broker = rig.cluster.brokers[1]
     await broker.stop()
     copy = deepcopy(broker.disk)
@@ -48,6 +52,8 @@ async def restart(rig: Rig, disk=None):
         broker.find_disk(disk)
     broker.start()
     await rig.until(lambda: rig.cluster.leader(TOPIC, 0) and broker.broker.registered)
+    if disk is not None and takes_over:
+        await tiering.take_over(rig.client, force=True)
     return copy
 
 
@@ -65,9 +71,12 @@ async def on_an_old_copy(rig: Rig, own: dict[str, str] = ON) -> dict[str, bytes]
 
 
 async def untouched(rig: Rig, objects: dict[str, bytes]) -> None:
-    await rig.cluster.sleep(US)
-    now = {key: data for key, data in rig.bucket.objects.items() if "/keep-" not in key}
-    require(now == objects, "the store was changed")
+    await rig.cluster.sleep(AFTER_A_START_US)
+    require(of_topics(rig.bucket.objects) == of_topics(objects), "the store was changed")
+
+
+def of_topics(objects: dict[str, bytes]) -> dict[str, bytes]:
+    return {key: data for key, data in objects.items() if not re.search("/keep-|/owner/", key)}
 
 
 async def resume(rig: Rig, stop_id: str | None = None) -> None:
@@ -180,8 +189,9 @@ def an_operator_gives_up_only_what_was_shown(rig: Rig) -> None:
 
 
 def clone_of(rig: Rig) -> Rig:
-    """Both clusters live on, each while the other's time stands still."""
-    rig.run(rig.create())
+    """Both clusters live on, each while the other's time stands still. They have no tokens."""
+    with patch.object(controller, "LEVEL_MAX", OBJECT_STORE_OWNER - 1):
+        rig.run(rig.create())
     rig.run(uploaded(rig, 4))
     rig.run(pause(rig))
     clone, disk = Rig(), rig.cluster.run(restart(rig))
@@ -359,7 +369,7 @@ def test_a_manifest_from_before_tiering_was_turned_off_stops_nobody(is_on_again:
         await restart(rig)
         rig.bucket.fail(None)
         await rig.write(1)
-        await rig.cluster.sleep(US)
+        await rig.cluster.sleep(AFTER_A_START_US)
         assert not await rig.reasons() and bool(rig.keys(".log")) is is_on_again
 
     rig.run(story())

@@ -29,7 +29,7 @@ from partitions.testing.tiering import BucketWatch, check_deleted, check_objects
 from partitions.tiering.scheduler import AT_ONCE
 from raftlog.metrics.exposition import pieces
 from tests.partitions.ops.strict import parse
-from tests.partitions.tiering.rig import GONE, OFF, ON, TOPIC, Rig
+from tests.partitions.tiering.rig import AFTER_A_START_US, GONE, OFF, ON, TOPIC, Rig
 
 
 def test_segments_leave_all_disks_and_then_the_store_and_reports_show_it() -> None:
@@ -301,10 +301,17 @@ def test_a_follower_with_a_full_disk_removes_just_what_is_uploaded(is_uploaded: 
 
 async def deposed_while_it_lists(rig: Rig) -> None:
     """The listing has its successor's uploads."""
-    former, lists = rig.cluster.leader(TOPIC, 0), rig.bucket.requests["list"]
+    former, lists = rig.cluster.leader(TOPIC, 0), []
     assert former is not None
-    rig.bucket.fate = lambda what, key, random: Fate(US + 1, US) if what == "list" else Fate()
-    await rig.until(lambda: rig.bucket.requests["list"] > lists)
+
+    def fate(operation: str, key: str, random: Random) -> Fate:
+        if operation != "list" or not key.startswith(rig.folder):
+            return Fate()
+        lists.append(key)
+        return Fate(US + 1, US)
+
+    rig.bucket.fate = fate
+    await rig.until(lambda: lists)
     rig.bucket.fail(None)
     former.broker.draining.want(True)
     await rig.until(lambda: rig.cluster.leader(TOPIC, 0) not in (former, None))
@@ -331,6 +338,7 @@ async def retried_by_the_next_leader(rig: Rig) -> None:
     rig.cluster.start()
     await rig.until(lambda: rig.cluster.leader(TOPIC, 0))
     await check_objects(rig.cluster, TOPIC, 1)
+    await rig.cluster.sleep(AFTER_A_START_US)
     await retried_during_a_late_removal(rig)
 
 
@@ -376,7 +384,7 @@ async def killed_between_batches_and_index(rig: Rig) -> None:
     rig.bucket.fail(None)
     rig.cluster.start()
     await rig.write(1)
-    await rig.cluster.sleep(US)
+    await rig.cluster.sleep(AFTER_A_START_US)
     if first in rig.bucket.objects:
         raise Violation("the first upload is left over")
 

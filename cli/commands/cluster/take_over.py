@@ -1,0 +1,66 @@
+"""`quorate cluster take-over`: makes a cluster the owner of its objects in tiered storage."""
+
+from __future__ import annotations
+
+import click
+
+from cli.errors import Failed
+from cli.shared_options import Target, dry_run_option, output_option, target_options
+from cli.terminal.output import echo, emit_json, note
+
+
+@click.command("take-over", epilog="Example: quorate cluster take-over --dry-run")
+@dry_run_option("Only show who owns the objects, and what would follow.")
+@click.option("--force", is_flag=True, help="Take over although the owner still runs.")
+@output_option
+@target_options
+def take_over(dry_run: bool, force: bool, output: str, target: Target) -> None:
+    """Let this cluster upload and remove objects of tiered storage, in place of their owner.
+
+    Use it in a cluster that has replaced the owner: after a restore from snapshots, or a forced
+    recovery of the metadata. Never use it in a clone: its retention, trims and deletions would then
+    remove the original's objects. It takes the right ALTER on the cluster.
+
+    Exits with 0 when this cluster is the owner, or --dry-run has found that it can become that;
+    with 1 when the owner has renewed its token in the last minute, unless --force is given.
+    """
+    from cli.kafka.connecting import run
+    from cli.kafka.tiering import stops
+
+    found = run(target, stops.take_over, validate_only=dry_run, force=force)
+    age_s = None if found.token_age_ms < 0 else found.token_age_ms // 1000
+    if output == "json":
+        emit_json(
+            {
+                "owner": found.reason is None or found.taken_over,
+                "taken_over": found.taken_over,
+                "reason": found.reason,
+                "token_age_seconds": age_s,
+                "other_owner_active": found.owner_active,
+                "deleted_topics": list(found.deleted_topics),
+            }
+        )
+    elif found.reason is None:
+        echo("no other cluster owns the objects: there is nothing to take over")
+    elif found.taken_over:
+        echo("this cluster owns its objects now")
+    else:
+        echo(f"this cluster does not own its objects: {found.reason}")
+        if age_s is not None:
+            echo(f"the owner has last renewed its token {age_s} s ago")
+    if found.reason is None:
+        return
+    if found.taken_over:
+        note("quorate: `quorate cluster status` names partitions whose logs lack stored records")
+        return
+    deleted = ", ".join(found.deleted_topics)
+    note(
+        "quorate: after a take-over, the other cluster stops its uploads, and this one removes "
+        "objects by its own retention and trims"
+        + (f", and those of the deleted topics {deleted}" if deleted else "")
+    )
+    if found.owner_active and not force:
+        raise Failed(
+            f"the owner seems to run: it has renewed its token {age_s} s ago. If this cluster is a "
+            "clone, leave it so. Otherwise stop the other one and wait a minute, or add --force"
+        )

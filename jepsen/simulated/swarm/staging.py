@@ -1,0 +1,106 @@
+"""A staging cluster is started from snapshots of all volumes, beside the original that runs.
+
+Somebody there writes to the tiered topics, shortens their retention, trims and deletes them, and
+discards what stops their uploads. The clone must change no object, and the original must keep all
+its records and go on uploading.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from random import Random
+from typing import Final
+
+from jepsen.simulated import tiering
+from jepsen.simulated.mistakes import until
+from jepsen.simulated.swarm.commands import newest_image
+from jepsen.simulated.swarm.findings import Findings
+from partitions.client import ClientError, TopicPartition, configs
+from partitions.client import tiering as requests
+from partitions.client.configs import ResourceType
+from partitions.records import Record, build_batch
+from partitions.testing.client import SimClient
+from partitions.testing.clones import Clone
+from partitions.testing.cluster import SimCluster
+from partitions.testing.consumer import Consumer
+from partitions.testing.copies import SETTLE_US, Violation
+from partitions.testing.network import US, address_of
+from partitions.testing.tiering import check_objects
+
+TOPIC: Final = "production"
+RECORDS: Final = 4
+"""Written before the snapshots, and as many while the clone runs."""
+AGES_US: Final = (0, 0, US)
+"""Of the snapshots, when the clone starts. A fresh one knows the original's token."""
+PAUSE_US_MAX: Final = US // 2
+LAST_US: Final = 2 * US
+"""The clone then runs for longer than its waits after a start."""
+
+
+async def run_beside(cluster: SimCluster, random: Random, findings: Findings) -> None:
+    """It needs a healed cluster: a clone beside an original that is down cannot be told from a
+    restart. Raises Violation."""
+    client, values = cluster.client(), list[bytes]()
+    await client.create_topic(TOPIC, 1, 3, tiering.CONFIGS)
+    values += [await _write(client, TOPIC, random) for _ in range(RECORDS)]
+    await check_objects(cluster, TOPIC, 1)
+    clone = Clone(cluster, random)
+    await cluster.sleep(random.choice(AGES_US))
+    clone.start()
+    misuse = clone.cluster.spawn(_misuse(clone.cluster, Random(random.random()), findings))
+    for _ in range(RECORDS):
+        await cluster.sleep(random.randrange(PAUSE_US_MAX))
+        values.append(await _write(client, TOPIC, random))
+    await until(cluster, lambda: misuse.done or bool(clone.changes), 10 * SETTLE_US)
+    await cluster.sleep(LAST_US)
+    clone.end()
+    if clone.removed:
+        raise Violation("lost-object", f"a clone has removed {clone.removed[0]}")
+    if clone.changes:
+        raise Violation("clone-writes", f"a clone has written {clone.changes[0]}")
+    await check_objects(cluster, TOPIC, 1)
+    consumer = Consumer(client, TOPIC, 1)
+    await consumer.read_to_end()
+    if not {*values} <= {*consumer.values[0]}:
+        raise Violation("lost", f"{TOPIC} lacks records after a clone has run")
+    findings.checked["staging clones"] += misuse.done
+
+
+async def _write(client: SimClient, topic: str, random: Random) -> bytes:
+    value = random.randbytes(1000)
+    batch = build_batch([Record(value=value)], base_timestamp=client.network.wall_ms())
+    await client.produce(topic, 0, bytes(batch))
+    return value
+
+
+async def _misuse(clone: SimCluster, random: Random, findings: Findings) -> None:
+    client = clone.client()
+    await until(clone, lambda: all(each.broker.registered for each in clone.running()), SETTLE_US)
+    image = newest_image(clone)
+    others = sorted([name for name in image.remote_topics.values() if image.topic(name)])
+    for topic in dict.fromkeys([TOPIC, random.choice(others)]):
+        steps = random.sample(("write", "retention", "trim", "discard"), random.randint(1, 4))
+        for step in [*steps, *random.choice(((), ("delete",)))]:
+            await clone.sleep(random.randrange(PAUSE_US_MAX))
+            with suppress(ClientError):  # the settings of a drawn topic may refuse it
+                await _take(step, clone, client, topic, random)
+                findings.checked["changes in clones"] += 1
+
+
+async def _take(
+    step: str, clone: SimCluster, client: SimClient, topic: str, random: Random
+) -> None:
+    if step == "write":
+        for _ in range(2):
+            await _write(client, topic, random)
+    elif step == "retention":
+        await configs.alter(client, ResourceType.TOPIC, {topic: {"retention.bytes": "1"}})
+    elif step == "trim":
+        await client.delete_records(topic, 0, await client.list_offsets(topic, 0))
+    elif step == "delete":
+        await client.delete_topic(topic)
+    elif (leader := clone.leader(topic, 0)) is not None:
+        place, address = TopicPartition(topic, 0), address_of(leader.node)
+        state = (await requests.states(client, address, [topic])).get(place)
+        if state and state["stop"]:
+            await requests.resume(client, address, place, state["stop"]["id"])

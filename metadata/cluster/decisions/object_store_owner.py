@@ -1,0 +1,19 @@
+"""The token by which a cluster owns its folder in the object store."""
+
+from __future__ import annotations
+
+from metadata.cluster.decisions.decision import Decision
+from metadata.cluster.feature_levels import OBJECT_STORE_OWNER, require_level
+from metadata.cluster.image import MetadataImage
+from metadata.cluster.records import OwnerTokenSet
+
+
+def set_owner_token(
+    image: MetadataImage, seen: bytes | None, record: OwnerTokenSet
+) -> Decision[bool]:
+    """Replace the token `seen`. If the cluster has another one by now, the result is False."""
+    require_level(image, OBJECT_STORE_OWNER, "tokens for the owner of the object store")
+    present = image.owner_token
+    if seen != (None if present is None else present.token):
+        return Decision((), False)
+    return Decision((record,), True)

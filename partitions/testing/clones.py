@@ -1,0 +1,56 @@
+"""A second cluster on snapshots of a simulated cluster's volumes, with the same object store."""
+
+from __future__ import annotations
+
+from random import Random
+
+from partitions.storage.remote.folders import cluster_prefix, mark_key
+from partitions.testing.broker import CLUSTER_ID
+from partitions.testing.cluster import SimCluster
+
+_STEP_US = 5_000
+
+
+class Clone:
+    """It has a network of its own, and its clock follows the original's."""
+
+    def __init__(self, original: SimCluster, random: Random) -> None:
+        """Take the snapshots of all running brokers, at one moment."""
+        self.cluster = SimCluster(original.seed, len(original.brokers), whole_trace=False)
+        self.changes: list[str] = []
+        """The keys that it has written or removed, except in its proofs of the object store."""
+        self.removed: list[str] = []
+        self._original = original
+        self._has_ended = False
+        for node, broker in self.cluster.brokers.items():
+            source = original.brokers[node]
+            broker.kept_down = not source.running
+            if source.running:
+                broker.take_over(source, source.disk.copy(Random(random.random())))
+                broker.settings = dict(broker.settings)
+        bucket, shared = self.cluster.world.bucket, original.world.bucket
+        bucket.objects, bucket.modified_ms = shared.objects, shared.modified_ms
+        bucket.on_change = self._changed
+
+    def start(self) -> None:
+        """From now on it runs whenever the original's simulation does."""
+        self._keep_pace()
+        self.cluster.start()
+
+    def end(self) -> None:
+        """Its time stands still from now on."""
+        self._has_ended = True
+
+    def _keep_pace(self) -> None:
+        if not self._has_ended:
+            clock = self._original.reactor
+            self.cluster.reactor.run_until(clock.now_us())
+            clock.post_at(clock.now_us() + _STEP_US, self._keep_pace)
+
+    def _changed(self, key: str, data: bytes | None) -> None:
+        if key != mark_key(CLUSTER_ID) and not key.startswith(
+            f"{cluster_prefix(CLUSTER_ID)}/proofs/"
+        ):
+            self.changes.append(key)
+            if data is None and key.endswith((".log", ".index")):
+                self.removed.append(key)

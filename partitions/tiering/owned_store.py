@@ -1,0 +1,63 @@
+"""The object store as the jobs of tiered storage see it: only its owner can change it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from partitions.object_stores.seam import (
+    Content,
+    DeferredUpload,
+    Done,
+    ObjectStore,
+    ObjectStoreError,
+    OnBytes,
+    OnFolders,
+    OnListing,
+    Upload,
+)
+from partitions.tiering.ownership import Ownership
+
+
+class OwnedStore:
+    """An `ObjectStore` whose writes and removals fail in a cluster that does not own it."""
+
+    def __init__(self, store: ObjectStore, ownership: Ownership) -> None:
+        self._store = store
+        self._ownership = ownership
+
+    def put(self, key: str, content: Content, done: Done) -> Upload:
+        """See `ObjectStore`."""
+        upload = DeferredUpload(key, content, done)
+        self._if_owned(lambda: upload.begin(self._store), done)
+        return upload
+
+    def copy(self, source: str, key: str, done: Done) -> None:
+        """See `ObjectStore`."""
+        self._if_owned(lambda: self._store.copy(source, key, done), done)
+
+    def delete(self, keys: Sequence[str], done: Done) -> None:
+        """See `ObjectStore`."""
+        self._if_owned(lambda: self._store.delete(keys, done), done)
+
+    def get(
+        self, key: str, position: int, length: int, done: OnBytes, *, background: bool = False
+    ) -> None:
+        """See `ObjectStore`."""
+        self._store.get(key, position, length, done, background=background)
+
+    def list(self, folder: str, after: str, done: OnListing) -> None:
+        """See `ObjectStore`."""
+        self._store.list(folder, after, done)
+
+    def folders(self, folder: str, done: OnFolders) -> None:
+        """See `ObjectStore`."""
+        self._store.folders(folder, done)
+
+    def _if_owned(self, begin: Callable[[], None], failed: Done) -> None:
+        def confirmed(error: ObjectStoreError | None) -> None:
+            if error is None:
+                begin()
+            else:
+                failed(error)
+
+        self._ownership.confirm(confirmed)

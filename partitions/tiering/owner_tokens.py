@@ -1,0 +1,101 @@
+"""The objects that say which cluster owns a folder of the object store.
+
+Each token is an object of its own, and the one with the highest name counts. So no write has to be
+conditional, and one that arrives late does no harm.
+"""
+
+from __future__ import annotations
+
+import re
+from functools import partial
+from typing import Final, NamedTuple
+
+from metadata.cluster.records import OwnerTokenSet
+from partitions.object_stores.seam import BytesContent, Listing, ObjectStore, page_of
+from partitions.storage.remote.folders import cluster_prefix
+from raftlog.tasks import Call
+
+_NAME: Final = re.compile(r"([0-9]{10})-([0-9]{18})-([0-9a-f]{32})")
+_NOTE: Final = b"Only the cluster that knows the highest name in this folder changes objects.\n"
+
+
+class Token(NamedTuple):
+    """Tokens are ordered as the names of their objects are."""
+
+    generation: int
+    number: int
+    value: bytes
+
+    @classmethod
+    def of(cls, record: OwnerTokenSet) -> Token:
+        """The one that a cluster has committed."""
+        return cls(record.generation, record.number, record.token)
+
+
+class Stored(NamedTuple):
+    """What a listing has found."""
+
+    newest: Token | None = None
+    modified_ms: int = 0
+    """That of the newest, by the object store's clock."""
+
+
+def owner_folder(cluster_id: str) -> str:
+    """The folder of a cluster's tokens."""
+    return f"{cluster_prefix(cluster_id)}/owner"
+
+
+async def newest_token(store: ObjectStore, folder: str, own: OwnerTokenSet | None) -> Stored:
+    """Raises ObjectStoreError. Old tokens pile up while removals fail, so the listing begins just
+    below the cluster's own."""
+    if own is not None:
+        after = _key(folder, Token(own.generation, max(0, own.number - 1), b""))
+        if (found := await _newest_after(store, folder, after)).newest is not None:
+            return found
+    return await _newest_after(store, folder, "")
+
+
+async def _newest_after(store: ObjectStore, folder: str, after: str) -> Stored:
+    found, more = Stored(), True
+    while more:
+        page = await Call[Listing](partial(store.list, folder, after))
+        for each in page.objects:
+            if (token := _parse(folder, each.key)) is not None:
+                found = Stored(token, each.modified_ms)
+            after = each.key
+        more = page.more
+    return found
+
+
+async def store_token(store: ObjectStore, folder: str, token: Token) -> None:
+    """Raises ObjectStoreError."""
+    await Call[None](partial(store.put, _key(folder, token), BytesContent(_NOTE)))
+
+
+async def remove_tokens_below(store: ObjectStore, folder: str, kept: Token) -> None:
+    """Remove those of one page. Raises ObjectStoreError."""
+    keys, _ = await page_of(store, folder, "")
+    if older := [key for key in keys if (_parse(folder, key) or kept) < kept]:
+        await Call[None](partial(store.delete, older))
+
+
+def _key(folder: str, token: Token) -> str:
+    return f"{folder}/{token.generation:010d}-{token.number:018d}-{token.value.hex()}"
+
+
+def _parse(folder: str, key: str) -> Token | None:
+    name = _NAME.fullmatch(key.removeprefix(f"{folder}/"))
+    return None if name is None else Token(int(name[1]), int(name[2]), bytes.fromhex(name[3]))
+
+
+def is_known(token: Token, own: OwnerTokenSet | None, url: str | None) -> bool:
+    """May a cluster with this record, and now with this URL, take the token for its own?
+
+    The token in the record may not be stored yet. After a move, the new URL has the token from the
+    time when the objects were copied.
+    """
+    if own is None:
+        return False
+    if token.value in (own.token, own.previous):
+        return True
+    return own.url != url and token.generation == own.generation and token.number < own.number
