@@ -51,6 +51,9 @@ class Cause(IntEnum):
     HALF_RECOVERED = 5
     CUT_BY_REPLAY = 6
     """An earlier release has cut its files at their checkpoint, and could not complete them."""
+    REWOUND = 7
+    """Its snapshot was later than those from which its group has continued after a restore. The
+    broker replaces such a replica by itself."""
 
 
 class Reason(str):

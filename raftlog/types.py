@@ -11,11 +11,27 @@ from typing import NamedTuple
 
 MAX_TERM = 2**31 - 1
 """Terms are handed to Kafka clients as leader epochs, which are int32: a larger term is refused."""
+TERM_JUMP = 1 << 22
+"""A forced recovery and a restore skip so many terms. The part of the history that they give up may
+have had further elections. Its entries and the new ones must not share index and term, and a leader
+epoch that its clients saw must not be reused. An election takes an election time-out and a working
+majority, so four million of them would take weeks. With 2**31 terms there is room for 510
+recoveries."""
 
 METADATA_GROUP = 0
 """The group id of the metadata quorum, which assigns all other group ids and never reuses one."""
 
 Buffer = bytes | bytearray | memoryview
+
+
+def is_later_history(term: int, than: int) -> bool:
+    """Was the log rewound between these two terms, or leader epochs?
+
+    Half of TERM_JUMP is enough, because the lost replicas may have held elections of which the
+    survivor has never heard. Two million ordinary elections do no harm either: they cut off nothing
+    that was committed.
+    """
+    return term - than >= TERM_JUMP // 2
 
 
 class ReplicaId(NamedTuple):

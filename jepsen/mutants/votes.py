@@ -8,7 +8,7 @@ from jepsen.mutants.table import Patch, mutant
 from raftlog.core import election
 from raftlog.core.node import Node
 from raftlog.core.replica import Replica
-from raftlog.engine.network.identities import Identities
+from raftlog.engine.network.identities import Identities, judge
 from raftlog.engine.reachability import Reachability
 from raftlog.types import HardState
 from raftlog.wal.wal import Wal
@@ -52,7 +52,7 @@ def believe_any_accuser(patch: Patch) -> None:
 
     def check(self: Identities, mine: Any, theirs: Any, address: str) -> None:
         if not self._given_up:
-            self._check_own(mine, theirs)
+            self._check_own(mine, theirs, judge(mine, theirs))
         right(self, mine, theirs, address)
 
     patch.setattr(Identities, "check", check)

@@ -30,6 +30,7 @@ from raftlog.disk import old_copy
 from raftlog.disk.known_peers import KnownPeers
 from raftlog.disk.properties import Properties, Voter, read_properties, write_properties
 from raftlog.engine.network.handshake import hello_of
+from raftlog.errors import PeerFault
 from raftlog.ready import SoftState
 from raftlog.testing.disk import VirtualDisk
 from raftlog.testing.reactor import Latency, VirtualProcess, steady_disk, steady_reads
@@ -249,6 +250,7 @@ class SimBroker:
         )
         broker = self.broker = Broker(settings, properties, host)
         mesh.events = broker
+        broker.engine.on_bad_message = self._bad_message
         self.on_start(self)
         broker.leader_notices.watch(self._leaders_changed)
         broker.metadata.watch_leadership(self._controller_changed)
@@ -395,6 +397,9 @@ class SimBroker:
         self._connections += 1
         services, number = self.broker.sessions, self._connections
         ServerConnection(self._world, process, self.node, stream, services, self._room, number)
+
+    def _bad_message(self, group: int, sender: ReplicaId, fault: PeerFault) -> None:
+        self._world.bad_messages.append((self.address, f"group {group}, from {sender}: {fault}"))
 
     def _leaders_changed(self) -> None:
         """Add this broker's new leaders to the trace."""

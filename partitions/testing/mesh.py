@@ -95,7 +95,7 @@ class SimMesh:
         self._dialled: dict[int, None] = {}
         self.refused: dict[int, str] = {}
         """Reasons of refused handshakes, by node."""
-        self.identities = Identities(lambda node: node in self.connected())
+        self.identities = Identities(me, lambda node: node in self.connected())
         self.events: PeerEvents
         """Set this before `start`."""
 

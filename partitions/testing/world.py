@@ -39,6 +39,8 @@ class World:
         """What is behind every URL of an object store."""
         self.endings: list[tuple[int, str]] = []
         """The address and the reason of each broker that has ended its own process."""
+        self.bad_messages: list[tuple[int, str]] = []
+        """The address and the fault of each message that a Raft group has refused."""
         self._leaders: dict[tuple[int, int], int] = {}
 
     def for_another_cluster(self) -> World:
@@ -46,6 +48,10 @@ class World:
         other = copy(self)
         other._leaders = {}
         return other
+
+    def rewind(self) -> None:
+        """The cluster has gone back in time, so its terms may get other leaders."""
+        self._leaders.clear()
 
     def note(self, address: int, word: str, *details: object) -> None:
         """Add an event to the trace; `address` -1 is the simulation itself."""

@@ -19,7 +19,7 @@ table of role changes; then one protocol per file: `election`, `replication` (le
 `following` (follower), `heartbeats`, `reads`, `snapshots`, `transfer`, `changes` (of members).
 `replica` is the state they share, `log` the log's view, `progress` a follower as seen by the
 leader, `quorum` the arithmetic, `membership` the configuration in force. `invariants` says what
-always holds.
+always holds, and `divergence` what a replica does if its leader breaks that.
 """
 
 from __future__ import annotations

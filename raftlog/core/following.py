@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from raftlog.core import snapshots
+from raftlog.core import divergence, snapshots
 from raftlog.core.log import check_chain, check_offset
 from raftlog.core.membership import configuration_from_peer
 from raftlog.core.replica import Replica
@@ -46,10 +46,12 @@ def hear_leader(replica: Replica, sender: ReplicaId) -> Follower:
 
 def on_append(replica: Replica, state: Follower, sender: ReplicaId, request: AppendRequest) -> None:
     """Append the leader's entries, or reject them with a hint where the logs may match."""
-    if replica.installing is not None:
-        return
     log = replica.log
     previous, entries = request.prev_index, request.entries
+    if replica.installing is not None or (
+        previous < log.commit and divergence.refuses_append(replica, request)
+    ):
+        return
     _check_entries(request)
     verified = previous + len(entries)
     if previous < log.commit:
@@ -147,18 +149,12 @@ def _check_entries(request: AppendRequest) -> None:
 
 def _above_commit(replica: Replica, request: AppendRequest) -> tuple[Entry, ...]:
     """The entries above this replica's commit index; those below are known to match."""
-    commit = replica.log.commit
-    known = commit - request.prev_index
-    if known >= len(request.entries):
-        return ()
-    if request.entries[known - 1].term != replica.log.term(commit):
-        raise PeerFault(
-            f"group {replica.group}: an append would replace entry {commit}, which is committed"
-        )
-    return request.entries[known:]
+    return request.entries[replica.log.commit - request.prev_index :]
 
 
 def _reject(replica: Replica, sender: ReplicaId, request: AppendRequest) -> None:
+    if request.prev_index == replica.log.commit and divergence.refuses_append(replica, request):
+        return
     hint_index, hint_term = replica.log.conflict_search(request.prev_index, request.prev_term)
     reply = AppendReply(replica.term, False, request.prev_index, hint_index, hint_term)
     replica.send(sender, reply)

@@ -99,6 +99,23 @@ class Node:
         `after_term`. To be called before any event."""
         self._replica.joined_after = after_term
 
+    def catch_up_before_voting(self) -> None:
+        """A clone of this replica has voted and acknowledged in its name, so this one must not rely
+        on its own log, and no leader on what it knows about that log.
+
+        The replica ends its term, and then that of the first leader that it hears. The next leader
+        knows nothing of the clone, and is elected by the other voters alone. As soon as the replica
+        has an entry of that leader, it has all committed entries, and votes again. With two voters
+        it need not wait: the other one has every committed entry, and decides every election.
+        """
+        replica, voters = self._replica, voters_of(self.configuration)
+        if voters == (replica.me,) or replica.term >= MAX_TERM - 1:
+            return
+        replica.deposes_leader = True
+        if len(voters) != 2:
+            replica.is_suspect, replica.joined_after = True, MAX_TERM
+        replica.become_follower(Event.HIGHER_TERM, replica.term + 1, None)
+
     def limit_learners(self, outbound: Throttle, inbound: Throttle) -> None:
         """Limit what learners are sent here, and what this replica receives as a learner."""
         self._replica.outbound = outbound
@@ -123,8 +140,18 @@ class Node:
         elif term < replica.term:
             # the sender was deposed and does not know it
             replica.send(sender, AppendReply(replica.term, False, 0))
+        elif replica.deposes_leader:
+            self._depose(sender, term)
         else:
             self._receive_from_leader(sender, message)
+
+    def _depose(self, leader: ReplicaId, term: int) -> None:
+        replica = self._replica
+        replica.deposes_leader = False
+        if replica.is_suspect:
+            replica.joined_after = term
+        replica.become_follower(Event.HIGHER_TERM, min(term + 1, MAX_TERM), None)
+        replica.send(leader, AppendReply(replica.term, False, 0))
 
     def _receive_vote(self, sender: ReplicaId, message: VoteRequest | VoteReply) -> None:
         if isinstance(message, VoteRequest):
@@ -555,6 +582,11 @@ class Node:
     def is_learner(self) -> bool:
         """Is this a member without a vote, as far as its log tells?"""
         return self._replica.is_learner
+
+    @property
+    def is_catching_up(self) -> bool:
+        """Is `catch_up_before_voting` still in force?"""
+        return self._replica.is_suspect and self._replica.is_joining
 
     @property
     def heard_leader_us(self) -> int:

@@ -55,6 +55,8 @@ class Replica:
         "install",
         "installing",
         "joined_after",
+        "deposes_leader",
+        "is_suspect",
         "leader",
         "log",
         "me",
@@ -123,6 +125,8 @@ class Replica:
         self.terms_without_leader = 0
         self.joined_after = -1
         """See `is_joining`."""
+        self.deposes_leader = self.is_suspect = False
+        """See `Node.catch_up_before_voting`."""
         self.outbound: Throttle | None = None
         self.inbound: Throttle | None = None
         """Limits for entries to and from other nodes' learners; shared by many groups."""

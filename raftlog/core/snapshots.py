@@ -11,7 +11,7 @@ position, only the commit index moves, and the log is kept.
 
 from __future__ import annotations
 
-from raftlog.core import heartbeats
+from raftlog.core import divergence, heartbeats
 from raftlog.core.progress import Progress, ProgressState
 from raftlog.core.replica import Replica
 from raftlog.core.roles import Follower, Incoming, Leader
@@ -92,6 +92,8 @@ def on_chunk(replica: Replica, state: Follower, sender: ReplicaId, chunk: Snapsh
     log = replica.log
     if replica.installing is not None or replica.install is not None:
         return
+    if position.index <= log.commit:
+        divergence.check_snapshot(replica, position)
     if position.index <= log.commit or log.matches(position.index, position.term):
         _not_needed(replica, state, sender, position.index)
         return

@@ -8,12 +8,11 @@ other replicas had are lost. Entries that only this one had become committed, ac
 
 from __future__ import annotations
 
-from typing import Final
-
 from raftlog.core.membership import encode_configuration
 from raftlog.errors import Misconfigured
 from raftlog.types import (
     MAX_TERM,
+    TERM_JUMP,
     Configuration,
     Entry,
     EntryKind,
@@ -23,12 +22,14 @@ from raftlog.types import (
 )
 from raftlog.wal.wal import Wal
 
-TERM_JUMP: Final = 1 << 22
-"""Number of terms to skip. The lost voters may have held elections unknown to this copy. Their
-entries and new ones here must not share index and term, and a leader epoch that their clients saw
-must not be reused. An election takes an election time-out and a working majority, so four million
-of them would take weeks. With 2**31 terms (leader epochs are int32) there is room for 510
-recoveries."""
+__all__ = [
+    "TERM_JUMP",
+    "forced_term",
+    "lowest_term",
+    "precedes_recovery",
+    "recovery_number",
+    "stage_sole_voter",
+]
 
 
 def forced_term(term: int, last_term: int) -> int:
@@ -51,9 +52,15 @@ def precedes_recovery(hard_state: HardState, recovery: str) -> bool:
     return 0 < hard_state.term < lowest_term(recovery)
 
 
+def recovery_number(recovery: str) -> int:
+    """The number of recoveries that have led to this recovery id."""
+    return int(recovery.partition(".")[0] or 0)
+
+
 def lowest_term(recovery: str) -> int:
-    """The metadata quorum has at least this term after the recovery with that id."""
-    return int(recovery.partition(".")[0] or 0) * TERM_JUMP
+    """After the recovery with that id, the metadata quorum has at least this term. New groups begin
+    with it, because a replica that the recovery has not seen may have used the earlier ones."""
+    return recovery_number(recovery) * TERM_JUMP
 
 
 def stage_sole_voter(

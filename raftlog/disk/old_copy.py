@@ -22,6 +22,13 @@ def mark_old_copy(fs: FileSystem, reason: str) -> None:
     replace_file(fs, FILE_NAME, f"{reason}\n".encode())
 
 
+def remove_mark(fs: FileSystem) -> None:
+    """Let the directory start again, durably. Raises OSError."""
+    if fs.exists(FILE_NAME):
+        fs.unlink(FILE_NAME)
+    fs.sync_directory("")
+
+
 def refuse_old_copy(fs: FileSystem) -> None:
     """Raise CorruptLog if the directory has the mark."""
     if fs.exists(FILE_NAME):

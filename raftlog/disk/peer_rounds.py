@@ -2,7 +2,8 @@
 
 With it, a node still recognizes an old copy of a peer's directory after its own restart
 (`raftlog.engine.network.identities`). Rounds only rise, so an outdated record is true too. The file
-is therefore overwritten in place without a sync, and a damaged record is left out. Earlier releases
+is therefore overwritten in place, and a damaged record is left out. It is synced, so that a
+snapshot of the running disk has it, unless the write-ahead log has the rounds too. Earlier releases
 ignore it.
 """
 
@@ -16,6 +17,7 @@ from typing import Final, NamedTuple
 from crc32c import crc32c
 
 from raftlog.disk.known_peers import ENTRIES_MAX
+from raftlog.errors import DiskFailed
 from raftlog.seams import FileSystem
 
 FILE_NAME: Final = "peer-rounds"
@@ -44,10 +46,18 @@ def read_rounds(fs: FileSystem) -> dict[int, PeerRound]:
     return rounds
 
 
-def write_rounds(fs: FileSystem, rounds: Mapping[int, PeerRound]) -> None:
-    """Overwrite the records. It blocks, and raises OSError."""
+def write_rounds(fs: FileSystem, rounds: Mapping[int, PeerRound], *, sync: bool = False) -> None:
+    """Overwrite the records. It blocks. Raises OSError, and DiskFailed after a failed sync."""
     with closing(fs.open(FILE_NAME, create=True)) as file:
+        is_new = not file.size()
         file.pwrite([b"".join([_encode(*each) for each in rounds.items()])], 0)
+        try:
+            if sync:
+                file.sync()
+            if sync and is_new:
+                fs.sync_directory("")
+        except OSError as error:
+            raise DiskFailed(f"{FILE_NAME}: {error}") from error
 
 
 def forget_rounds(fs: FileSystem) -> None:

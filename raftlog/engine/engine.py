@@ -8,6 +8,7 @@ from typing import ClassVar
 
 from raftlog.codec import decode
 from raftlog.core import Node, Timing
+from raftlog.core.membership import voters_of
 from raftlog.engine.callbacks import GuardedReactor
 from raftlog.engine.checkpoints import Checkpoints
 from raftlog.engine.group import Application, Group, Outcome
@@ -26,17 +27,21 @@ from raftlog.engine.statistics import EngineStatistics
 from raftlog.engine.timers import Schedule
 from raftlog.engine.wal_recycling import WalRecycler
 from raftlog.engine.wal_sync import Round, WalSync
-from raftlog.errors import CorruptLog, DiskFailed, PeerFault
+from raftlog.errors import Cause, CorruptLog, DiskFailed, PeerFault, cause_of
 from raftlog.framing import PREFIX_BYTES
 from raftlog.histogram import HistogramCounts
 from raftlog.messages import AppendRequest, Message, SnapshotChunk
 from raftlog.ready import Ready, SoftState
 from raftlog.seams import Reactor
 from raftlog.storage import GroupLog
-from raftlog.types import METADATA_GROUP, Buffer, HardState, ReplicaId, Role
+from raftlog.types import METADATA_GROUP, Buffer, EntryKind, HardState, ReplicaId, Role
 from raftlog.wal.wal import Wal
 
 Decided = tuple[Group, Ready]
+
+
+def _ignore_bad_message(group: int, sender: ReplicaId, fault: PeerFault) -> None:
+    """Compiled modules do not log: `raftlog.engine.network.identities` does it."""
 
 
 class Engine:
@@ -72,6 +77,17 @@ class Engine:
         self.on_leadership: Callable[[Group], None] = lambda group: None
         """Called when a group's role, term or leader changes on this node."""
         self.on_peer_lost: Callable[[ReplicaId], None] = lambda peer: None
+        self.on_bad_message: Callable[[int, ReplicaId, PeerFault], None] = _ignore_bad_message
+        """Gets the group and the sender of a message that breaks Raft's rules, and was dropped."""
+        self.on_rewound: Callable[[int], None] = lambda group: None
+        """Gets a group that is durably offline with `Cause.REWOUND`; see `restart_group`."""
+        self.before_round: Callable[[bool], None] = lambda is_election: None
+        """May set notes of the write-ahead log. It is called before each round that has more than
+        records of partitions, and before the others once in a heartbeat interval."""
+        self.has_voted = False
+        """Whether this process has voted in a group that has other voters."""
+        self._noted_beat = -1
+        self._is_election = self._is_catching_up = False
         self.has_room: Callable[[Group, Message, int], bool] | None = None
         """Decides whether a leader's append or chunk of so many bytes may be written. If not, it
         is dropped, and sent again. It is not asked for the metadata group."""
@@ -180,11 +196,27 @@ class Engine:
         )
         if joined_after is not None:
             node.joined(joined_after)
+        if self._is_catching_up:
+            node.catch_up_before_voting()
         group = Group(group_id, node, log, app, self._mark, self.take_offline)
         self.groups[group_id] = group
         self._schedule.update(group)
         group.mark_dirty()
         return group
+
+    def catch_up_before_voting(self) -> None:
+        """Another process has acted in this node's name: see `Node.catch_up_before_voting`. That
+        also holds for the groups that are added before `has_caught_up`."""
+        self._is_catching_up = True
+        for group in self.groups.values():
+            group.node.catch_up_before_voting()
+            group.mark_dirty()
+
+    def has_caught_up(self) -> bool:
+        """Has `catch_up_before_voting` ended in all groups?"""
+        if self._is_catching_up:
+            self._is_catching_up = any(each.node.is_catching_up for each in self.groups.values())
+        return not self._is_catching_up
 
     def awake_groups(self) -> list[Group]:
         """The groups that do not hibernate."""
@@ -204,6 +236,13 @@ class Engine:
             self.write_back.forget(group)
             group.abandon()
         self.request_flush()
+
+    def restart_group(self, group_id: int, creation: bytes) -> HardState:
+        """Give a durably offline group an empty log, and return its vote, which it keeps. The
+        caller has removed its files, and adds it again as a new group."""
+        hard_state = self.wal.stage_restart(group_id, creation)
+        self._offline.forget(group_id)
+        return hard_state
 
     def runs(self, group: Group) -> bool:
         """False if the group was removed or is offline, or the engine has stopped or failed."""
@@ -247,7 +286,8 @@ class Engine:
         self.reactor.guard(self.on_peer_lost, replica)
 
     def receive(self, replica: ReplicaId, frame: memoryview) -> None:
-        """One whole frame from a peer. Raises PeerFault: the caller closes the connection."""
+        """One whole frame from a peer. Raises PeerFault if it cannot be read: the caller closes the
+        connection. A message that only its group refuses leaves the other groups connected."""
         if self._failed:
             return
         self._in += 1
@@ -278,10 +318,7 @@ class Engine:
 
     def _deliver_held(self, group: Group, replica: ReplicaId, message: Message, size: int) -> None:
         if self.runs(group):
-            try:
-                self._deliver(group, replica, message, size)
-            except PeerFault:
-                self._transport.disconnect(replica.node)
+            self._deliver(group, replica, message, size)
 
     def _deliver(self, group: Group, replica: ReplicaId, message: Message, size: int) -> None:
         if self._refusing and group.id != METADATA_GROUP and frames.has_data(message):
@@ -299,6 +336,10 @@ class Engine:
             group.node.receive(self.reactor.now_us(), replica, message)
         except CorruptLog as error:
             self.take_offline(group, str(error))
+            if cause_of(str(error)) is Cause.REWOUND:
+                self.after_durable(partial(self.on_rewound, group.id))
+        except PeerFault as fault:
+            self.on_bad_message(group.id, replica, fault)
         if not group.dirty:
             self._mark(group)
 
@@ -446,6 +487,10 @@ class Engine:
             self._guard(group, self._stage, group, ready)
             readies.append((group, ready.number))
         callbacks, self._durable_callbacks = self._durable_callbacks, []
+        if self._noted_beat != self.links.beats or callbacks:
+            self._noted_beat = self.links.beats
+            self.before_round(self._is_election)
+            self._is_election = False
         self._sync.write(readies, callbacks)
         self._sync.begin()
 
@@ -454,6 +499,9 @@ class Engine:
         self.write_back.staged(group, ready)
         if ready.hard_state is not None:
             wal.stage_hard_state(group.id, ready.hard_state)
+            self._note_election(group, ready.hard_state.vote is not None)
+        elif group.id == METADATA_GROUP:
+            self._noted_beat = -1
         if ready.snapshot is not None:
             self._snapshot_transfer.take_chunk(group, ready.snapshot, ready.number)
         must_wait = 0 < ready.truncate_from <= wal.trusted_index(group.id)
@@ -466,7 +514,14 @@ class Engine:
                 group.before_write(ready.entries)
             if ready.entries[-1].span:
                 group.written_us = self.reactor.now_us()
+            if ready.entries[0].kind is EntryKind.NOOP:
+                self._note_election(group, False)
             self.references.stage(group, ready)
+
+    def _note_election(self, group: Group, is_vote: bool) -> None:
+        self._is_election, self._noted_beat = True, -1
+        if is_vote and not self.has_voted:
+            self.has_voted = len(voters_of(group.node.configuration)) > 1
 
     def _sync_now(self) -> None:
         """Block until everything staged is durable, before cutting data that recovery relies on."""

@@ -69,7 +69,7 @@ class Reopener(Protocol):
 
 def is_final(reason: str) -> bool:
     """Has a replica that went offline for this reason diverged, or was it retired?"""
-    return cause_of(reason) in (Cause.DIVERGED, Cause.RETIRED)
+    return cause_of(reason) in (Cause.DIVERGED, Cause.RETIRED, Cause.REWOUND)
 
 
 def retired_by(who: str) -> Reason:

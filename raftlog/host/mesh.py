@@ -216,7 +216,7 @@ class Mesh:
         self.bootstrap: Sequence[PeerAddress] = ()
         """Nodes with unknown ids, to find the first peer. Must be set before `run`."""
         self.guests: Guests | None = None
-        self.identities = Identities(lambda node: node in self.connected())
+        self.identities = Identities(self._me, lambda node: node in self.connected())
         self.founders_of: dict[int, tuple[ReplicaId, ...]] = {}
         """The first quorum that each of `voters` named when it was last dialled."""
 

@@ -295,10 +295,11 @@ class VirtualDisk:
         """Let every read of the file fail from now on; writes still succeed."""
         self._inode(path).unreadable = True
 
-    def copy(self, random: Random) -> VirtualDisk:
-        """A snapshot of the volume: all that was written so far, and durable."""
+    def copy(self, random: Random, *, frozen: bool = True) -> VirtualDisk:
+        """A snapshot of the volume: all that was written so far, and durable. Unless the file
+        system is `frozen` for it, it lacks what was not synced."""
         copy = VirtualDisk(random, self.page_bytes)
-        copy.root = self.root.copy()
+        copy.root = self.root.copy() if frozen else self.root.synced_copy()
         return copy
 
     def crash(self) -> None:

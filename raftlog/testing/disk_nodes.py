@@ -51,6 +51,16 @@ class Inode:
         copy.durable_size, copy.modified_ms = len(self.content), self.modified_ms
         return copy
 
+    def synced_copy(self) -> Inode:
+        """Another file with only the content that is durable."""
+        copy = self.copy()
+        copy.content.extend(bytes(max(0, self.durable_size - len(self.content))))
+        for page, old in {**self.forgotten, **self.at_risk}.items():
+            copy.content[page * self.page_bytes : page * self.page_bytes + len(old)] = old
+        del copy.content[self.durable_size :]
+        copy.durable_size = self.durable_size
+        return copy
+
     def pages(self, length: int, offset: int) -> range:
         """The pages of these bytes, as far as the file has them."""
         end = min(offset + length, len(self.content))
@@ -205,6 +215,14 @@ class Directory:
         copy = Directory()
         for name, node in self.entries.items():
             copy.entries[name] = node.copy()
+        copy.synced()
+        return copy
+
+    def synced_copy(self) -> Directory:
+        """Another directory with only the names and contents that are durable."""
+        copy = Directory()
+        for name, node in self.durable.items():
+            copy.entries[name] = node.synced_copy()
         copy.synced()
         return copy
 

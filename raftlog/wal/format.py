@@ -78,6 +78,9 @@ class RecordKind(IntEnum):
     """The replica is out of service; term = the `Cause`; payload = a text; flag: index = last."""
     REFERENCE = 9
     """Like ENTRY, but payload = a `Reference` to the entry's. Earlier releases refuse the log."""
+    NOTE = 10
+    """Belongs to no group: index = its key, payload = its value. Earlier releases refuse the
+    log."""
 
 
 FLAG_HAS_CHECKPOINT: Final = 1

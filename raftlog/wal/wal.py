@@ -34,7 +34,7 @@ from raftlog.core.membership import encode_configuration
 from raftlog.errors import DiskFailed, Reason, cause_of
 from raftlog.seams import File, FileSystem
 from raftlog.storage import Checkpoint, PinnedFile
-from raftlog.types import Buffer, Entry, HardState, SnapshotMeta
+from raftlog.types import NO_HARD_STATE, Buffer, Entry, HardState, SnapshotMeta
 from raftlog.volumes import usable_bytes
 from raftlog.wal import opening
 from raftlog.wal.closed_file import OPEN_PARTS, close_part
@@ -113,6 +113,9 @@ class Wal:
         self._payload_bytes = 0
         self._staged_last: dict[int, int] = {}
         self._changes: list[PendingChange] = []
+        self.notes = opening.scanned_groups.notes
+        """The values of `set_note`, by key. Read only."""
+        self._due_notes: set[int] = set()
         self.references = ReferencedFiles()
         self.kept = KeptEntries(fs, directory)
         self._run_all = run_all
@@ -232,6 +235,21 @@ class Wal:
             raise ValueError(f"group {group}: {hard_state} takes back {old}")
         state.hard_state = hard_state
         self._stage_hard_state(state)
+
+    def set_note(self, key: int, value: bytes) -> None:
+        """Keep a small value that belongs to no group. It is written with the next round, but does
+        not cause one. Releases up to feature level 9 refuse a log with notes."""
+        self.notes[key] = value
+        self._due_notes.add(key)
+
+    def _stage_notes(self) -> None:
+        """They come first, because `recycle` relies on the very next round having them."""
+        for key in sorted(self._due_notes):
+            value = self.notes[key]
+            self._rows.insert(0, _pack_row(RecordKind.NOTE, 0, 0, len(value), 0, key, 0, 0, 0))
+            self._payloads.insert(0, value)
+            self._payload_bytes += len(value)
+        self._due_notes.clear()
 
     def stage_empty_round(self) -> None:
         """Write the next round even without records, so that its sync shows the disk's speed."""
@@ -358,6 +376,20 @@ class Wal:
             part.entries.pop(group, None)
             part.kept.discard(group)
 
+    def stage_restart(self, group: int, creation: bytes) -> HardState:
+        """Put a durably offline group in service with an empty log, and return its vote, which it
+        keeps. Like `stage_return`, this drops the group and creates it again."""
+        hard_state = self._open[group].hard_state or NO_HARD_STATE
+        state = self._open[group] = self._contents.groups[group] = GroupState(group, creation)
+        state.hard_state = hard_state
+        self._row(RecordKind.DROP, group)
+        self._stage_creation(state)
+        self._stage_hard_state(state)
+        for part in self._contents.parts:
+            part.entries.pop(group, None)
+            part.kept.discard(group)
+        return hard_state
+
     def sync_now(self) -> None:
         """Before the loop: make all that is staged durable. Blocks."""
         self.write_round()
@@ -409,6 +441,10 @@ class Wal:
         """Whether the group has references that no checkpoint covers."""
         state = self._open[group]
         return state.referenced > state.trusted
+
+    def creation(self, group: int) -> bytes:
+        """The bytes with which the group was created."""
+        return self._open[group].creation
 
     def term(self, group: int) -> int:
         """The group's last recorded term."""
@@ -503,6 +539,8 @@ class Wal:
             raise self._failed
         if not self._rows and not self._owed:
             return 0
+        if self._due_notes:
+            self._stage_notes()
         return self._write(0)
 
     def _write(self, flags: int) -> int:
@@ -802,6 +840,7 @@ class Wal:
         if part is None:
             return False
         self._spares.retire(part, self._last_round + 1)
+        self._due_notes.update(self.notes)
         self._owed = True
         return True
 
@@ -887,6 +926,7 @@ class Wal:
         """
         try:
             if clean and self._failed is None:
+                self._owed = self._owed or bool(self._due_notes)
                 self.write_round()
                 last = self._last_round
                 self.sync_job()()

@@ -25,6 +25,9 @@ ROUND = 68
 """The last durable round of the sender's write-ahead log; see `identities`."""
 TWIN = 69
 """The address of a second process with the receiver's node id, which the sender has refused."""
+TIMELINES = 70
+"""What the sender knows of the nodes' `timelines`. Only sent to peers whose hello has that
+field."""
 
 _HEAD = Struct(">IBB")
 _ROUND = Struct(">IBBQ")
@@ -73,7 +76,7 @@ def kind(frame: memoryview) -> int:
     type_ = frame[1]
     if type_ < _FIRST_OWN_TYPE:
         return RAFT
-    if frame[0] != VERSION or type_ > TWIN:
+    if frame[0] != VERSION or type_ > TIMELINES:
         raise PeerFault(f"frame of version {frame[0]} and type {type_}; this node knows neither")
     return type_
 

@@ -11,14 +11,17 @@ Nodes with a shared secret prove to each other that they know it; see `proof`.
 from __future__ import annotations
 
 import hmac
+from collections.abc import Mapping
 from struct import Struct
 from struct import error as StructError
 from typing import NamedTuple
 
 import cbor2
 
-from raftlog.cbor_schema import Bytes, Id, Int, Items, SchemaError, Table, Text
+from raftlog.cbor_schema import Bytes, Id, Int, Items, Maybe, SchemaError, Table, Text
 from raftlog.disk.properties import Properties
+from raftlog.engine.network import timelines
+from raftlog.engine.network.timelines import Timeline
 from raftlog.errors import PeerFault
 from raftlog.types import ReplicaId
 from raftlog.untrusted_cbor import InvalidCbor, decode_plain
@@ -60,6 +63,7 @@ _FIELDS = Table(
         "nonce": Id(NONCE_BYTES, or_empty=True),
         "first_round": Id(_ROUND.size, or_empty=True),
         "knows": Id(_PROCESS.size, or_empty=True),
+        "timelines": Maybe(Bytes(HELLO_BYTES_MAX)),
     },
     defaults={  # missing in former releases
         "voters": b"",
@@ -70,6 +74,7 @@ _FIELDS = Table(
         "nonce": b"",
         "first_round": b"",
         "knows": b"",
+        "timelines": None,
     },
 )
 
@@ -117,6 +122,9 @@ class Hello(NamedTuple):
     earlier releases, which also do not know the frames ROUND and TWIN."""
     knows: Process | None = None
     """What this node knows about the other one."""
+    timelines: Mapping[ReplicaId, Timeline] | None = None
+    """This node's own timeline, and the latest run of each other node. Empty if it keeps none; None
+    in earlier releases, which also do not know the frame TIMELINES."""
 
 
 def hello_of(properties: Properties, incarnation: int) -> Hello:
@@ -156,6 +164,8 @@ def encode_hello(hello: Hello) -> bytes:
         fields["first_round"] = _ROUND.pack(hello.first_round)
     if hello.knows is not None:
         fields["knows"] = _PROCESS.pack(*hello.knows)
+    if hello.timelines is not None:
+        fields["timelines"] = timelines.encode(hello.timelines)
     body = MAGIC + cbor2.dumps(_FIELDS.pack(fields))
     return _LENGTH.pack(len(body)) + body
 
@@ -185,6 +195,7 @@ def decode_hello(body: bytes) -> Hello:
     try:
         plain = decode_plain(body[len(MAGIC) :], items_max=_ITEMS_MAX, depth_max=_DEPTH_MAX)
         fields = _FIELDS.unpack(plain)
+        runs = fields["timelines"]
         return Hello(
             cluster_id=fields["cluster"],
             replica=ReplicaId(fields["node"], fields["directory"]),
@@ -200,6 +211,7 @@ def decode_hello(body: bytes) -> Hello:
             nonce=fields["nonce"],
             first_round=_ROUND.unpack(fields["first_round"])[0] if fields["first_round"] else None,
             knows=Process(*_PROCESS.unpack(fields["knows"])) if fields["knows"] else None,
+            timelines=None if runs is None else timelines.decode(runs),
         )
     except (InvalidCbor, SchemaError, StructError) as error:
         raise PeerFault(f"unreadable hello: {error}") from error
@@ -288,8 +300,9 @@ def _check_sides(mine: Hello, theirs: Hello) -> None:
         raise IncompatibleDirectory(
             f"node {node} belongs to the cluster {_when(theirs)}, this directory to the one "
             f"{_when(mine)}: they must not be mixed. Stop the brokers of the side that was given "
-            "up; a survivor is brought along by `quorate cluster recover --follow`, a lost one by "
-            "`quorate storage format --recovery`"
+            "up; a survivor is brought along by `quorate cluster recover --follow`, a restored one "
+            "by `--restored-as` with the same name as the others, and a lost one by `quorate "
+            "storage format --recovery`"
         )
 
 

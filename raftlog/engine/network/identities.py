@@ -12,7 +12,15 @@ because their numbers only rise, also across crashes:
 
 A node saves these numbers every second, and when it stops (`raftlog.disk.peer_rounds`).
 
-Of two processes with one node id, the connected one stays while it answers. Both are told.
+That check has two gaps, which `timelines` close once the application allows their format:
+
+- A copy that has run on and was restarted has passed the round that the peer remembers.
+- Several copies can form a majority before they meet a node that knows better. They have then
+  acknowledged new writes, and must not be given up. The cluster has *forked*: its two sides refuse
+  each other, also those nodes whose own directories are intact, and nobody marks itself.
+
+Of two processes with one node id, the connected one stays while it answers. Both are told. If each
+has reached other peers, the one that has started first stays (`known_timelines`).
 
 Copies of several nodes that have run together take the originals for old copies. So a node checks
 its accuser first, and does not believe a process that it refuses. Then neither side marks itself.
@@ -26,13 +34,16 @@ from collections.abc import Callable
 from contextlib import suppress
 from enum import Enum
 from functools import partial
-from typing import Final
+from typing import Final, NoReturn
 
+from raftlog.disk.forced_recovery import recovery_number
 from raftlog.disk.old_copy import mark_old_copy
 from raftlog.disk.peer_rounds import PeerRound, read_rounds, write_rounds
 from raftlog.engine.engine import Engine
-from raftlog.engine.network import frames
-from raftlog.engine.network.handshake import Hello, Process
+from raftlog.engine.network import frames, timelines
+from raftlog.engine.network.handshake import HELLO_BYTES_MAX, Hello, Process, encode_hello
+from raftlog.engine.network.known_timelines import KnownTimelines
+from raftlog.engine.network.timelines import Timeline
 from raftlog.errors import DiskFailed, PeerFault
 from raftlog.logs import get_logger
 from raftlog.seams import FileSystem
@@ -46,11 +57,12 @@ LAST_HELLO_US: Final = 100_000
 """An old copy stops its engine at once, and ends this much later: the peer needs its hello."""
 SAVE_US: Final = 1_000_000
 _ADDRESS_BYTES_MAX: Final = 300
-_ALL_RESTORED: Final = (
-    "But keep it if nothing better is left, as when all nodes were restored from snapshots. To "
-    "accept the loss of what came later, stop all nodes, and delete the files `old-copy` and "
-    "`peer-rounds` in all their directories"
-)
+ALONE_US: Final = 2_000_000
+"""A process that meets only the other side of a fork ends this much later."""
+BAD_MESSAGES_US: Final = 10_000_000
+"""Of the messages that groups refuse, one is logged in this time."""
+_FIELD_BYTES: Final = 32
+"""A hello needs at most this much for the name and the length of one more field."""
 
 
 class Refusal(Enum):
@@ -60,6 +72,8 @@ class Refusal(Enum):
     TWIN = "twin"
     ACCUSER = "accuser"
     """It is a twin or an old copy, and takes this node for an old copy."""
+    FORK = "fork"
+    """It is on the other side of a fork."""
 
 
 def is_old_copy(hello: Hello, known: Process | None) -> bool:
@@ -71,6 +85,26 @@ def is_old_copy(hello: Hello, known: Process | None) -> bool:
         and known.incarnation != hello.incarnation
         and known.round > hello.first_round
     )
+
+
+def judge(hello: Hello, other: Hello) -> Refusal | None:
+    """What the sender of `other` has against the directory of `hello`: OLD_COPY, FORK or nothing.
+    Both nodes come to the same result."""
+    own, news = _views(hello, other)
+    copies = timelines.revealed(own, news)
+    if any(run.has_voted for run in copies):
+        return Refusal.FORK
+    if any(run.recovery == own[-1].recovery for run in timelines.among(copies, own)):
+        return Refusal.OLD_COPY
+    clones = {run.incarnation for run in timelines.on_copies(timelines.merged(own, news))}
+    if (
+        other.knows is None
+        or other.knows.incarnation in clones
+        or not is_old_copy(hello, other.knows)
+    ):
+        return None
+    has_voted = any(run.has_voted for run in own if run.incarnation == hello.incarnation)
+    return Refusal.FORK if has_voted else Refusal.OLD_COPY
 
 
 def is_twin(hello: Hello, known: Process | None) -> bool:
@@ -85,7 +119,8 @@ def is_twin(hello: Hello, known: Process | None) -> bool:
 class Identities:
     """What a node knows about the last process of each peer. Its mesh asks at each handshake."""
 
-    def __init__(self, is_connected: Callable[[int], bool]) -> None:
+    def __init__(self, me: Hello, is_connected: Callable[[int], bool]) -> None:
+        self._me = me
         self._is_connected = is_connected
         self._accepted: dict[int, Hello] = {}
         self._saved: dict[int, PeerRound] = {}
@@ -94,7 +129,11 @@ class Identities:
         self._engine: Engine | None = None
         self._first_round: int | None = None
         self._given_up = ""
+        self._timelines: KnownTimelines | None = None
+        self._bad_message_us: int | None = None
         self._old_copies: set[int] = set()
+        self._forked: dict[int, tuple[int, int]] = {}
+        """Like `_twins`, for the nodes on the other side of a fork."""
         self._twins: dict[int, tuple[int, int]] = {}
         """By node: the incarnation of its second process, and the time of its last attempt."""
         self._accusers: dict[int, tuple[int, int]] = {}
@@ -108,12 +147,24 @@ class Identities:
         self._engine, self._fs, self._cure, self._end = engine, fs, cure, end
         self._first_round = engine.wal.first_round
         engine.links.on_twin = _log_twin
+        engine.on_bad_message = self._log_bad_message
 
     def remember(self) -> None:
         """Keep the peers' rounds across restarts; call it after `attach`. Nodes that never sync
         must not: after a power loss, each would take the others for old copies."""
         self._saved, self._remembers = read_rounds(self._fs), True
         self._save_later()
+
+    def keep_timelines(self) -> None:
+        """Use `timelines` from now on, if `remember` was called. Earlier releases cannot read a
+        write-ahead log that has them."""
+        if self._engine is None or not self._remembers or self._timelines is not None:
+            return
+        recovery = recovery_number(self._me.recovery)
+        known = KnownTimelines(self._engine, self._me.incarnation, recovery, self._found_old_copy)
+        self._timelines = known
+        for hello in self._accepted.values():
+            _introduce(known, hello)
 
     def close(self) -> None:
         """Save what the peers have reported last. It blocks, so call it after the loop."""
@@ -129,11 +180,15 @@ class Identities:
 
     def _write(self, rounds: dict[int, PeerRound]) -> None:
         with suppress(OSError):  # It is tried again, and no promise rests on it.
-            write_rounds(self._fs, rounds)
+            write_rounds(self._fs, rounds, sync=self._timelines is None)
             self._saved = rounds
 
     def _save(self) -> None:
         assert self._engine is not None
+        if self._timelines is not None:
+            self._timelines.refresh(False)
+            self._timelines.send()
+            self._timelines.check_caught_up()
         if (rounds := self._rounds()) == self._saved:
             self._save_later()
         else:
@@ -148,21 +203,30 @@ class Identities:
 
     def complete(self, hello: Hello, node: int | None) -> Hello:
         """This node's hello, with what it knows about `node`."""
-        return hello._replace(first_round=self._first_round, knows=self._known(node))
+        hello = hello._replace(first_round=self._first_round, knows=self._known(node))
+        if self._timelines is None:
+            return hello._replace(timelines={})
+        room = HELLO_BYTES_MAX - len(encode_hello(hello)) - _FIELD_BYTES
+        return hello._replace(timelines=self._timelines.for_hello(room, node))
 
     def check(self, mine: Hello, theirs: Hello, address: str) -> None:
         """Raise PeerFault unless both processes may speak for their nodes."""
         if self._given_up:
             raise PeerFault(self._given_up)
-        self._check_peer(theirs, address, accuses=is_old_copy(mine, theirs.knows))
-        self._check_own(mine, theirs)
+        own = judge(mine, theirs)
+        self._check_peer(mine, theirs, address, accuses=own is not None)
+        self._check_own(mine, theirs, own)
+        for replica, news in (theirs.timelines or {}).items():
+            if replica not in (mine.replica, theirs.replica):
+                self._check_third(theirs, replica, news)
 
-    def _check_peer(self, theirs: Hello, address: str, *, accuses: bool) -> None:
+    def _check_peer(self, mine: Hello, theirs: Hello, address: str, *, accuses: bool) -> None:
         node = theirs.replica.node
         known = self._known(node)
         if known and node in self._accepted and known.directory != theirs.replica.directory:
             known = known._replace(answers=self._is_connected(node))  # no restart looks like this
-        is_second, is_old = is_twin(theirs, known), is_old_copy(theirs, known)
+        is_second, against = is_twin(theirs, known), judge(theirs, mine)
+        is_old = against is not None
         if is_second:
             self._tell_first(theirs, address)
         # A twin does not become credible when the first process stops.
@@ -181,6 +245,8 @@ class Identities:
                 f"{node}, with {_which_directory(theirs, known)}: two brokers have the same "
                 "node.id. The first one stays"
             )
+        if against is Refusal.FORK:
+            self._refuse_fork(theirs, node, is_left_behind=not _is_first(theirs, mine))
         if is_old:
             self._old_copies.add(node)
             raise PeerFault(
@@ -188,25 +254,70 @@ class Identities:
                 "acknowledged or voted for since. It counts as a lost disk"
             )
 
+    def _check_third(self, theirs: Hello, replica: ReplicaId, news: Timeline) -> None:
+        """Two intact directories are on different sides if one has followed a copy of a third."""
+        known = () if self._timelines is None else self._timelines.all.get(replica, ())
+        if copies := [run for run in timelines.revealed(known, news) if run.has_voted]:
+            self._refuse_fork(
+                theirs, replica.node, is_left_behind=bool(timelines.among(copies, news))
+            )
+
+    def _refuse_fork(self, theirs: Hello, copied: int, *, is_left_behind: bool) -> NoReturn:
+        """`copied` is the node that has run on a copy; `is_left_behind`, that it did so on the side
+        of `theirs`."""
+        assert self._engine is not None
+        reactor, node = self._engine.reactor, theirs.replica.node
+        self._forked[node] = theirs.incarnation, reactor.now_us()
+        reason = (
+            f"node {node} is in another history of this cluster: two processes of node {copied} "
+            "have run on copies of one directory, and both have taken part in elections, as after "
+            "a restore from snapshots or beside a clone"
+        )
+        if is_left_behind:
+            reason += (
+                ". The two cannot be joined any more. If that side was started by mistake, stop "
+                f"it. If it is to stay, with the writes that it has acknowledged, this directory "
+                f"counts as a lost disk. {self._cure}"
+            )
+            reactor.call_at(reactor.now_us() + ALONE_US, partial(self._end_if_alone, reason))
+        raise PeerFault(reason)
+
+    def _end_if_alone(self, reason: str) -> None:
+        """No mark is left, since the other side may be the wrong one."""
+        assert self._engine is not None
+        if self._is_alone() and not self._given_up:
+            self._given_up = reason
+            self._engine.stop()
+            self._end(reason)
+
     def accepted(self, theirs: Hello) -> None:
         """A lane to this process is up. Call it before any frame of that lane is handled."""
         node = theirs.replica.node
         before, self._accepted[node] = self._accepted.get(node), theirs
         self._old_copies.discard(node)
+        self._forked.pop(node, None)
         if node in self._twins and self._twins[node][0] == theirs.incarnation:
             del self._twins[node]  # It was a restart, before the end of the first one was noticed.
         if self._engine is not None:
             links = self._engine.links
             if before is None or before.replica != theirs.replica:
                 links.heard_rounds.pop(node, None)
+            elif before.incarnation != theirs.incarnation and theirs.first_round is not None:
+                links.heard_rounds[node] = theirs.first_round  # A clone may have come further.
             links.tell_rounds(node, wanted=theirs.first_round is not None)
+        if self._timelines is not None:
+            _introduce(self._timelines, theirs)
 
     def refusals(self) -> list[tuple[int, Refusal]]:
         """The nodes of which a process is kept out."""
         found = [(node, Refusal.OLD_COPY) for node in sorted(self._old_copies)]
         if self._engine is not None:
             since_us = self._engine.reactor.now_us() - TWIN_SHOWN_US
-            for refusal, last in (Refusal.TWIN, self._twins), (Refusal.ACCUSER, self._accusers):
+            for refusal, last in (
+                (Refusal.TWIN, self._twins),
+                (Refusal.ACCUSER, self._accusers),
+                (Refusal.FORK, self._forked),
+            ):
                 found += [(node, refusal) for node in sorted(last) if last[node][1] > since_us]
         return found
 
@@ -215,36 +326,83 @@ class Identities:
             return None
         hello, saved = self._accepted.get(node), self._saved.get(node)
         if hello is None:
-            return None if saved is None else Process(*saved, answers=False)
+            return (
+                None if saved is None else self._unless_clone(node, Process(*saved, answers=False))
+            )
         heard, answers = 0, False
         if self._engine is not None:
             heard = self._engine.links.heard_rounds.get(node, 0)
             answers = self._engine.reachability.answers(hello.replica)
         if saved is not None and saved.directory == hello.replica.directory:
             heard = heard or saved.round
-        return Process(hello.replica.directory, hello.incarnation, heard, answers)
+        return self._unless_clone(
+            node, Process(hello.replica.directory, hello.incarnation, heard, answers)
+        )
 
-    def _check_own(self, mine: Hello, theirs: Hello) -> None:
+    def _unless_clone(self, node: int, process: Process) -> Process:
+        """The rounds of a process that has run on a copy prove nothing against the original."""
+        known = {} if self._timelines is None else self._timelines.all
+        copies = timelines.on_copies(known.get(ReplicaId(node, process.directory), ()))
+        is_clone = any(run.incarnation == process.incarnation for run in copies)
+        return process._replace(round=0) if is_clone else process
+
+    def _check_own(self, mine: Hello, theirs: Hello, against: Refusal | None) -> None:
         node, known = theirs.replica.node, theirs.knows
         twin = (
             f"node {node} is connected to another process with node.id {mine.replica.node}, which "
             "was there first and stays: two brokers have the same node.id"
         )
-        if is_old_copy(mine, known):
-            reason = (
-                f"this directory is an old copy: node {node} has seen it in a later state, so it "
-                "lacks what it has acknowledged or voted for since. It counts as a lost disk. "
-                f"{self._cure}. {_ALL_RESTORED}"
-            )
-            if is_twin(mine, known):
-                reason = (
-                    f"{twin}. This directory was copied from that one, and must never be used. A "
-                    "further node needs an id of its own, and an empty directory"
-                )
-            self._give_up(reason)
-            raise PeerFault(reason)
         if is_twin(mine, known):
-            raise PeerFault(f"{twin}. Stop this one")
+            self._meet_twin(mine, theirs, twin, against)
+        if against is Refusal.FORK:
+            self._refuse_fork(theirs, mine.replica.node, is_left_behind=_is_first(mine, theirs))
+        if against is not None:
+            self._found_old_copy(node)
+            raise PeerFault(self._given_up)
+
+    def _meet_twin(
+        self, mine: Hello, theirs: Hello, text: str, against: Refusal | None
+    ) -> NoReturn:
+        """The peer is connected to another process of this node.
+
+        If this one has started first, it only gives way when it has reached nobody. It might
+        otherwise go on to find a majority of its own, with a peer that has met neither of them.
+        """
+        assert self._engine is not None
+        reason = (
+            f"{text}. This directory is a copy of that one, and must never be used. A further node "
+            "needs an id of its own, and an empty directory"
+        )
+        if not _is_first(mine, theirs):
+            if against is not None:
+                self._give_up(reason)
+                raise PeerFault(reason)
+        elif _views(mine, theirs)[1][0].first_round >= (mine.first_round or 0):
+            reactor = self._engine.reactor
+            reactor.call_at(reactor.now_us() + LAST_HELLO_US, partial(self._give_way, reason))
+        raise PeerFault(f"{text}. Stop this one")
+
+    def _give_way(self, reason: str) -> None:
+        if self._is_alone() and not self._given_up:
+            self._give_up(reason)
+
+    def _is_alone(self) -> bool:
+        assert self._engine is not None
+        return not any(each.received_bytes for each in self._engine.links.traffic.values())
+
+    def _found_old_copy(self, accuser: int) -> None:
+        self._give_up(
+            f"this directory is an old copy: node {accuser} has seen it in a later state, so it "
+            "lacks what it has acknowledged or voted for since. It counts as a lost disk. "
+            f"{self._cure}"
+        )
+
+    def _log_bad_message(self, group: int, sender: ReplicaId, fault: PeerFault) -> None:
+        assert self._engine is not None
+        now_us = self._engine.reactor.now_us()
+        if self._bad_message_us is None or now_us - self._bad_message_us >= BAD_MESSAGES_US:
+            self._bad_message_us = now_us
+            log.error("peer sent a bad message", peer=sender.node, group=group, error=str(fault))
 
     def _give_up(self, reason: str) -> None:
         assert self._engine is not None
@@ -265,6 +423,23 @@ class Identities:
         self._twins[node] = second.incarnation, self._engine.reactor.now_us()
         if told != second.incarnation and self._accepted[node].first_round is not None:
             links.send_frame(node, frames.TWIN, [address.encode()[:_ADDRESS_BYTES_MAX]])
+
+
+def _views(hello: Hello, other: Hello) -> tuple[Timeline, Timeline]:
+    """The timeline of the directory of `hello`, as it has it, and as the other node has it."""
+    own = (hello.timelines or {}).get(hello.replica, ())
+    return own, (other.timelines or {}).get(hello.replica, ()) if own else ()
+
+
+def _is_first(hello: Hello, other: Hello) -> bool:
+    """Has the other node met a process that began on a copy of the directory of `hello`?"""
+    own, news = _views(hello, other)
+    return bool(timelines.among(timelines.revealed(own, news), news))
+
+
+def _introduce(known: KnownTimelines, peer: Hello) -> None:
+    own = None if peer.timelines is None else peer.timelines.get(peer.replica, ())
+    known.accepted(peer.replica, peer.incarnation, own)
 
 
 def _which_directory(hello: Hello, known: Process | None) -> str:

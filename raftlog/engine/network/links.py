@@ -97,6 +97,7 @@ class Links:
         """By node id, the `durable_round` that it has last reported."""
         self._told_rounds: dict[int, int] = {}
         self.on_twin: Callable[[ReplicaId, bytes], None] = lambda sender, address: None
+        self.on_timelines: Callable[[ReplicaId, bytes], None] = lambda sender, body: None
         self.on_voters_back: Callable[[], None] = lambda: None
         """Called when a connected peer answers again, or may have fewer offline groups."""
         self._beat_us = reactor.now_us() + timing.heartbeat_us
@@ -285,6 +286,9 @@ class Links:
             return
         if kind == frames.TWIN:
             self.on_twin(replica, bytes(body))
+            return
+        if kind == frames.TIMELINES:
+            self.on_timelines(replica, bytes(body))
             return
         if kind == frames.OFFLINE:
             self._peer_offline(peer, body)

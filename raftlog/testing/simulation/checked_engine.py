@@ -6,6 +6,7 @@ from typing import Any
 
 from raftlog.core import Node, Timing
 from raftlog.engine import Application, Engine, Group
+from raftlog.errors import PeerFault
 from raftlog.messages import Message
 from raftlog.ready import Ready
 from raftlog.storage import GroupLog
@@ -88,6 +89,11 @@ class WatchedNode(Node):
         return ready
 
 
+def _raise_bad_message(group: int, sender: ReplicaId, fault: PeerFault) -> None:
+    """For `Engine.on_bad_message`: between simulated nodes, such a message is a bug."""
+    raise fault
+
+
 class WatchedEngine(Engine):
     """An engine whose groups belong to `Replica`s."""
 
@@ -104,6 +110,7 @@ class WatchedEngine(Engine):
     ) -> Group:
         """Like `Engine.add_group`, after the checker has compared the recovered state."""
         replica: Any = app
+        self.on_bad_message = _raise_bad_message
         replica.recovered(log, hard_state)
         group = super().add_group(group_id, log, app, hard_state, timing, joined_after)
         assert isinstance(group.node, WatchedNode)

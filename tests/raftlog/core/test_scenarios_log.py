@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import pytest
 
-from raftlog.errors import NotLeader, PeerFault
+from raftlog.errors import Diverged, NotLeader, PeerFault
 from raftlog.messages import (
     AppendReply,
     AppendRequest,
@@ -67,6 +67,8 @@ class Test2DelayedAppend:
         world.inject("B", "A", AppendRequest(2, 3, 1, 3, ()))
         bad = (entry(2, 2, b"", 0), entry(3, 2, b"z", 0), entry(4, 2, b"z", 1))
         with pytest.raises(PeerFault, match="committed"):
+            world.inject("B", "A", AppendRequest(2, 1, 1, 1, bad))
+        with pytest.raises(Diverged, match="its leader has committed another entry 3"):
             world.inject("B", "A", AppendRequest(2, 1, 1, 3, bad))
         assert world.terms("A") == [1, 1, 1]
 

@@ -1,0 +1,67 @@
+"""Notices a leader whose log contradicts what this replica knows to be committed.
+
+Raft rules that out, unless a majority has forgotten entries. That happens when a cluster is
+restored from snapshots of different moments, and the leader is elected without the latest one:
+
+    index        7   8   9
+    this replica 3   3   3          terms; committed up to index 9
+    leader       3   N              N is the first term after the restore
+
+The replica must not acknowledge index 9, nor can it cut off committed entries. So it goes offline,
+but only once the leader has committed its own entry at that place: then a majority has continued
+without this replica, and needs nothing of it.
+"""
+
+from __future__ import annotations
+
+from raftlog.core.replica import Replica
+from raftlog.errors import Cause, Diverged, PeerFault, Reason
+from raftlog.messages import AppendRequest
+from raftlog.types import LogPosition, is_later_history
+
+
+def refuses_append(replica: Replica, request: AppendRequest) -> bool:
+    """Check an append that begins within the committed entries.
+
+    Raises Diverged if the leader has committed other ones. If it only has other ones so far, the
+    append is ignored after a restore (True), and is a PeerFault otherwise.
+    """
+    within = min(replica.log.commit - request.prev_index, len(request.entries))
+    index = request.prev_index + within
+    term = request.entries[within - 1].term if within else request.prev_term
+    if not _contradicts(replica, index, term):
+        return False
+    if index <= request.commit:
+        raise _diverged(replica, index)
+    if not _precedes_restore(replica):
+        raise PeerFault(
+            f"group {replica.group}: an append would replace entry {index}, which is committed"
+        )
+    return True
+
+
+def check_snapshot(replica: Replica, position: LogPosition) -> None:
+    """Raise Diverged if a snapshot that ends within the committed entries has other ones."""
+    if _contradicts(replica, position.index, position.term):
+        raise _diverged(replica, position.index)
+
+
+def _contradicts(replica: Replica, index: int, term: int) -> bool:
+    """Terms never fall along a log, which is all that can be checked below its start."""
+    log = replica.log
+    return term > log.start.term if index < log.start.index else term != log.term(index)
+
+
+def _precedes_restore(replica: Replica) -> bool:
+    return is_later_history(replica.term, than=replica.log.last_term)
+
+
+def _diverged(replica: Replica, index: int) -> Diverged:
+    if _precedes_restore(replica):
+        text = f"after a restore, its group has continued from before its entry {index}"
+        return Diverged(Reason(text, Cause.REWOUND))
+    return Diverged(
+        f"its leader has committed another entry {index} than this replica. Were the other brokers "
+        "restored from snapshots without `quorate cluster recover --restored-as`? This replica "
+        "must be re-replicated"
+    )

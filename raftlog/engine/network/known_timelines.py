@@ -1,0 +1,183 @@
+"""Keeps a node's view of all `timelines`: it follows the peers, stores the view, and passes it on.
+
+The view has to be in every snapshot of the disk that has its consequences. So it is stored as notes
+of the write-ahead log, and is refreshed before each round with a vote, a new leader's first entry
+or a change of the metadata. Under other load it is refreshed once in a heartbeat interval. Only a
+start writes a round for it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from raftlog.disk.known_peers import ENTRIES_MAX
+from raftlog.engine.engine import Engine
+from raftlog.engine.network import frames, timelines
+from raftlog.engine.network.timelines import Run, Timeline
+from raftlog.types import ReplicaId
+from raftlog.wal.wal import Wal
+
+_NO_NOTE: Final = b""
+
+
+def forget_timelines(wal: Wal, me: ReplicaId) -> None:
+    """Accept the peers' directories as they are, from the next round on."""
+    for node in list(wal.notes):
+        if node != me.node:
+            wal.set_note(node, _NO_NOTE)
+
+
+class KnownTimelines:
+    """The timeline of each node's latest directory, this node's own among them."""
+
+    def __init__(
+        self, engine: Engine, incarnation: int, recovery: int, on_old_copy: Callable[[int], None]
+    ) -> None:
+        """`on_old_copy(node)` is called if a connected node shows that this process has started on
+        a copy."""
+        self._engine, self._me, self._on_old_copy = engine, engine.me, on_old_copy
+        self.all: dict[ReplicaId, Timeline] = {}
+        for note in engine.wal.notes.values():
+            self.all |= timelines.decode(note)
+        first = engine.wal.first_round
+        run = Run(max(0, engine.reactor.wall_ms()), incarnation, recovery, first, first)
+        self.all[self._me] = timelines.continued(self.all.get(self._me, ()), run)
+        self._peers: dict[int, tuple[ReplicaId, int]] = {}
+        """By node id, the directory and the incarnation of each peer that knows timelines."""
+        self._unsent: dict[ReplicaId, Timeline] = {}
+        self._run = self.all[self._me][-1]
+        self._store(self._me)
+        # With a round of its own, this run overlaps every other one that begins on the same state.
+        engine.wal.stage_empty_round()
+        engine.before_round = self.refresh
+        engine.links.on_timelines = self._receive
+        if self._run.is_catching_up:
+            engine.catch_up_before_voting()
+
+    @property
+    def own(self) -> Timeline:
+        """This directory's timeline."""
+        return self.all[self._me]
+
+    def for_hello(self, size_max: int, first: int | None) -> dict[ReplicaId, Timeline]:
+        """This node's whole timeline, and the latest run of as many others as fit into `size_max`
+        bytes. The node `first`, which gets the hello, is the first of these."""
+        self.refresh(False)
+        chosen = {self._me: self.own}
+        size = timelines.encoded_bytes(self.own)
+        if size > size_max:
+            return {}
+        for replica in sorted(self.all, key=lambda each: (each.node != first, each)):
+            latest = timelines.latest(self.all[replica])
+            if replica != self._me and size + timelines.encoded_bytes(latest) <= size_max:
+                chosen[replica] = latest
+                size += timelines.encoded_bytes(latest)
+        return chosen
+
+    def accepted(self, replica: ReplicaId, incarnation: int, timeline: Timeline | None) -> None:
+        """A peer has connected with its own timeline. That is empty while it keeps none, and None
+        if its release does not know the frame TIMELINES."""
+        self._peers.pop(replica.node, None)
+        if timeline is not None:
+            self._peers[replica.node] = replica, incarnation
+            self._learn(replica, timeline)
+            self.send()
+            self._send_all(replica.node)
+
+    def refresh(self, is_election: bool) -> None:
+        """Take in the rounds that were reported since the last call. In an election, the peers get
+        them at once: ahead of this node's vote, and of its requests for votes."""
+        engine = self._engine
+        for node, (replica, _) in self._peers.items():
+            heard, run = engine.links.heard_rounds.get(node, 0), self._run_of(node)
+            if run is not None and heard > run.last_round:
+                self._learn(replica, (run._replace(last_round=heard),))
+        own = self._run._replace(last_round=engine.wal.durable_round, has_voted=engine.has_voted)
+        self._learn(self._me, (own,))
+        if is_election:
+            self.send()
+
+    def send(self) -> None:
+        """Tell the peers what has changed, so that they also know the nodes that they have no
+        connection to."""
+        if self._unsent:
+            body, self._unsent = timelines.encode(self._unsent), {}
+            for node in self._peers:
+                self._engine.links.send_frame(node, frames.TIMELINES, [body])
+
+    def _send_all(self, node: int) -> None:
+        self._engine.links.send_frame(node, frames.TIMELINES, [timelines.encode(self.all)])
+
+    def _run_of(self, node: int) -> Run | None:
+        replica, incarnation = self._peers.get(node, (self._me, None))
+        runs = reversed(self.all.get(replica, ()))
+        return next((run for run in runs if run.incarnation == incarnation), None)
+
+    def check_caught_up(self) -> None:
+        """Record when all groups may vote again, so that the next run need not catch up."""
+        if self._run.is_catching_up and self._engine.has_caught_up():
+            self._set_catching_up(False)
+
+    def _receive(self, sender: ReplicaId, body: bytes) -> None:
+        """Connected nodes share one history, so their views are always joined."""
+        was_unknown = self._run_of(sender.node) is None
+        for replica, news in timelines.decode(body).items():
+            if replica == self._me:
+                self._learn_of_itself(sender.node, news)
+            else:
+                self._learn(replica, news)
+        if was_unknown and self._run_of(sender.node) is not None:
+            self._send_all(sender.node)  # It has only now begun to keep timelines.
+
+    def _learn_of_itself(self, sender: int, news: Timeline) -> None:
+        """Of two processes on copies of this directory, the one that has started first stays. The
+        other may have voted and acknowledged in its name, so it must catch up before it votes."""
+        self.refresh(False)
+        own = {run.key for run in self.own}
+        later = [run for run in news if run.key > self._run.key and run.key not in own]
+        copies = [*timelines.revealed(self.own, news), *later]
+        copies = [run for run in copies if run.recovery == self._run.recovery]
+        if timelines.among(copies, self.own):
+            self._on_old_copy(sender)
+            return
+        self._learn(self._me, news)
+        if copies:
+            self._set_catching_up(True)
+            self._engine.catch_up_before_voting()
+
+    def _set_catching_up(self, value: bool) -> None:
+        self._run = self._run._replace(is_catching_up=value)
+        self.all[self._me] = tuple(
+            [
+                run._replace(is_catching_up=value) if run.key == self._run.key else run
+                for run in self.own
+            ]
+        )
+        self._store(self._me)
+
+    def _learn(self, replica: ReplicaId, news: Timeline) -> None:
+        before = self.all.get(replica)
+        if before is None and not self._make_room(replica, news):
+            return
+        after = timelines.shortened(timelines.merged(before or (), news))
+        if after != before:
+            self.all[replica] = after
+            changed = [run for run in after if run not in (before or ())]
+            self._unsent[replica] = timelines.merged(self._unsent.get(replica, ()), changed)
+            self._store(replica)
+
+    def _make_room(self, replica: ReplicaId, news: Timeline) -> bool:
+        """Forget the former directory of this node. Returns False if `replica` is the former."""
+        if not news or replica.node == self._me.node or replica.node < 0:
+            return False
+        for other in [each for each in self.all if each.node == replica.node]:
+            is_connected = self._peers.get(replica.node, (None,))[0] == replica
+            if self.all[other][-1].key > news[-1].key and not is_connected:
+                return False
+            del self.all[other]
+            self._unsent.pop(other, None)
+        return len(self.all) < ENTRIES_MAX
+
+    def _store(self, replica: ReplicaId) -> None:
+        self._engine.wal.set_note(replica.node, timelines.encode({replica: self.all[replica]}))
