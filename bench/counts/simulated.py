@@ -32,6 +32,7 @@ def count(name: str, turns: int = 0) -> dict[str, float]:
         cluster = SimCluster(1, settings=SETTINGS, whole_trace=False)
         cluster.world.network.set_quality(PERFECT)
         cluster.start()
+        cluster.run(cluster.all_alive())
         with closing(Traffic(name, cluster.network(), cluster.bootstrap)) as traffic:
             cluster.run(traffic.prepare())
             cluster.run(_rest(cluster, PERIOD_US))

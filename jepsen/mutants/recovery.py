@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from jepsen.mutants.histories import store_no_timelines
 from jepsen.mutants.table import Patch, mutant
 from partitions.broker import directory
 from partitions.replicas import manager
@@ -78,3 +79,4 @@ def take_a_mount_point_for_the_disk(patch: Patch) -> None:
 def forget_peers_at_a_restart(patch: Patch) -> None:
     """A restarted node accepts an old copy of a peer's directory."""
     patch.setattr(identities, "read_rounds", lambda fs: {})
+    store_no_timelines(patch)

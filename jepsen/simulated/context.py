@@ -110,7 +110,10 @@ class SimulatedContext(RunContext):
         return any(name.partition(":")[0] in kinds for name in self.planned)
 
     def check_processes(self) -> None:
-        """Raises Violation if a broker has ended itself, and no fault excuses that."""
+        """Raises Violation if a broker has ended itself, and no fault excuses that, or if a group
+        has refused a message."""
+        for address, fault in self.cluster.world.bad_messages[:1]:
+            raise Violation("PeerFault", f"at address {address}: {fault}")
         excuses = [os.strerror(code) for kind, code in FATAL.items() if self.has_planned(kind)]
         for address, reason in self.cluster.world.endings:
             if not any(excuse in reason for excuse in excuses):

@@ -28,6 +28,7 @@ Until then, brokers only write what the release of the present level reads.
 | | `StopReserved` |
 | | updates of the states of share groups |
 | 10 | `format.version=7` in `meta.properties` |
+| | notes in the write-ahead log, with the timelines of the brokers' directories |
 | | `OwnerTokenSet`, and the owner's tokens in the object store |
 | | a committed offset without any leader epoch is of its partition's first history |
 | | the entry with which the store skips revisions after a restore from volume snapshots |
@@ -81,6 +82,7 @@ SHARE_UPDATES: Final = 9
 OFFSET_HISTORIES: Final = 10
 OBJECT_STORE_OWNER: Final = 10
 STORE_SKIPS: Final = 10
+TIMELINES: Final = 10
 """The level from which on the cluster may use each of these."""
 
 

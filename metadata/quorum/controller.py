@@ -69,7 +69,7 @@ from raftlog.logs import get_logger
 from raftlog.ready import SoftState
 from raftlog.seams import Reactor
 from raftlog.thresholds import threshold
-from raftlog.types import ReplicaId, Role
+from raftlog.types import TERM_JUMP, ReplicaId, Role
 
 log = get_logger()
 Result = TypeVar("Result")
@@ -198,6 +198,12 @@ class Controller:
                 lambda image: decide.create_cluster(
                     image, self._settings.cluster_id, LEVEL_MAX, self._settings.first_users
                 ),
+                lambda result: None,
+                _log_failure,
+            )
+        if (term := self._app.group.node.term) >= TERM_JUMP:
+            self._deciding.decide(
+                lambda image: decide.skip_forgotten_groups(image, term),
                 lambda result: None,
                 _log_failure,
             )
@@ -586,7 +592,7 @@ class Controller:
     def _allot_producer_ids(self, arguments: Any, on_answer: OnAnswer) -> None:
         node, epoch = arguments
         self._deciding.decide(
-            lambda image: decide.allot_producer_ids(image, node, epoch),
+            lambda image: decide.allot_producer_ids(image, node, epoch, self._reactor.wall_ms()),
             lambda block: on_answer(Answer([block.first, block.count])),
             on_answer,
         )

@@ -12,11 +12,12 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
 from metadata.cluster.decisions import Capacity
-from metadata.cluster.feature_levels import COALESCED_COMMITS, LARGE_DATA
+from metadata.cluster.feature_levels import COALESCED_COMMITS, LARGE_DATA, TIMELINES
 from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.cluster.live_settings import LiveSettings
 from metadata.cluster.logged_settings import LoggedSettings
 from metadata.cluster.records import ResourceType
+from metadata.quorum.groups import STATE_DIRECTORIES
 from metadata.quorum.leader_notices import LeaderNotices
 from metadata.quorum.replica import MetadataReplica
 from metadata.rpc import Rpc
@@ -37,6 +38,7 @@ from partitions.broker.metadata_keeper import MetadataKeeper
 from partitions.broker.object_store import ClusterObjectStore, OpenObjectStore
 from partitions.broker.object_store_proofs import serve_proofs
 from partitions.broker.protected import protect_state
+from partitions.broker.rewound import RESTART, hold_back_emptied
 from partitions.broker.services import (
     BrokerCoordinators,
     BrokerServices,
@@ -75,11 +77,12 @@ from partitions.security.quotas import Quotas
 from partitions.storage import FileLimits
 from raftlog.addresses import join
 from raftlog.boundary import Duty
+from raftlog.disk.forced_recovery import lowest_term
 from raftlog.disk.properties import Properties
 from raftlog.engine import Engine, Transport, open_groups
 from raftlog.engine.network.identities import Identities
 from raftlog.engine.wal_sync import INLINE_BELOW_US
-from raftlog.errors import CorruptLog, DiskFailed
+from raftlog.errors import Cause, CorruptLog, DiskFailed, cause_of
 from raftlog.ready import SoftState
 from raftlog.seams import FileSystem, Reactor
 from raftlog.types import (
@@ -175,6 +178,7 @@ class Broker:
         between = settings.integer("metadata.log.max.record.bytes.between.snapshots")
         metadata = self.metadata = MetadataReplica(self._metadata_offline, between)
         self._mark = LevelMark(fs, properties, engine, rpc)
+        self._mark.when_usable(TIMELINES, self.identities.keep_timelines)
         metadata.before_level(self._mark.use)
         live = self.live = LiveSettings(live_static(settings, properties), me.node, image)
         self.objects = ClusterObjectStore(
@@ -207,6 +211,7 @@ class Broker:
             is_current=control.has_caught_up,
             led=notices.local,
             on_leadership=self._leadership,
+            first_term=lowest_term(properties.recovery),
             fail=fail,
         )
         self._isr = IsrTracker(
@@ -313,6 +318,8 @@ class Broker:
         store = self.store_copy.keeper(recovered)
         with self.manager.starting(logged.of_topic):
             open_groups(self.engine, recovered, state, store, self.manager)
+        hold_back_emptied(fs, self.engine)
+        self.engine.on_rewound = self._rewound
         # A new log has no partitions: it does not show that a directory is orphaned.
         if recovered.last_round:
             self.manager.remove_orphans(recovered.groups)
@@ -522,7 +529,14 @@ class Broker:
     def _metadata_offline(self, reason: str) -> None:
         if not self._recovered:
             raise CorruptLog(reason)
-        self._fail(f"this broker cannot use its copy of the metadata: {reason}")
+        if cause_of(reason) is not Cause.REWOUND:  # For that, the record must be durable first.
+            self._fail(f"this broker cannot use its copy of the metadata: {reason}")
+
+    def _rewound(self, group: int) -> None:
+        if group in STATE_DIRECTORIES:
+            self._fail(RESTART.format(name=STATE_DIRECTORIES[group]))
+        else:
+            self.manager.replace_rewound(group)
 
     def close(self) -> None:
         """Make everything durable and mark the shutdown as clean. The loop has ended."""

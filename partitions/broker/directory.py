@@ -12,6 +12,7 @@ import structlog
 from metadata.cluster.image import ImageDelta
 from metadata.quorum.groups import STATE_DIRECTORIES
 from metadata.settings import BrokerSettings
+from partitions.broker.rewound import empty_rewound, is_rewound
 from partitions.replicas.creation import PARTITIONS_DIRECTORY
 from partitions.replicas.directories import partition_directories
 from partitions.replicas.mount import refuse_unmounted
@@ -36,7 +37,9 @@ log = structlog.get_logger()
 WAL_DIRECTORY = "wal"
 OLD_COPY_CURE = (
     "Move it away, format a new one with `quorate storage format --directory-id new`, start the "
-    "broker, and run `quorate broker refill {node}`"
+    "broker, and run `quorate broker refill {node}`. But if all brokers were restored from "
+    "snapshots, keep it, and see `quorate cluster recover --restored-as` in "
+    "docs/operate/recovery.md"
 )
 OnPeers = Callable[[Mapping[int, str]], None]
 """Gets the address of each node."""
@@ -131,6 +134,9 @@ def open_wal(
     wal, recovered = Wal.open(
         fs, WAL_DIRECTORY, part_bytes=part_bytes, random=random, run_all=run_syncs, check=check
     )
+    if empty_rewound(fs, wal, recovered.groups):
+        wal.close()
+        return open_wal(settings, properties, peers, fs, random=random, run_syncs=run_syncs)
     wal.max_bytes = settings.integer("wal.max.bytes")
     allocate = wal.prepare_spare_job()
     if allocate is not None:
@@ -152,14 +158,14 @@ def _check(fs: FileSystem, properties: Properties, known: Known, last_round: int
     for group, name in STATE_DIRECTORIES.items():
         if group in known and not known[group].offline:
             check_readable(fs, name)
-    if METADATA_GROUP in known:
+    if METADATA_GROUP in known and not is_rewound(known, METADATA_GROUP):
         _check_metadata(fs, properties, known[METADATA_GROUP])
 
 
 def _check_metadata(fs: FileSystem, properties: Properties, known: RecoveredGroup) -> None:
     if precedes_recovery(known.hard_state, properties.recovery):
         raise Misconfigured(
-            "a forced recovery of this directory was interrupted: repeat the same "
+            "a forced recovery or a restore of this directory was interrupted: repeat the same "
             "`quorate cluster recover`"
         )
     if is_final(known.offline):

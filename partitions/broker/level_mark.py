@@ -10,6 +10,7 @@ A mark stays, also if the entry that was to raise the level is never committed.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 import structlog
@@ -37,12 +38,20 @@ class LevelMark:
         self._version = properties.format_version if properties.upgraded else 0
         self.is_opening = True
         """Whether the levels that `use` gets are those that the directory has had before."""
+        self._waiting: list[tuple[int, Callable[[], None]]] = []
         rpc.listen(TOPIC, Int(UPGRADED_VERSION), self._receive)
 
     def use(self, level: int) -> None:
         """Return once formats of `level` may be written. Blocks for two syncs if the mark rises.
         Raises OSError and DiskFailed, which end the process."""
         self._raise(directory_version(level))
+
+    def when_usable(self, level: int, callback: Callable[[], None]) -> None:
+        """Call back as soon as formats of `level` may be written, which may be now."""
+        if self._version >= directory_version(level):
+            callback()
+        else:
+            self._waiting.append((level, callback))
 
     def connected(self, node: int) -> None:
         """Send the mark to `node`, on the connection that appends and snapshots take."""
@@ -62,6 +71,10 @@ class LevelMark:
                 raise
             # A broker with a full disk must start. Its next start tries again.
             log.warning("cannot record the feature level in meta.properties", error=str(error))
+            self._waiting.clear()
         self._version = version
+        waiting, self._waiting = self._waiting, []
+        for level, callback in waiting:
+            self.when_usable(level, callback)
         for node in self._engine.reachability.connected_nodes():
             self.connected(node)

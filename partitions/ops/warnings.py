@@ -141,6 +141,13 @@ def of_refusals(refusals: Iterable[tuple[int, Refusal]]) -> Iterator[HealthWarni
                 f"broker {node} was started on an old copy of its directory, which counts as a "
                 f"lost disk; format a new one, and run `quorate broker refill {node:d}`",
             )
+        elif refusal is Refusal.FORK:
+            yield HealthWarning(
+                Cause.OLD_COPY,
+                f"broker {node} was refused in the last minute, because it is in another history "
+                "of this cluster, as after a restore from snapshots; see its log, and `quorate "
+                "cluster recover --restored-as` in the manual",
+            )
         elif refusal is Refusal.ACCUSER:
             yield HealthWarning(
                 Cause.OLD_COPY,

@@ -20,7 +20,7 @@ Rules:
 Start reading at `copies` (the inspection), then `forcing`, `following` and `comparing`. A salvage
 reads `batches`, `remains` and the `object_store`, and decides on transactions in `markers`. `store`
 has what differs for the embedded store, which `quorate meta recover` also finds in the directory of
-a member.
+a member. `restoring` prepares each directory of a cluster that is restored from snapshots.
 """
 
 from __future__ import annotations

@@ -7,10 +7,11 @@ from typing import NamedTuple
 
 from metadata.quorum.groups import STATE_DIRECTORIES
 from partitions.recover import audit
-from partitions.recover.copies import Copy, Directory, opened
+from partitions.recover.copies import WAL_DIRECTORY, Copy, Directory, opened
 from partitions.recover.report import Report
 from raftlog.disk.peer_rounds import forget_rounds
 from raftlog.disk.properties import Properties, replace_properties
+from raftlog.engine.network.known_timelines import forget_timelines
 from raftlog.engine.returning import retired_by
 from raftlog.errors import Misconfigured
 from raftlog.seams import FileSystem
@@ -79,7 +80,7 @@ def follow(
     # An interrupted run may have dropped the group, not yet durably, and left its files.
     metadata = STATE_DIRECTORIES[METADATA_GROUP]
     removes_metadata = METADATA_GROUP in leader.forced and fs.exists(metadata)
-    if wanted.retired or removes_metadata:
+    if fs.exists(WAL_DIRECTORY):
         _retire(fs, wanted, leader, part_bytes, random)
     if removes_metadata:
         fs.rmtree(metadata)
@@ -91,6 +92,7 @@ def _retire(
     fs: FileSystem, wanted: Following, leader: Report, part_bytes: int, random: Random
 ) -> None:
     found = opened(fs, wanted.properties, part_bytes, (), random)
+    forget_timelines(found.wal, wanted.properties.replica)
     for copy in wanted.retired:
         if copy.group in STATE_DIRECTORIES:
             found.wal.stage_drop(copy.group)

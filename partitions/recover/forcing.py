@@ -34,6 +34,7 @@ from raftlog.disk.properties import (
     next_recovery,
     read_properties,
 )
+from raftlog.engine.network.known_timelines import forget_timelines
 from raftlog.engine.returning import HALF_RECOVERED
 from raftlog.errors import Misconfigured
 from raftlog.seams import FileSystem
@@ -206,6 +207,7 @@ def force(
     me, facts = wanted.properties.replica, _facts(wanted)
     audit.record(fs, wall_ms, "forced recovery begins", facts)
     forget_rounds(fs)  # A survivor may be an old copy, and its loss has been accepted.
+    forget_timelines(found.wal, me)
     _save_founders(fs, found)
     if before != wanted.properties:
         replace_file(fs, FILE_NAME, encode_properties(wanted.properties))

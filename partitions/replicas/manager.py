@@ -54,7 +54,7 @@ from partitions.storage.tables.cache import CACHE_BYTES, TableCache
 from raftlog.core import members_of
 from raftlog.engine import Engine, Group
 from raftlog.engine.opening import Known
-from raftlog.errors import CorruptLog
+from raftlog.errors import Cause, CorruptLog, Reason, cause_of
 from raftlog.messages import Message
 from raftlog.seams import FileSystem
 from raftlog.types import NO_HARD_STATE, Entry, HardState, ReplicaId
@@ -106,11 +106,14 @@ class ReplicaManager:
         led: Callable[[int, int, bool], None],
         on_leadership: Callable[[PartitionReplica], None],
         fail: Callable[[str], None],
+        first_term: int = 0,
     ) -> None:
         """`led(group, term, leads)` is called for every leadership confirmed here, and when one
         ended without a successor. `on_leadership(replica)` is called when a leadership was
         confirmed here, and when it was lost. `is_current()`: does the image include everything from
-        before the start of this process? `fail(reason)` ends the broker."""
+        before the start of this process? `fail(reason)` ends the broker. New groups begin with
+        `first_term`, or a later one."""
+        self._first_term = first_term
         self._engine = engine
         self._fs = fs
         reactor = self._reactor = engine.reactor
@@ -383,6 +386,9 @@ class ReplicaManager:
 
     def start(self, engine: Engine, known: Known) -> None:
         opened, self._opened = self._opened, {}
+        for group, each in known.items():
+            if cause_of(each.offline) is Cause.REWOUND:
+                self.replace_rewound(group)
         now_us, now_ms = self._reactor.now_us(), self._reactor.wall_ms()
         for group, replica in opened.items():
             if group in self.offline:
@@ -456,6 +462,7 @@ class ReplicaManager:
     ) -> None:
         group = partition.group
         if group in self.replicas or group in self.offline or group in self.postponed:
+            self._check_topic(group, topic)
             self._reassigned(group, partition)
             return
         # A replica that a leader has added exists before the reassignment is complete, and is kept.
@@ -472,7 +479,8 @@ class ReplicaManager:
         if not is_founder:
             creation = creation._replace(voters=(), joined_after=partition.settled_term)
         first_vote = HardState(partition.settled_term + 1, self._me)
-        hard_state = HardState(partition.first_term, None) if is_founder else first_vote
+        first_term = max(partition.first_term, self._first_term)
+        hard_state = HardState(first_term, None) if is_founder else first_vote
         wanted = PostponedReplica(creation, config, hard_state)
         wal = self._engine.wal
         wal.stage_create(group, creation.encode())
@@ -487,6 +495,41 @@ class ReplicaManager:
             self._postpone(group, wanted, "earlier replicas wait for the disk")
         else:
             self._create(group, wanted)
+
+    def _check_topic(self, group: int, topic: Topic) -> None:
+        """Group ids are only given out twice if the metadata has gone back in time unannounced.
+        The replica of the forgotten topic then keeps its files, but must not serve the new one."""
+        replica, postponed = self.replicas.get(group), self.postponed.get(group)
+        if postponed is not None and postponed.creation.topic_id != topic.topic_id:
+            self._delete(group)
+        elif (
+            replica is not None and replica.topic_id != topic.topic_id and self.is_running(replica)
+        ):
+            text = (
+                f"it belongs to a topic that the metadata has forgotten, and its group now to "
+                f"{topic.name}. Were the brokers restored from snapshots without `quorate cluster "
+                "recover --restored-as`?"
+            )
+            replica.group_handle.take_offline(Reason(text, Cause.DIVERGED))
+
+    def replace_rewound(self, group: int) -> None:
+        """Begin anew with a replica that is durably offline because it was ahead of a restored
+        cluster. The files go first: until the log records the new replica, each start repeats this.
+        """
+        offline = self.offline.get(group)
+        if offline is not None:
+            self.remover.add_directory(offline.path, partial(self._restart, offline))
+
+    def _restart(self, offline: OfflineReplica) -> None:
+        """The new replica does not vote before it has an entry of the present leader."""
+        group, wal = offline.group, self._engine.wal
+        if self.offline.get(group) is not offline:
+            return  # deleted in the meantime
+        del self.offline[group]
+        creation = Creation.decode(wal.creation(group))._replace(joined_after=wal.term(group) - 1)
+        hard_state = self._engine.restart_group(group, creation.encode())
+        config = self._config(self._image(), creation.topic)
+        self._create(group, PostponedReplica(creation, config, hard_state))
 
     def _reassigned(self, group: int, partition: Partition) -> None:
         """The assignment of a partition may have changed that this broker has a replica of."""

@@ -11,7 +11,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from raftlog.disk.forced_recovery import TERM_JUMP
+from raftlog.types import is_later_history
+
+__all__ = ["History", "histories_of", "is_later_history", "last_rewind", "surviving_offset"]
 
 
 class History(NamedTuple):
@@ -19,16 +21,6 @@ class History(NamedTuple):
 
     epoch: int
     offset: int
-
-
-def is_later_history(epoch: int, than: int) -> bool:
-    """Was the log rewound between these two leader epochs?
-
-    Half of the jump is enough, because the lost replicas may have held elections of which the
-    survivor has never heard. Two million ordinary elections do no harm either: they cut off no
-    record, so nobody has an offset that `surviving_offset` would change.
-    """
-    return epoch - than >= TERM_JUMP // 2
 
 
 def histories_of(epochs: Sequence[tuple[int, int]]) -> list[History]:

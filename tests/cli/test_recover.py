@@ -276,3 +276,24 @@ def test_a_damaged_partition_is_salvaged_after_a_preview(quorate: Runner, tmp_pa
     ]
     assert (data / salvaged["originals"] / Path(path).name).read_bytes() == before[path]
     assert "nothing to do" in recover(quorate, data, "--partition", "pay:0", FORCE).out
+
+
+def test_a_restore_has_a_preview_and_can_be_repeated(quorate: Runner, data: Path) -> None:
+    before, step = files(data), ("--restored-as", "März drill")
+    for more in (), (FORCE, "--dry-run"):
+        preview = recover(quorate, data, *step, *more)
+        assert "LATER WRITES MAY BE LOST" in preview.out and "Nothing was changed" in preview.out
+    assert files(data) == before
+    done = document(recover(quorate, data, *step, FORCE, "-o", "json"))
+    assert (done["changed"], done["done"], done["partitions"]) == (True, True, 2)
+    assert read_properties(OsFileSystem(data)).recovery == done["recovery"]
+    again = document(recover(quorate, data, *step, FORCE, "-o", "json"))
+    assert again == done | {"changed": False}
+    assert "use a new name" in recover(quorate, data, *step).out
+
+
+@pytest.mark.parametrize("more", [("",), ("a\nb",), ("x" * 201,), ("x", "--metadata")])
+def test_a_restore_needs_a_name_and_no_selection(quorate: Runner, data: Path, more) -> None:
+    before, refused = files(data), recover(quorate, data, FORCE, "--restored-as", *more)
+    assert refused.code == ExitCode.USAGE and "--restored-as" in refused.err
+    assert files(data) == before

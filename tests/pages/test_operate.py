@@ -76,6 +76,30 @@ def test_lost_disk_and_machine(site):
     check_records(desk)
 
 
+@pytest.mark.guard
+def test_restore_from_volume_snapshots(site):
+    desk, brokers = deploy(site, checkout(site.directory / "checkout"))
+    fill(desk)
+    for machine in brokers:
+        service = f"quorate@{machine.number}"
+        machine.run(f"systemctl stop {service}; cp -a /var/lib/quorate /var/lib/snapshot")
+        machine.run(f"systemctl start {service}")
+        desk.run("until quorate cluster status; do sleep 0.2; done")
+        desk.run(f"quorate topic create after-{machine.number}")
+    for machine in brokers:
+        machine.run(f"systemctl stop quorate@{machine.number}")
+    for machine in brokers:
+        machine.run("mv /var/lib/quorate /var/lib/lost; mv /var/lib/snapshot /var/lib/quorate")
+        follow(numbered(block_of("operate/recovery.md", "--restored-as"), machine), machine)
+    for starting in [each.start(f"systemctl start quorate@{each.number}") for each in brokers[:2]]:
+        assert starting.wait() == 0, starting.output
+    desk.run("quorate topic create new -r 2 && echo news | quorate produce new")
+    brokers[2].run("systemctl start quorate@3")
+    desk.run("until quorate cluster status; do sleep 0.2; done")
+    check_records(desk)
+    assert desk.run("quorate consume new --until-end 2> /dev/null").split() == ["news"]
+
+
 def test_certificates_and_quotas(site):
     desk, brokers = deploy(site, checkout(site.directory / "checkout"))
     follow(block_of("operate/tls.md", "openssl req"), desk)

@@ -22,7 +22,10 @@ if TYPE_CHECKING:
 EPILOG = """Example: quorate cluster recover --config broker3.toml --metadata --partition orders:0
 --compare 4.json
 
-Add --force-unclean-recovery once the copy is chosen. docs/operate/recovery.md is the runbook."""
+For a cluster that is restored from volume snapshots, on each broker: quorate cluster recover
+--config broker3.toml --restored-as 2026-03-14
+
+Add --force-unclean-recovery to apply it. docs/operate/recovery.md is the runbook."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,6 +96,13 @@ class DataDirectory:
     "here.",
 )
 @click.option(
+    "--restored-as",
+    "restore_name",
+    metavar="NAME",
+    help="Prepare this directory for a restore of the whole cluster from volume snapshots. Choose "
+    "a new name for each restore, and give the same one on every broker.",
+)
+@click.option(
     "--force-unclean-recovery",
     "forced",
     is_flag=True,
@@ -114,6 +124,7 @@ def recover(
     dry_run: bool,
     output: str,
     accept_missing_objects: bool = False,
+    restore_name: str | None = None,
 ) -> None:
     """Recover groups from one copy after a majority of the copies is permanently lost.
 
@@ -126,6 +137,9 @@ def recover(
     has lost its marker is aborted. The damaged files are kept until you remove them.
 
     If a majority of a group still exists, don't use this command: start those brokers.
+
+    With --restored-as, it instead prepares a directory that comes from a volume snapshot. Do that
+    for every broker before you start any; the order of the starts does not matter then.
     """
     from cli.offline import recovery
 
@@ -134,6 +148,14 @@ def recover(
     choice = recovery.GroupSelection(
         metadata, partitions, topics, accept_worse_copy, forced, accept_missing_objects
     )
+    if restore_name is not None:
+        if choice.named or reports or leader or accept_worse_copy or accept_missing_objects:
+            raise Invalid(
+                "--restored-as prepares all groups of the directory, and needs no reports: use it "
+                "without selected groups, --compare, --follow and the --accept options"
+            )
+        _restore(place, restore_name, forced=forced, output=output)
+        return
     _check_usage(choice, reports, leader)
     with machine_errors(place.data), locked(place.data):
         session = recovery.Session(
@@ -144,6 +166,20 @@ def recover(
             session.follow(leader, forced=forced)
         else:
             session.recover(choice, reports, digits)
+
+
+def _restore(place: DataDirectory, name: str, *, forced: bool, output: str) -> None:
+    from cli.offline.restoring import restore_directory
+
+    with machine_errors(place.data), locked(place.data):
+        restore_directory(
+            place.data,
+            name,
+            part_bytes=place.part_bytes,
+            wall_ms=int(time.time() * 1000),
+            forced=forced,
+            output=output,
+        )
 
 
 def _check_usage(choice: GroupSelection, reports: tuple[Path, ...], leader: Path | None) -> None:

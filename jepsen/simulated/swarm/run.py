@@ -20,6 +20,7 @@ from jepsen.simulated.swarm.backups import Backups
 from jepsen.simulated.swarm.copying import Copying, Mirroring
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.healing import Healing
+from jepsen.simulated.swarm.histories import Clone, Restore, RestoreDraw
 from jepsen.simulated.swarm.ledgers import Ledger
 from jepsen.simulated.swarm.queues import DrawnQueue
 from jepsen.simulated.swarm.watches import RedundancyWatch, check_rest
@@ -95,9 +96,17 @@ class SwarmRun(Run):
                 self.cluster.start()
                 self.cluster.run(self.cluster.all_alive(), limit_us=LIMIT_US)
             super().run()
-            if "healing" in self._draw.activities:
-                settings = dict(self._draw.settings)
-                Healing(self._plan.seed, self._plan.random("healing"), settings).run(self._findings)
+            self._run_other_clusters()
+
+    def _run_other_clusters(self) -> None:
+        seed, random, settings = self._plan.seed, self._plan.random, dict(self._draw.settings)
+        if "healing" in self._draw.activities:
+            Healing(seed, random("healing"), settings).run(self._findings)
+        if "restore" in self._draw.activities:
+            restore = RestoreDraw.draw(random("restore's draw"))
+            Restore(seed, random("restore"), restore, settings).run(self._findings)
+        if "clone" in self._draw.activities:
+            Clone(seed, random("clone"), settings).run(self._findings)
 
     async def _prepare(self) -> None:
         client, draw = self.cluster.client(), self._draw

@@ -44,6 +44,7 @@ from metadata.cluster.decisions.partitions import (
 from metadata.cluster.decisions.placement import Candidate, place
 from metadata.cluster.decisions.producer_ids import BLOCK_SIZE, ProducerIdBlock, allot_producer_ids
 from metadata.cluster.decisions.quotas import alter_quotas
+from metadata.cluster.decisions.recoveries import skip_forgotten_groups
 from metadata.cluster.decisions.sessions import Sessions
 from metadata.cluster.decisions.topics import (
     Capacity,
@@ -111,5 +112,6 @@ __all__ = [
     "remove_voter",
     "replace_voter",
     "settle",
+    "skip_forgotten_groups",
     "unconfirmed",
 ]

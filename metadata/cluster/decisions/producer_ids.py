@@ -23,14 +23,20 @@ class ProducerIdBlock:
     count: int
 
 
-def allot_producer_ids(image: MetadataImage, node: int, epoch: int) -> Decision[ProducerIdBlock]:
+def allot_producer_ids(
+    image: MetadataImage, node: int, epoch: int, wall_ms: int = 0
+) -> Decision[ProducerIdBlock]:
     """The next block for a registered broker.
+
+    The time is a second lower bound. Metadata that has gone back in time has forgotten some blocks,
+    while their producers still run and partitions still know their sequence numbers: a new producer
+    with such an id would have its records dropped as duplicates.
 
     Raises BROKER_ID_NOT_REGISTERED, STALE_BROKER_EPOCH, or POLICY_VIOLATION once all 2**63
     ids are used.
     """
     require_broker(image, node, epoch)
-    first = image.next_producer_id
+    first = max(image.next_producer_id, wall_ms * BLOCK_SIZE)
     if first > _PRODUCER_ID_MAX - BLOCK_SIZE:
         raise MetadataError(ErrorCode.POLICY_VIOLATION, "all producer ids are used up")
     record = ProducerIdsAllotted(node, first, BLOCK_SIZE)

@@ -66,7 +66,10 @@ def test_every_workload_fault_and_pair_of_features_is_drawn():
     assert {name for each in draws for name in (each.workload, *each.sides)} == {*WORKLOADS}
     faults = {step.fault.split()[0].partition(":")[0] for each in draws for step in each.steps}
     assert faults == {*FAULTS, *mistakes.MISTAKES, *starts.FAULTS}
-    assert {name for each in draws for name in each.activities} == {*tables.ACTIVITIES}
+    assert {name for each in draws for name in each.activities} == {
+        *tables.ACTIVITIES,
+        *tables.HISTORIES,
+    }
     pairs = {(a, b) for each in draws for own in each.ledgers for a in own for b in own}
     for one, feature in tables.FEATURES.items():
         for other, theirs in tables.FEATURES.items():

@@ -16,6 +16,7 @@ pytestmark = pytest.mark.sim
 def test_a_leader_keeps_its_batches_in_the_page_cache() -> None:
     cluster = SimCluster(1, settings=SETTINGS, whole_trace=False)
     cluster.start()
+    cluster.run(cluster.all_alive())
     load, turns = LOADS["mib"], 6
     with closing(Traffic("mib", cluster.network(), cluster.bootstrap)) as traffic:
         cluster.run(traffic.prepare())

@@ -13,8 +13,10 @@ from partitions.testing import SimCluster
 from raftlog.disk import old_copy, peer_rounds
 from raftlog.engine.network import identities
 from raftlog.engine.network.identities import Refusal
+from raftlog.engine.network.known_timelines import forget_timelines
 from raftlog.errors import CorruptLog
 from raftlog.testing.disk import VirtualDisk
+from raftlog.wal import Wal
 from tests.partitions.sim.stories import assert_catches
 from tests.partitions.storage.kit import batch
 
@@ -88,7 +90,7 @@ def test_an_old_copy_does_not_elect_a_replica_that_lacks_a_committed_record():
 
 
 def test_a_mutant_that_believes_every_directory_is_caught(monkeypatch):
-    monkeypatch.setattr(identities, "is_old_copy", lambda hello, known: False)
+    monkeypatch.setattr(identities, "judge", lambda hello, other: None)
     with pytest.raises(AssertionError):
         test_an_old_copy_does_not_elect_a_replica_that_lacks_a_committed_record()
 
@@ -101,6 +103,9 @@ def test_the_copy_stays_out_when_nobody_remembers_until_its_mark_is_removed():
     for other in cluster.running():
         other.kill()
         peer_rounds.forget_rounds(other.disk)
+        wal, _ = Wal.open(other.disk, "wal", random=Random(1))
+        forget_timelines(wal, other.replica)
+        wal.close()
     with pytest.raises(CorruptLog, match="this directory is an old copy"):
         broker.start()
     broker.kill()
@@ -150,21 +155,6 @@ def restored_from_snapshots_of_different_times(settings=None):
     return cluster
 
 
-def test_a_cluster_that_was_restored_whole_is_told_a_way_that_keeps_its_directories():
-    cluster = restored_from_snapshots_of_different_times()
-    advice = cluster.brokers[1].failure
-    for broker in cluster.running():
-        broker.kill()
-    for broker in cluster.brokers.values():
-        for name in broker.disk.listdir(""):
-            if f"`{name}`" in advice:
-                broker.disk.unlink(name)
-    cluster.start()
-    assert cluster.run(cluster.client().produce("t", 0, batch(-1, -1))) >= 3
-    wait(cluster, 3 * US)
-    assert len(cluster.running()) == 3
-
-
 def test_brokers_that_never_sync_may_all_go_back_in_time():
     cluster = restored_from_snapshots_of_different_times({"unsafe.no.fsync": "true"})
     assert len(cluster.running()) == 3
@@ -190,7 +180,7 @@ def test_idle_brokers_save_no_rounds(monkeypatch):
     cluster, _, _ = with_topic()
     wait(cluster, 20 * US)
     saved = []
-    monkeypatch.setattr(identities, "write_rounds", lambda fs, rounds: saved.append(rounds))
+    monkeypatch.setattr(identities, "write_rounds", lambda fs, rounds, sync: saved.append(rounds))
     wait(cluster, 20 * US)
     assert saved == []
 

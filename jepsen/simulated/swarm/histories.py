@@ -1,0 +1,356 @@
+"""A cluster that goes back in time, or has a clone beside it, never mixes two histories.
+
+Both stories have a cluster of their own, since they may end with brokers that rightly refuse to
+run.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from random import Random
+from typing import Final, NamedTuple
+
+from jepsen.simulated.mistakes import until
+from jepsen.simulated.starts import any_call
+from jepsen.simulated.swarm.findings import Findings
+from partitions.client import ClientError
+from partitions.records import Record, build_batch
+from partitions.recover import examine, restoring
+from partitions.testing.broker import SimBroker
+from partitions.testing.cluster import SimCluster
+from partitions.testing.copies import (
+    SETTLE_US,
+    Violation,
+    check_copies,
+    check_directories,
+    fingerprint,
+    settle,
+)
+from partitions.testing.network import US
+from partitions.testing.reading import visible
+from raftlog.errors import CorruptLog
+from raftlog.testing.disk import PowerCut, VirtualDisk
+
+TOPIC: Final = "kept"
+FORGOTTEN: Final = "forgotten"
+"""This topic is created between two snapshots."""
+NEW: Final = "new"
+"""This one is created after the restore."""
+PARTITIONS: Final = 3
+REPLICAS: Final = 3
+SETTINGS: Final = {"log.retention.check.interval.ms": "500"}
+EVENTS: Final = ("write", "restart", "topic", "trim", "commit metadata")
+PROCEDURE: Final = "quorate cluster recover --restored-as"
+CALLS_MAX: Final = 80
+PATIENCE_US: Final = 4 * US
+LIMIT_US: Final = 600 * US
+
+Place = tuple[str, int, int]
+"""A topic, a partition and an offset."""
+
+
+class _Story:
+    """A cluster, and the records that it must keep."""
+
+    def __init__(self, cluster: SimCluster, random: Random) -> None:
+        self.cluster, self._random = cluster, random
+        self._promised: dict[Place, bytes] = {}
+
+    async def _begin(self, configs: dict[str, str]) -> None:
+        await self.cluster.all_alive()
+        await self.cluster.client().create_topic(TOPIC, PARTITIONS, REPLICAS, configs)
+        await self._write(TOPIC)
+
+    async def _write(self, topic: str, *, is_promised: bool = True) -> None:
+        """One record for each partition that has a leader."""
+        for number in range(PARTITIONS):
+            client, value = self.cluster.client(), self._random.randbytes(400)
+            client.patience_us = PATIENCE_US
+            batch = build_batch([Record(value=value)], base_timestamp=client.network.wall_ms())
+            with suppress(ClientError):
+                offset = await client.produce(topic, number, bytes(batch))
+                if (
+                    is_promised
+                    and self._promised.setdefault((topic, number, offset), value) != value
+                ):
+                    raise Violation("lost", f"{topic}-{number} has used offset {offset} twice")
+
+    async def _check_promises(self) -> None:
+        """Consumers get all promised records, and the topic NEW has no other topic's."""
+        for topic, number in sorted({place[:2] for place in self._promised}):
+            records = await visible(self.cluster.client(), topic, number)
+            found = {(topic, number, each.offset): each.value for each in records}
+            for place, value in self._promised.items():
+                if place[:2] == (topic, number) and found.get(place) != value:
+                    raise Violation("lost", f"{topic}-{number} lacks the record of {place[2]}")
+
+
+class RestoreDraw(NamedTuple):
+    """What happens in one `Restore`."""
+
+    order: tuple[int, ...] = (1, 2, 3)
+    """The snapshots are taken in this order, of as many brokers."""
+    between: tuple[tuple[str, ...], ...] = ((), ("write",))
+    """The EVENTS before the second snapshot, the third, and so on."""
+    starts: tuple[int, ...] = (1, 2, 3)
+    """The brokers start in this order, with writes after the first majority."""
+    is_frozen: bool = True
+    is_prepared: bool = True
+    """The operator runs the step of the manual. Otherwise they delete what 0.4.0 has named."""
+    voters: int = 3
+    down: int = 0
+    """This broker is stopped before the first snapshot; 0 for none."""
+
+    @classmethod
+    def draw(cls, random: Random) -> RestoreDraw:
+        """Half of the restores have their latest snapshot start last, which is the hard order."""
+        brokers = random.choice((3, 3, 4, 5))
+        order = tuple(random.sample(range(1, brokers + 1), brokers))
+        return cls(
+            order=order,
+            between=tuple(
+                [tuple(random.sample(EVENTS, random.choice((0, 0, 1, 3)))) for _ in order[1:]]
+            ),
+            starts=order if random.random() < 0.5 else tuple(random.sample(order, brokers)),
+            is_frozen=random.random() < 0.5,
+            is_prepared=random.random() < 0.5,
+            voters=random.choice((3, brokers)),
+            down=random.choice((0, 0, random.choice(order))),
+        )
+
+
+class Restore(_Story):
+    """All brokers are restored from snapshots of different moments.
+
+    With the step of the manual, all of them run in the end, with equal replicas. Without it, those
+    that end name the step, and the others agree. Either way, no write is lost that was acknowledged
+    before the first snapshot or after the restore.
+    """
+
+    def __init__(
+        self, seed: int, random: Random, draw: RestoreDraw, settings: dict[str, str]
+    ) -> None:
+        voters = tuple(range(1, draw.voters + 1))
+        cluster = SimCluster(
+            seed, len(draw.order), voters=voters, settings=settings | SETTINGS, whole_trace=False
+        )
+        super().__init__(cluster, random)
+        self._draw = draw
+
+    def run(self, findings: Findings) -> None:
+        """Raises Violation."""
+        self.cluster.start()
+        self.cluster.run(self._story(), limit_us=LIMIT_US)
+        findings.checked["restores" if self._draw.is_prepared else "unannounced restores"] += 1
+
+    async def _story(self) -> None:
+        await self._begin({"segment.bytes": "1024"})
+        for node, disk in (await self._take_snapshots()).items():
+            broker = self.cluster.brokers[node]
+            if broker.running:
+                broker.kill()
+            broker.find_disk(disk)
+        self.cluster.world.rewind()
+        if self._draw.is_prepared:
+            await self._restore_as_the_manual_says()
+            return
+        for broker in self.cluster.brokers.values():
+            for name in {"old-copy", "peer-rounds"} & {*broker.disk.listdir("")}:
+                broker.disk.unlink(name)
+        await self._start()
+        await self._check_unannounced()
+
+    async def _take_snapshots(self) -> dict[int, VirtualDisk]:
+        draw, cluster, snapshots = self._draw, self.cluster, {}
+        if draw.down:
+            await cluster.brokers[draw.down].stop()
+        for node, events in zip(draw.order, ((), *draw.between), strict=True):
+            for event in events:
+                with suppress(ClientError):
+                    await self._events(node)[event]()
+            await cluster.sleep(self._random.randrange(2 * US))
+            random = Random(self._random.random())
+            snapshots[node] = cluster.brokers[node].disk.copy(random, frozen=draw.is_frozen)
+        return snapshots
+
+    def _events(self, node: int) -> dict[str, Callable[[], Awaitable[None]]]:
+        cluster, client = self.cluster, self.cluster.client()
+        client.patience_us = PATIENCE_US
+
+        async def restart() -> None:
+            if (broker := cluster.brokers[node]).running:
+                await broker.stop()
+                broker.start()
+                await cluster.sleep(2 * US)
+
+        async def topic() -> None:
+            await client.create_topic(FORGOTTEN, PARTITIONS, REPLICAS)
+            await self._write(FORGOTTEN, is_promised=False)
+
+        async def trim() -> None:
+            for _ in range(4):
+                await self._write(TOPIC, is_promised=False)
+            self._promised = {key: value for key, value in self._promised.items() if key[1]}
+            await client.delete_records(TOPIC, 0)
+
+        async def commit_metadata() -> None:
+            await client.create_topic("passing", 1, REPLICAS)
+            await client.delete_topic("passing")
+
+        return {
+            "write": lambda: self._write(TOPIC, is_promised=False),
+            "restart": restart,
+            "topic": topic,
+            "trim": trim,
+            "commit metadata": commit_metadata,
+        }
+
+    async def _start(self) -> None:
+        """Clients write as soon as they can, and so before the last brokers have started."""
+        cluster = self.cluster
+        for node in self._draw.starts:
+            cluster.brokers[node].start()
+            await cluster.sleep(self._random.choice((0, US // 10, 3 * US)))
+            if len(cluster.running()) >= 2:
+                await self._write(TOPIC)
+                client = cluster.client()
+                client.patience_us = PATIENCE_US
+                with suppress(ClientError):
+                    await client.create_topic(NEW, PARTITIONS, REPLICAS)
+                    await self._write(NEW)
+
+    async def _restore_as_the_manual_says(self) -> None:
+        cluster = self.cluster
+        for broker in cluster.brokers.values():
+            self._prepare(broker)
+        await self._start()
+
+        def all_serve() -> bool:
+            """A supervisor restarts those that have to fetch their metadata again."""
+            for broker in cluster.brokers.values():
+                if not broker.running and "Start it again" in (broker.failure or ""):
+                    broker.start()
+            return all(each.running and each.broker.registered for each in cluster.brokers.values())
+
+        if not await until(cluster, all_serve, SETTLE_US):
+            raise Violation("ended", f"restored brokers do not serve: {cluster.world.endings}")
+        await self._write(TOPIC)
+        await settle(cluster, TOPIC, PARTITIONS)
+        await until(
+            cluster, lambda: not any(each.broker.manager.offline for each in cluster.running()), US
+        )
+        for topic in cluster.brokers[1].broker.metadata.image.topics.values():
+            await settle(cluster, topic.name, len(topic.partitions))
+            check_copies(cluster, topic.name, len(topic.partitions))
+        await check_directories(cluster)
+        await self._check_promises()
+        if cluster.world.bad_messages:
+            raise Violation("PeerFault", cluster.world.bad_messages[0][1])
+
+    def _prepare(self, broker: SimBroker) -> None:
+        """The command is killed twice, at any call of the disk, and then runs to its end."""
+        disk, part_bytes = broker.disk, int(broker.settings["wal.part.bytes"])
+        for is_last in (False, False, True):
+            plan = restoring.plan_restore(examine(disk, part_bytes), "drill")
+            disk.cut_at_call = None if is_last else disk.calls + any_call(self._random, CALLS_MAX)
+            with suppress(PowerCut):
+                wall_ms = self.cluster.reactor.wall_ms()
+                restoring.restore(disk, plan, wall_ms, part_bytes=part_bytes, random=self._random)
+            self._random.choice((disk.kill, disk.crash))()
+
+    async def _check_unannounced(self) -> None:
+        cluster = self.cluster
+        await cluster.sleep(5 * US)
+        for _, reason in cluster.world.endings:
+            if PROCEDURE not in reason:
+                raise Violation("ended", f"a restored broker does not name the procedure: {reason}")
+        for broker in cluster.running():
+            for other in broker.mesh.connected():
+                self._check_pair(broker, cluster.brokers[other])
+        if len(cluster.running()) == len(cluster.brokers) and not any(
+            each.mesh.identities.refusals() for each in cluster.running()
+        ):
+            await self._check_promises()
+        for place, value in self._promised.items():
+            if not any(_has(each, place, value) for each in cluster.brokers.values()):
+                raise Violation("lost", f"no broker has the record {place} any more")
+
+    def _check_pair(self, one: SimBroker, other: SimBroker) -> None:
+        """Connected brokers are in one history, so what both have committed is equal."""
+        for group, mine in one.broker.manager.replicas.items():
+            theirs = other.broker.manager.replicas.get(group)
+            if theirs is None:
+                continue
+            name = f"{mine.topic}-{mine.partition}"
+            if mine.topic_id != theirs.topic_id:
+                raise Violation("divergent-replicas", f"{name} runs in a group of {theirs.topic}")
+            first = 1 + max(each.log.snapshot().position.index for each in (mine, theirs))
+            offset = max(each.local_start_offset for each in (mine, theirs))
+            has_leader = mine.group_handle.node.confirmed and theirs.group_handle.node.confirmed
+            prints = [fingerprint(each, first, offset)[1:] for each in (mine, theirs)]
+            if has_leader and prints[0] != prints[1]:
+                raise Violation("divergent-replicas", f"{name} differs on {one.node}, {other.node}")
+
+
+def _has(broker: SimBroker, place: Place, value: bytes) -> bool:
+    """Do the files of this broker, which may have ended, have the record?"""
+    disk = broker.disk.copy(Random(0))
+    folders = [f"partitions/{name}" for name in disk.listdir("partitions") if place[0] in name]
+    for folder in ("wal", *folders):
+        for name in disk.listdir(folder):
+            with suppress(IsADirectoryError, CorruptLog):
+                path = f"{folder}/{name}"
+                if value in disk.open(path).pread(disk.size(path), 0):
+                    return True
+    return False
+
+
+class Clone(_Story):
+    """The machine of a stopped broker is cloned, and both start, while the others run or start too.
+
+    One of the two keeps its directory. No acknowledged write is lost, also if each of them reaches
+    only one of the peers for a while.
+    """
+
+    def __init__(self, seed: int, random: Random, settings: dict[str, str]) -> None:
+        super().__init__(SimCluster(seed, settings=settings, whole_trace=False), random)
+
+    def run(self, findings: Findings) -> None:
+        """Raises Violation."""
+        self.cluster.start()
+        self.cluster.run(self._story(), limit_us=LIMIT_US)
+        findings.checked["clones"] += 1
+
+    async def _story(self) -> None:
+        cluster, random = self.cluster, self._random
+        await self._begin({})
+        original, *others = cluster.brokers.values()
+        # Peers that cannot tell each other which process they have met would fork the cluster.
+        has_cuts = random.random() < 0.4
+        stopped = [original, *[each for each in others if not has_cuts and random.random() < 0.7]]
+        for broker in stopped:
+            broker.kill()
+        clone = original.clone(cluster.new_address())
+        clone.find_disk(original.disk.copy(Random(random.random())), is_copy=True)
+        if has_cuts:
+            for twin, peer in zip((original, clone), random.sample(others, 2), strict=True):
+                cluster.cut_link(twin.address, peer.address)
+        for broker in random.sample([*stopped, clone], len(stopped) + 1):
+            broker.start()
+            await cluster.sleep(random.choice((0, random.randrange(US // 2))))
+        await self._write(TOPIC)
+        cluster.heal()
+        await cluster.sleep(4 * US)
+        await self._write(TOPIC)
+        twins = [each for each in (original, clone) if each.running]
+        kept = [each for each in twins if each.mesh.connected()]
+        if len(kept) != 1:
+            raise Violation("ended", f"{len(kept)} of a clone and its original are in the cluster")
+        for broker in twins:
+            broker.kill()
+        original.find_disk(kept[0].disk)  # Clients only reach this machine.
+        original.start()
+        await settle(cluster, TOPIC, PARTITIONS)
+        check_copies(cluster, TOPIC, PARTITIONS)
+        await self._check_promises()

@@ -1,0 +1,376 @@
+"""Restores from snapshots of different moments, and clones, never mix two histories."""
+
+from __future__ import annotations
+
+from random import Random
+
+import pytest
+
+from jepsen.mutants import MUTANTS
+from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.swarm.histories import Clone, Restore, RestoreDraw
+from metadata.cluster.feature_levels import TIMELINES
+from metadata.quorum import controller
+from partitions.records import Record, build_batch
+from partitions.recover import examine
+from partitions.recover.restoring import plan_restore, restore
+from partitions.testing import SimCluster
+from partitions.testing.copies import Violation, check_copies, settle
+from partitions.testing.reading import visible
+from raftlog.codec import encode
+from raftlog.disk import old_copy, peer_rounds
+from raftlog.engine.network.identities import Identities, Refusal
+from raftlog.errors import Misconfigured
+from raftlog.messages import AppendReply
+from raftlog.testing.disk import PowerCut
+from tests.partitions.sim.stories import assert_catches, wait, within
+from tests.soak import first
+
+PART_BYTES = 1 << 20
+PROCEDURE = "quorate cluster recover --restored-as"
+
+
+def started(settings=None, brokers=3):
+    cluster = SimCluster(1, brokers, settings=settings, whole_trace=False)
+    cluster.start()
+    cluster.run(cluster.all_alive())
+    cluster.run(cluster.client().create_topic("t", 1, 3))
+    write(cluster, b"first")
+    return cluster
+
+
+def write(cluster, value, topic="t"):
+    batch = build_batch([Record(value=value)], base_timestamp=cluster.reactor.wall_ms())
+    return cluster.run(cluster.client().produce(topic, 0, bytes(batch)))
+
+
+def read(cluster, topic="t"):
+    return [bytes(each.value) for each in cluster.run(visible(cluster.client(), topic))]
+
+
+def snapshots_of(cluster, *nodes, frozen=True):
+    wait(cluster, 0.5)
+    return {node: cluster.brokers[node].disk.copy(Random(node), frozen=frozen) for node in nodes}
+
+
+def put_back(cluster, snapshots):
+    for node, disk in snapshots.items():
+        if cluster.brokers[node].running:
+            cluster.brokers[node].kill()
+        cluster.brokers[node].find_disk(disk)
+    cluster.world.rewind()
+
+
+def prepare(cluster, name="drill", nodes=(1, 2, 3)):
+    for node in nodes:
+        disk = cluster.brokers[node].disk
+        plan = plan_restore(examine(disk, PART_BYTES), name)
+        restore(disk, plan, 0, part_bytes=PART_BYTES, random=Random(node))
+        disk.kill()
+    return plan
+
+
+def start(cluster, *nodes, seconds=3):
+    for node in nodes:
+        cluster.brokers[node].start()
+    wait(cluster, seconds)
+
+
+def assert_equal_replicas(cluster, topic="t"):
+    cluster.run(settle(cluster, topic, 1))
+    check_copies(cluster, topic, 1)
+
+
+# --- with the step of the manual
+
+STORIES = {
+    "restore-without-new-terms": RestoreDraw(between=((), ("restart", "write"))),
+    "reuse-forgotten-group-ids": RestoreDraw(between=((), ("topic",))),
+    "trust-committed-entries": RestoreDraw(between=((), ("trim",))),
+}
+
+
+@pytest.mark.parametrize("mutant", STORIES)
+def test_the_latest_snapshot_may_start_last(mutant, monkeypatch):
+    Restore(1, Random(1), STORIES[mutant], {}).run(Findings())
+    MUTANTS[mutant].patch(monkeypatch)
+    with pytest.raises(Violation):
+        Restore(1, Random(1), STORIES[mutant], {}).run(Findings())
+
+
+def test_a_topic_that_only_the_latest_snapshot_has_continues_in_new_terms():
+    """Its metadata wins. The others then begin its group, while that broker is away."""
+    cluster = started()
+    early = snapshots_of(cluster, 1, 2)
+    cluster.run(cluster.client().create_topic("late", 1, 3))
+    write(cluster, b"old", "late")
+    put_back(cluster, early | snapshots_of(cluster, 3))
+    prepare(cluster)
+    latest = cluster.brokers[3]
+    latest.start()
+    held = latest.broker.manager.running()
+    late = next(each.group_handle for each in held if each.topic == "late")
+    del latest.broker.engine.groups[late.id]
+    start(cluster, 1)
+    latest.kill()
+    start(cluster, 2, seconds=5)
+    write(cluster, b"new", "late")
+    start(cluster, 3, seconds=5)
+    logs = [each.log.last()[:2] for each in cluster.replicas("late", 0).values()]
+    assert min(term for _, term in logs) > 1 << 20, "an old term is used again"
+    assert_equal_replicas(cluster, "late")
+    assert read(cluster, "late") == [b"new"]
+
+
+def test_a_mutant_that_begins_new_groups_in_old_terms_is_caught():
+    story = test_a_topic_that_only_the_latest_snapshot_has_continues_in_new_terms
+    with pytest.MonkeyPatch.context() as patch:
+        MUTANTS["begin-new-groups-in-old-terms"].patch(patch)
+        with pytest.raises(AssertionError):
+            story()
+
+
+def test_a_broker_whose_metadata_is_ahead_fetches_it_again_and_keeps_its_partitions():
+    cluster = started()
+    early = snapshots_of(cluster, 1, 2)
+    for number in range(20):
+        cluster.run(cluster.client().create_topic(f"forgotten-{number}", 1, 3))
+    metadata = cluster.brokers[3].broker.metadata
+    assert within(cluster, 60, lambda: metadata.hasten_snapshot(metadata.applied))
+    put_back(cluster, early | snapshots_of(cluster, 3))
+    prepare(cluster)
+    start(cluster, 1, 2)
+    start(cluster, 3)
+    late = cluster.brokers[3]
+    assert not late.running and "Start it again" in late.failure
+    late.disk.crash()
+    start(cluster, 3, seconds=5)
+    assert late.broker.registered and [each.topic for each in late.broker.manager.running()] == [
+        "t"
+    ]
+    assert_equal_replicas(cluster)
+
+
+def test_the_step_can_be_interrupted_at_any_call_and_no_broker_starts_halfway():
+    cluster = started()
+    (snapshot,) = snapshots_of(cluster, 1).values()
+    old_copy.mark_old_copy(snapshot, "refused before")
+    broker, recoveries = cluster.brokers[1], set()
+    for call in range(1, 1000):
+        put_back(cluster, {1: snapshot.copy(Random(call))})
+        broker.disk.cut_at_call = broker.disk.calls + call
+        try:
+            recoveries.add(prepare(cluster, nodes=[1]).properties.recovery)
+            break
+        except PowerCut:
+            broker.disk.crash()
+        here = examine(broker.disk, PART_BYTES)
+        if here.properties.recovery and not plan_restore(here, "drill").is_done:
+            with pytest.raises(Exception, match=r"old-copy|repeat the same"):
+                broker.start()
+            broker.kill()
+        recoveries.add(prepare(cluster, nodes=[1]).properties.recovery)
+        terms = [copy.hard_state.term >> 22 for copy in examine(broker.disk, PART_BYTES).copies]
+        assert terms == [1, 1] and not broker.disk.exists(old_copy.FILE_NAME)
+    assert 10 < call < 999 and len(recoveries) == 1
+
+
+def test_a_mistyped_name_can_be_corrected_and_the_right_one_changes_nothing_later():
+    cluster = started()
+    put_back(cluster, snapshots_of(cluster, 1, 2, 3))
+    prepare(cluster, nodes=[1, 2])
+    prepare(cluster, "dril", nodes=[3])
+    start(cluster, 1, 2, 3)
+    assert "--restored-as" in cluster.brokers[3].mesh.refused[1]
+    cluster.brokers[3].kill()
+    prepare(cluster, nodes=[3])
+    start(cluster, 3)
+    assert cluster.brokers[3].mesh.connected() == [1, 2]
+    cluster.brokers[3].kill()
+    assert prepare(cluster, nodes=[3]).is_done
+    assert prepare(cluster, "the next", nodes=[3]).properties.recovery.startswith("2.")
+
+
+def test_a_directory_without_a_log_is_no_snapshot():
+    with pytest.raises(Misconfigured, match="no broker has run"):
+        prepare(SimCluster(1))
+
+
+def test_producer_ids_of_the_forgotten_history_are_not_given_out_again():
+    cluster = started()
+    early = snapshots_of(cluster, 1, 2, 3)
+    forgotten = cluster.run(cluster.client().init_producer_id())
+    put_back(cluster, early)
+    start(cluster, 1, 2, 3)
+    assert cluster.run(cluster.client().init_producer_id())[0] > forgotten[0]
+
+
+# --- without it
+
+
+def forked(*, frozen=True, down=None, restarted=False):
+    """Brokers 1 and 2 have gone on from their snapshots; that of broker 3 has later elections."""
+    cluster = started()
+    if down:
+        cluster.run(cluster.brokers[down].stop())
+        wait(cluster, 5)
+    wait(cluster, 2)
+    early = snapshots_of(cluster, 1, 2, frozen=frozen)
+    cluster.run(cluster.brokers[3].stop())
+    start(cluster, 3, seconds=5)
+    write(cluster, b"forgotten")
+    put_back(cluster, early | snapshots_of(cluster, 3, frozen=frozen))
+    for broker in cluster.brokers.values():
+        peer_rounds.forget_rounds(broker.disk)
+    start(cluster, 1, 2)
+    for _ in range(100 if restarted else 1):
+        write(cluster, b"new")
+    if restarted:
+        cluster.run(cluster.brokers[1].stop())
+        start(cluster, 1)
+    return cluster
+
+
+@pytest.mark.parametrize("how", [{}, {"frozen": False}, {"restarted": True}, {"down": 2}], ids=str)
+def test_a_majority_that_has_gone_on_stays_and_the_latest_snapshot_is_refused(how):
+    cluster = forked(**how)
+    start(cluster, 3, seconds=5)
+    late = cluster.brokers[3]
+    assert "another history" in (late.failure or ""), "it has joined"
+    assert PROCEDURE in late.failure
+    assert not any(each.disk.exists(old_copy.FILE_NAME) for each in cluster.brokers.values())
+    assert (3, Refusal.FORK) in cluster.brokers[1].mesh.identities.refusals()
+    assert read(cluster)[:2] == [b"first", b"new"]
+
+
+@pytest.mark.parametrize(
+    ("mutant", "how"),
+    [("store-no-timelines", {"frozen": False}), ("check-only-the-peer-itself", {"down": 2})],
+)
+def test_a_mutant_that_misses_a_fork_is_caught(mutant, how, monkeypatch):
+    MUTANTS[mutant].patch(monkeypatch)
+    with pytest.raises(AssertionError, match=r"it has joined|two leaders"):
+        test_a_majority_that_has_gone_on_stays_and_the_latest_snapshot_is_refused(how)
+
+
+def test_the_step_does_not_join_two_sides_that_have_forked_before_it():
+    cluster = forked()
+    for broker in cluster.running():
+        broker.kill()
+    prepare(cluster)
+    start(cluster, 3, 1, 2, seconds=5)
+    assert not cluster.brokers[3].running and read(cluster) == [b"first", b"new"]
+
+
+@pytest.mark.parametrize("level", [TIMELINES - 1, TIMELINES])
+def test_snapshots_of_running_disks_are_refused_and_work_after_the_step(level, monkeypatch):
+    monkeypatch.setattr(controller, "LEVEL_MAX", level)
+    cluster, snapshots = started(), {}
+    for node in cluster.brokers:
+        for _ in range(2):
+            write(cluster, b"more")
+            wait(cluster, 1)
+        snapshots |= snapshots_of(cluster, node, frozen=False)
+    put_back(cluster, snapshots)
+    start(cluster, 1, 2, 3)
+    assert all(PROCEDURE in (cluster.brokers[node].failure or "") for node in (1, 2)), "accepted"
+    cluster.brokers[3].kill()
+    prepare(cluster)
+    start(cluster, 1, 2, 3)
+    write(cluster, b"new")
+    assert_equal_replicas(cluster)
+    assert len(cluster.running()) == 3
+
+
+def test_a_mutant_that_does_not_sync_the_rounds_of_peers_is_caught(monkeypatch):
+    story = test_snapshots_of_running_disks_are_refused_and_work_after_the_step
+    assert_catches("leave-peer-rounds-unsynced", "accepted", story, TIMELINES - 1, monkeypatch)
+
+
+def test_a_replica_of_a_forgotten_topic_serves_no_other_where_nothing_shows_the_fork(monkeypatch):
+    """So it is with snapshots of feature level 9, if their `peer-rounds` were deleted."""
+    monkeypatch.setattr(Identities, "remember", lambda self: None)
+    cluster = started()
+    early = snapshots_of(cluster, 1, 2)
+    cluster.run(cluster.client().create_topic("salaries", 1, 3))
+    write(cluster, b"a salary", "salaries")
+    put_back(cluster, early | snapshots_of(cluster, 3))
+    start(cluster, 1, 2)
+    start(cluster, 3)
+    cluster.run(cluster.client().create_topic("news", 1, 3))
+    wait(cluster, 3)
+    topics = [each.topic for each in cluster.brokers[3].broker.manager.running()]
+    assert topics == ["t"], "it serves"
+    write(cluster, b"news", "news")
+    assert read(cluster, "news") == [b"news"]
+
+
+def test_a_mutant_that_knows_replicas_by_their_group_is_caught(monkeypatch):
+    story = test_a_replica_of_a_forgotten_topic_serves_no_other_where_nothing_shows_the_fork
+    assert_catches("know-replicas-by-their-group-alone", "it serves", story, monkeypatch)
+
+
+def test_a_bad_message_of_one_group_leaves_the_connection_alone():
+    cluster = started()
+    leader = cluster.leader("t", 0)
+    group = cluster.replicas("t", 0)[leader.node].group_handle
+    frame = b"".join(encode(group.id, AppendReply(group.node.term, True, 99)))
+    leader.broker.receive(cluster.brokers[leader.node % 3 + 1].replica, memoryview(frame)[4:])
+    assert "ack of index 99" in cluster.world.bad_messages[0][1]
+    assert write(cluster, b"next") == 1
+
+
+# --- clones
+
+
+@pytest.mark.parametrize("seed", first(3, range(60)))
+def test_drawn_restores_and_clones(seed):
+    findings, random = Findings(), Random(seed)
+    Restore(seed, random, RestoreDraw.draw(random), {}).run(findings)
+    Clone(seed, random, {}).run(findings)
+    assert findings.checked.total() == 2
+
+
+def test_the_original_stays_and_votes_only_when_it_has_what_its_clone_has_acknowledged():
+    """Only broker 3 and the clone have the record. Broker 3 meets no other process of broker 1."""
+    cluster = started()
+    original, second, third = cluster.brokers.values()
+    cluster.run(original.stop())
+    assert within(cluster, 20, lambda: cluster.leader("t", 0))
+    while cluster.leader("t", 0) is not third:
+        cluster.replicas("t", 0)[2].group_handle.transfer(third.replica)
+        wait(cluster, 1)
+    clone = original.clone(cluster.new_address())
+    clone.find_disk(original.disk.copy(Random(1)), is_copy=True)
+    cluster.cut_link(original.address, 3)
+    cluster.cut_link(clone.address, 2)
+    cluster.cut_link(2, 3)  # for less than an election time-out
+    original.start()
+    wait(cluster, 0.01)
+    clone.start()
+    wait(cluster, 0.05)
+    write(cluster, b"acknowledged")
+    cluster.world.network.heal()
+    cluster.cut_link(original.address, 3)
+    cluster.cut_link(clone.address, 2)
+    assert within(cluster, 5, lambda: not clone.running) and original.running
+    assert clone.disk.exists(old_copy.FILE_NAME) and not original.disk.exists(old_copy.FILE_NAME)
+    third.kill()
+    node = cluster.replicas("t", 0)[1].group_handle.node
+    assert node.is_catching_up, "it votes"
+    original.kill()
+    original.start()
+    assert cluster.replicas("t", 0) and within(cluster, 1, lambda: second.mesh.connected() == [1])
+    wait(cluster, 5)
+    assert cluster.leader("t", 0) is None, "it votes"
+    cluster.heal()
+    start(cluster, 3, seconds=10)
+    assert read(cluster) == [b"first", b"acknowledged"]
+    assert_equal_replicas(cluster)
+    third.kill()
+    write(cluster, b"with its vote")
+
+
+def test_a_mutant_that_votes_beside_a_clone_is_caught():
+    story = test_the_original_stays_and_votes_only_when_it_has_what_its_clone_has_acknowledged
+    assert_catches("vote-beside-a-clone", "it votes", story)
