@@ -5,10 +5,16 @@ from __future__ import annotations
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
+from partitions.api.data import committed_sequence
 from partitions.api.share_groups.dead_letters import DeadLetterAccess
+from partitions.coordinators.groups.share import isolation
 from partitions.coordinators.groups.share.leader import LedSharePartition
 from partitions.coordinators.groups.share.reading import ShareReader
-from partitions.coordinators.groups.share.share_partition import DurableState, SharePartition
+from partitions.coordinators.groups.share.share_partition import (
+    DurableState,
+    IfIsolated,
+    SharePartition,
+)
 from partitions.errors import ErrorCode
 
 
@@ -82,3 +88,45 @@ def take_offsets_for_records(patch: Patch) -> None:
 def forget_backoff_on_failover(patch: Patch) -> None:
     """A new leader delivers released records at once, before their backoff is over."""
     patch.setattr(SharePartition, "_loaded", lambda self, now_us, records: records)
+
+
+@mutant()
+def blame_every_record_of_a_lost_worker(patch: Patch) -> None:
+    """A record that kills workers takes those that they hold too into the dead-letter topic."""
+    patch.setattr(SharePartition, "_lost", SharePartition._returned)
+
+
+@mutant()
+def isolate_within_one_partition_only(patch: Patch) -> None:
+    """A worker gets records of other partitions beside the last delivery of an isolated one."""
+    patch.setattr(isolation, "admitted", lambda member, windows: IfIsolated.TAKE)
+
+
+@mutant()
+def leave_large_records_out_of_dead_letters(patch: Patch) -> None:
+    """A dead letter has no copy of a record that exceeds its topic's max.message.bytes."""
+    demands = DeadLetterAccess._demands
+
+    def narrow(self: DeadLetterAccess, topic: str) -> Any:
+        found = demands(self, topic)
+        return found._replace(letter_bytes_max=found.bytes_max)
+
+    patch.setattr(DeadLetterAccess, "_demands", narrow)
+
+
+@mutant()
+def count_deleted_records_as_done(patch: Patch) -> None:
+    """A share group does not store how many records retention has taken from it."""
+    trim = SharePartition.trim
+    patch.setattr(SharePartition, "trim", lambda self, log_start: 0 * trim(self, log_start))
+
+
+@mutant()
+def report_uncommitted_sequences(patch: Patch) -> None:
+    """A replay is told that its batch has arrived, although a new leader can still lose it."""
+
+    def hasty(replica: Any, producer_id: int, *, leads: bool) -> int:
+        known = {each.producer_id: each.last_sequence for each in replica.active_producers()}
+        return int(known.get(producer_id, -1))
+
+    patch.setattr(committed_sequence, "_last_sequence", hasty)

@@ -42,7 +42,14 @@ from partitions.api.consumer_groups import (
     offsets,
 )
 from partitions.api.consumer_groups.services import GroupServices
-from partitions.api.data import describe_producers, fetch, import_batches, list_offsets, produce
+from partitions.api.data import (
+    committed_sequence,
+    describe_producers,
+    fetch,
+    import_batches,
+    list_offsets,
+    produce,
+)
 from partitions.api.data.services import DataServices
 from partitions.api.discovery import (
     api_versions,
@@ -57,7 +64,7 @@ from partitions.api.framework.context import Answer, R, RequestContext
 from partitions.api.security import acls, credentials, logins, quotas
 from partitions.api.security import delegation_tokens as tokens
 from partitions.api.security.services import SecurityServices
-from partitions.api.share_groups import acknowledge, state_requests
+from partitions.api.share_groups import acknowledge, describe_partition, state_requests
 from partitions.api.share_groups import fetch as share_fetch
 from partitions.api.share_groups import members as share
 from partitions.api.share_groups import offsets as share_offsets
@@ -145,6 +152,7 @@ DATA: list[Api[DataServices]] = [
         list_offsets.refuse_offset_for_epoch,
     ),
     _api(ApiKey.DESCRIBE_PRODUCERS, 0, 0, describe_producers.handle, describe_producers.refuse),
+    _api(ApiKey.DESCRIBE_COMMITTED_SEQUENCE, 0, 0, committed_sequence.handle),
     _api(ApiKey.IMPORT_BATCHES, 0, 0, import_batches.handle),
 ]
 DISCOVERY: list[Api[DiscoveryServices]] = [
@@ -215,6 +223,7 @@ SHARE_GROUPS: list[Api[ShareServices]] = [
     ),
     _api(ApiKey.ALTER_SHARE_GROUP_OFFSETS, 0, 0, share_offsets.alter),
     _api(ApiKey.DELETE_SHARE_GROUP_OFFSETS, 0, 0, share_offsets.delete),
+    _api(ApiKey.DESCRIBE_SHARE_PARTITION, 0, 0, describe_partition.handle),
     *[
         _api(key, 0, last, state_requests.handle, state_requests.refuse)
         for key, last in (

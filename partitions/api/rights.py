@@ -164,6 +164,8 @@ RIGHTS: Final[Mapping[ApiKey, tuple[Right, ...]]] = {
     ),
     ApiKey.ALTER_WISHES: ((Op.ALTER, Kind.CLUSTER),),
     ApiKey.LIST_WISHES: ((Op.DESCRIBE, Kind.CLUSTER), (Op.DESCRIBE, Kind.TOPIC)),
+    ApiKey.DESCRIBE_SHARE_PARTITION: ((Op.DESCRIBE, Kind.GROUP), (Op.DESCRIBE, Kind.TOPIC)),
+    ApiKey.DESCRIBE_COMMITTED_SEQUENCE: ((Op.WRITE, Kind.TOPIC),),
     ApiKey.COMPACT_TOPIC: ((Op.ALTER_CONFIGS, Kind.TOPIC),),
     ApiKey.DESCRIBE_COMPACTION: ((Op.DESCRIBE_CONFIGS, Kind.TOPIC),),
 }

@@ -49,6 +49,14 @@ async def produce(
     raise ClientError(missing, code=ErrorCode.UNKNOWN_SERVER_ERROR, unknown=True)
 
 
+async def committed_sequence(client: Client, partition: TopicPartition, producer_id: int) -> int:
+    """Return the last sequence of an idempotent producer once that is committed, or -1."""
+    request = wire.describe_committed_sequence.DescribeCommittedSequenceRequest(
+        topic=partition.topic, partition=partition.partition, producer_id=producer_id
+    )
+    return (await client.request(Leader(*partition), request)).last_sequence
+
+
 async def fetch(
     client: Client,
     partition: TopicPartition,

@@ -145,7 +145,7 @@ SHARE_GROUPS = Section(
             _G,
             _SHARED,
             "Records from the first one that is not done to the last one that was read for the "
-            "group, without archived ones: the group's `share.partition.max.record.locks` "
+            "group, without finished ones: the group's `share.partition.max.record.locks` "
             "limits them.",
         ),
         _ACKNOWLEDGED,

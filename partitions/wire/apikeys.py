@@ -126,6 +126,8 @@ class ApiKey(IntEnum):
     ALTER_WISHES = 21060
     LIST_WISHES = 21061
     TAKE_OVER_OBJECT_STORE = 21080
+    DESCRIBE_SHARE_PARTITION = 21090
+    DESCRIBE_COMMITTED_SEQUENCE = 21091
 
     @property
     def is_own(self) -> bool:

@@ -159,6 +159,14 @@ OLDER: dict[str, Older] = {
     )
 }
 
+OWN_TAGS: dict[str, tuple[str, Row]] = {
+    "share_fetch": (
+        "PartitionData",
+        {"name": "is_isolated", "type": "bool", "versions": [1, 2], "tag": 113},
+    )
+}
+"""Our own tagged fields of responses, with their structs. Kafka's clients skip them."""
+
 
 class _Kind(NamedTuple):
     wire_type: str
@@ -210,6 +218,9 @@ def _api(key: int, name: str, versions: list[int]) -> Row:
         first -= 1
         for structs in sides.values():
             _extend_back(structs, OLDER[name], first)
+    if name in OWN_TAGS:
+        owner, row = OWN_TAGS[name]
+        sides["response"][owner][row["name"]] = row
     renames = _conflicts(sides["request"], sides["response"])
     structs = {}
     for side, found in sides.items():

@@ -120,6 +120,19 @@ def test_a_worker_locks_only_what_it_works_on(monkeypatch) -> None:
     assert worker.finished == {ACCEPT: 6}
 
 
+def test_an_isolated_message_runs_alone() -> None:
+    def run(each: Message) -> int:
+        if each.is_isolated:
+            assert not Event().wait(0.05) and member.locked == {2}
+        return ACCEPT
+
+    member: Any = FakeMember(6)
+    member.waiting[2] = member.waiting[2]._replace(is_isolated=True)
+    with ThreadPoolExecutor(2) as pool:
+        Worker(member, run, pool, 2).work(lambda: len(member.acknowledged) < 6)
+    assert sorted(member.acknowledged) == list(range(6)) and member.unused
+
+
 def failing_once(error: CannotStart):
     errors = [error]
 
@@ -227,10 +240,12 @@ def test_a_queue_is_created_and_counted(
     assert "there is a queue jobs already" in quorate("queue", "create", "jobs").err
     assert "settings changed" in quorate("queue", "create", "t", "--if-not-exists").out
     broker.write(TopicPartition("dlq.t", 0), [1, 1])
-    none = {"backoff": 0, "delayed": 0, "overdue": 0}
+    none = {"backoff": 0, "delayed": 0, "overdue": 0, "expired": 0, "full": False, "limits": []}
     rows = json.loads(quorate("queue", "stats", "-o", "json").out)
     assert [(row.pop("topic"), row.pop("group")) for row in rows] == [("jobs", "jobs"), ("t", "t")]
     assert rows == [
         {"queue": "jobs", "open": 0, "locked": 0, "done": 0, "dead": 0, "workers": 0} | none,
-        {"queue": "t", "open": 140, "locked": 0, "done": 10, "dead": 2, "workers": 0} | none,
+        {"queue": "t", "open": 140, "locked": 0, "done": 0, "dead": 2, "workers": 0}
+        | none
+        | {"expired": 10},
     ]

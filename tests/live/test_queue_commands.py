@@ -68,6 +68,21 @@ def test_a_killed_worker_loses_no_message(
     }
 
 
+def test_a_message_that_kills_its_worker_goes_alone(
+    shared_cluster: Cluster, shared_quorate: Command, tmp_path: Path
+) -> None:
+    shared_quorate.succeeds("queue", "create", "risky", "--deliveries", "2", "--partitions", "3")
+    for number, lines_of in enumerate((b"a\npoison\n", b"b\n", b"c\n")):
+        shared_quorate.succeeds("produce", "risky", "--partition", str(number), stdin=lines_of)
+    script = NOTE + 'sleep 1; [ "$x" != poison ] || kill -9 $PPID; sleep 0.2'
+    for _ in range(3):
+        each = worker(shared_cluster, "risky", script, tmp_path / "log", "-e", "--parallel", "4")
+        _, said = each.communicate(timeout=PATIENCE_S)
+    assert each.returncode == 0, said
+    dead = shared_quorate.succeeds("queue", "dead-letters", "risky")
+    assert dead == "message 1 of partition 0, failed 2 times: poison\n"
+
+
 def test_locks_last_as_long_as_the_command(
     shared_cluster: Cluster, shared_quorate: Command, tmp_path: Path
 ) -> None:
@@ -80,7 +95,8 @@ def test_locks_last_as_long_as_the_command(
     stats = json.loads(shared_quorate.succeeds("queue", "stats", "slow", "--output", "json"))
     counts = {"open": 1, "locked": 1, "done": 0, "dead": 0, "workers": 2}
     names = {"queue": "slow", "topic": "slow", "group": "slow"}
-    assert stats == [{**names, **counts, "backoff": 0, "delayed": 0, "overdue": 0}]
+    none = {"backoff": 0, "delayed": 0, "overdue": 0, "expired": 0, "full": False, "limits": []}
+    assert stats == [names | counts | none]
     seen.touch()
     for each in both:
         _, said = each.communicate(timeout=PATIENCE_S)

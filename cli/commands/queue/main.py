@@ -25,6 +25,7 @@ from cli.kafka.connecting import doing, run
 from cli.kafka.groups import COORDINATOR
 from cli.kafka.queues.lookup import PREFIX, all_queues, find_queue, require_queue
 from cli.kafka.queues.settings import OF_DEAD_LETTERS, OPTIONS, all_pauses_ms, of_workers
+from cli.kafka.queues.stats import settings_of
 from cli.kafka.queues.stats import stats as stats_of
 from cli.records.parsing import Headers, Outgoing, Text
 from cli.shared_options import Header, Target, output_option, target_options
@@ -32,6 +33,9 @@ from cli.terminal.output import emit_record, emit_rows, note
 from cli.words import duration
 from partitions.client import Client, topics
 from partitions.errors import ErrorCode
+
+LIMITS_NAMED_MAX = 3
+"""So many full partitions of a queue get a note."""
 
 
 @click.group()
@@ -86,23 +90,37 @@ async def _create(
 ) -> bool:
     """False if its topic exists."""
     letters = PREFIX + name
-    there = set() if if_not_exists else await require_queue(client)
-    if name in there and letters in there:
+    there = await require_queue(client)
+    if name in there and letters in there and not if_not_exists:
         raise AlreadyExists(
             f"there is a queue {name} already; with --if-not-exists its settings are changed"
         )
-    if name in there:
+    if name in there and not if_not_exists:
         raise AlreadyExists(
             f"there is a topic {name} already; with --if-not-exists it becomes a queue"
         )
     # Before the topic: workers must not begin with the default settings.
     await _set(client, configs.Owner(configs.GROUP, name), settings)
+    if name not in there:
+        await _drop_former_options(client, name, settings)
     if not await _create_topic(client, letters, 1, OF_DEAD_LETTERS):
         await _set(client, configs.Owner(configs.TOPIC, letters), OF_DEAD_LETTERS)
     is_new = await _create_topic(client, name, partitions, {})
     if is_new:
         await two_replicas.warn(client, [name, letters])
     return is_new
+
+
+async def _drop_former_options(client: Client, group: str, given: dict[str, str]) -> None:
+    """As in Kafka, a group's settings outlive it. Those for which a queue has no option may have
+    been set for the new one, so they stay."""
+    rows = await settings_of(client, group)
+    former = {name for name, row in rows.items() if row["source"] == "group"} - given.keys()
+    if options := sorted(former.intersection(OPTIONS.values())):
+        changes = [configs.Change("unset", name) for name in options]
+        await configs.alter(client, configs.Owner(configs.GROUP, group), changes)
+    if kept := [f"{name}={rows[name]['value']}" for name in sorted(former.difference(options))]:
+        note(f"quorate: group {group} keeps its settings {', '.join(kept)}")
 
 
 @queue.command(epilog="Example: quorate queue alter thumbnails --backoff 30s --backoff-max 1h")
@@ -220,8 +238,10 @@ def list_queues(names: tuple[str, ...], output: str, target: Target) -> None:
 
     Of the open ones, workers have locked some now, and some are in backoff after a failed delivery:
     the brokers' admin.listener tells how many, `-` if it does not. Rejected messages are done, too.
-    Delayed messages are in the queue's waiting room, and not open yet; the time of the overdue ones
-    among them has passed.
+    Expired ones were deleted by retention or a trim before they were done. Delayed messages are in
+    the queue's waiting room, and not open yet; the time of the overdue ones among them has passed.
+
+    A queue is FULL if a limit keeps its workers from further messages; a note says which.
 
     Up to 16 MiB of a topic are read to count its messages. Beyond that, and without the right to
     read, every offset counts, also those of transaction markers and of compacted messages.
@@ -236,8 +256,13 @@ def list_queues(names: tuple[str, ...], output: str, target: Target) -> None:
         "backoff": "BACKOFF",
         "delayed": "DELAYED",
         "overdue": "OVERDUE",
+        "expired": "EXPIRED",
+        "full": "FULL",
     }
     emit_rows(output, rows, {"queue": "QUEUE"} | columns)
+    for row in rows:
+        for each in row["limits"][:LIMITS_NAMED_MAX]:
+            note(f"quorate: partition {each['partition']} of {row['queue']}: {each['reason']}")
 
 
 async def _rows(client: Client, names: tuple[str, ...]) -> list[dict[str, Any]]:

@@ -42,6 +42,8 @@ class Worker:
         self._run = run
         self._parallel = parallel
         self._running: dict[Future[int], Message] = {}
+        self._takes_no_more = False
+        """An isolated message runs, or waits until all commands have ended."""
         self._idle_since_s: float | None = None
         self._short_s = self._noted_s = -QUIET_S
         self._failure: Failed | None = None
@@ -64,11 +66,12 @@ class Worker:
 
     def _step(self) -> None:
         room = self._parallel - len(self._running)
-        if time.monotonic() - self._short_s < SHORTAGE_S:
+        self._takes_no_more &= bool(self._running)
+        if self._takes_no_more or time.monotonic() - self._short_s < SHORTAGE_S:
             room = 0
         asked_s = time.monotonic()
         found = complete(self._member.fetch(room, WAIT_S)) if room else []
-        for message in found:
+        for message in self._runnable(found):
             self._locks.prove(message, asked_s, message.session.lock_s)
             if self._keep_lock(message):  # The fetch may have waited long for another broker.
                 self._running[self._start(message)] = message
@@ -80,6 +83,19 @@ class Worker:
             complete(self._member.keep())
         elif self._idle_since_s is None:
             self._idle_since_s = time.monotonic()
+
+    def _runnable(self, found: list[Message]) -> list[Message]:
+        """An isolated message runs alone. What cannot run now is given back at once: it would lose
+        a delivery if another message killed this worker."""
+        isolated = [each for each in found if each.is_isolated]
+        if not isolated:
+            return found
+        self._takes_no_more = True
+        kept = [] if self._running else isolated[:1]
+        for message in found:
+            if message not in kept:
+                self._acknowledge(message, UNUSED)
+        return kept
 
     def _start(self, message: Message) -> Future[int]:
         """A pool that cannot start a thread raises, but may still run the work later."""

@@ -3,22 +3,26 @@ messages are counted."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from contextlib import suppress
 from typing import NamedTuple
 
 from cli.kafka.queues.lookup import Queue
 from cli.kafka.topic_partitions import PartitionSelection, existing, positions
-from partitions.client import Client, ClientError, TopicPartition
-from partitions.client.groups import progress
+from partitions.client import Client, ClientError, TopicPartition, results
+from partitions.client.errors import unless_lacking
+from partitions.client.groups import progress, share_partitions
 from partitions.client.groups.descriptions import Kind
 from partitions.client.offsets import EARLIEST, LATEST
 from partitions.client.records import fetch
 from partitions.errors import KafkaError
 from partitions.records import BatchHeader, iter_records, with_visibility
+from raftlog.time_slices import slices
 
 BYTES_MAX = 16 * 1024 * 1024
 """What one counter reads."""
 FETCH_BYTES = 1024 * 1024
+ASKED_AT_ONCE = 50
 
 
 class Offsets(NamedTuple):
@@ -30,6 +34,8 @@ class Offsets(NamedTuple):
     end: int
     lag: int
     """Those that are not done, as in Kafka."""
+    passed: int = 0
+    """The log's start is so far beyond the group's position."""
 
 
 async def offsets(client: Client, queue: Queue) -> dict[TopicPartition, Offsets]:
@@ -42,9 +48,38 @@ async def offsets(client: Client, queue: Queue) -> dict[TopicPartition, Offsets]
     found = {}
     for partition in partitions:
         first, end, at = firsts[partition], ends[partition], known.get(partition)
-        start = min(end, max(first, at.offset if at else 0))
+        position = at.offset if at else 0
+        start = min(end, max(first, position))
         lag = end - start if at is None or at.lag is None or first == end else at.lag
-        found[partition] = Offsets(first, start, end, lag)
+        found[partition] = Offsets(first, start, end, lag, max(0, first - position))
+    return found
+
+
+class Backlog(NamedTuple):
+    """What the leader of a queue's partition adds to its `Offsets`."""
+
+    open: int
+    """Unlike the lag, this leaves out deleted offsets."""
+    expired: int
+    """These offsets were deleted before they were done."""
+    limit: str | None = None
+    """Why workers get no further messages."""
+
+
+async def backlogs(
+    client: Client, group: str, partitions: Mapping[TopicPartition, Offsets]
+) -> dict[TopicPartition, Backlog]:
+    """Brokers of earlier releases only tell what was deleted since a worker last asked."""
+
+    async def ask(place: TopicPartition) -> Backlog:
+        said = await unless_lacking(share_partitions.describe(client, group, place))
+        if said is None:
+            return Backlog(partitions[place].lag, partitions[place].passed)
+        return Backlog(said.open_offsets, said.deleted_offsets, said.limit)
+
+    found: dict[TopicPartition, Backlog] = {}
+    for some in slices(list(partitions), ASKED_AT_ONCE):
+        found |= results(await client.gather({place: ask(place) for place in some}))
     return found
 
 

@@ -25,7 +25,7 @@ from cli.kafka.subjects import final_topic
 from cli.words import counted
 from partitions import wire
 from partitions.client import Client, ClientError, TopicPartition, records, topics
-from partitions.client.routing import ANY, Leader
+from partitions.client.routing import ANY
 from partitions.errors import ErrorCode
 from partitions.records import Codec, Record, build_batch
 
@@ -165,22 +165,13 @@ class Replay:
         batch = await self._left_of(source, unsent, intent)
         if not batch or await self._client.topic_id(batch[0].place.topic) != intent.topic_id:
             return
-        place, gone = batch[0].place, len(intent.letters) - len(batch)
-        if gone and not await self._leader_has(place, intent):
-            return
-        # A broker knows a repetition by its sequence and its number of records, and answers when
-        # the original is committed.
-        stand_in = min(batch, key=lambda each: _size(each.message))
-        refusal = await self._produce([*batch, *[stand_in] * gone], intent)
-        if refusal is None:
-            self._sent(batch, unsent)
-        elif (
-            refusal.retriable
-            or refusal.code in _ABOUT_ACCESS
-            # Brokers check a topic's rules before they recognize a repetition.
-            or await self._leader_has(place, intent)
-        ):
+        # Whatever is left of the batch has its first sequence, so brokers take at most one of both.
+        place, refusal = batch[0].place, await self._produce(batch, intent)
+        if refusal is not None and (refusal.retriable or refusal.code in _ABOUT_ACCESS):
             raise OutOfReach(f"{place.topic} refuses it: {told(refusal)}")
+        # A repetition is refused if it is shorter, or if the topic's rules have become stricter.
+        if refusal is None or await self._has_arrived(place, intent):
+            self._sent(batch, unsent)
 
     async def _left_of(
         self, source: TopicPartition, unsent: Unsent, intent: Intent
@@ -199,22 +190,12 @@ class Replay:
                 continue
         return batch
 
-    async def _leader_has(self, place: TopicPartition, intent: Intent) -> bool:
-        """The batch need not be committed. The result is False for a user who may not ask."""
-        topic = wire.describe_producers.TopicRequest(
-            name=place.topic, partition_indexes=[place.partition]
-        )
-        request = wire.describe_producers.DescribeProducersRequest(topics=[topic])
+    async def _has_arrived(self, place: TopicPartition, intent: Intent) -> bool:
         try:
-            answer = await self._client.request(Leader(*place), request)
+            last = await records.committed_sequence(self._client, place, intent.producer_id)
         except ClientError as error:
-            if error.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED:
-                return False
             raise OutOfReach(f"{place.topic} cannot be asked: {told(error)}") from None
-        return any(
-            each.producer_id == intent.producer_id and each.last_sequence >= intent.sequence
-            for each in answer.topics[0].partitions[0].active_producers
-        )
+        return last >= intent.sequence
 
     async def _go_through(self, source: TopicPartition, unsent: Unsent) -> None:
         at, in_order = 0, bool(self.outcome.missing_right)
@@ -270,15 +251,24 @@ class Replay:
                 self._stay(source, each.letter, f"{place.topic} refuses it: {told(refusal)}")
 
     async def _intent(self, batch: list[Return]) -> Intent:
-        if self._producer_id is None:
-            request = wire.init_producer_id.InitProducerIdRequest(
-                transactional_id=None, transaction_timeout=60_000
-            )
-            made = await self._client.request(ANY, request, version=range(5), idempotent=True)
-            self._producer_id = made.producer_id
         place, offsets = batch[0].place, [each.letter for each in batch]
+        if self._producer_id is None:
+            self._producer_id = await self._new_producer_id(place.topic)
         topic_id = await self._client.topic_id(place.topic)
         return Intent(offsets, topic_id, self._producer_id, self._sequences[place])
+
+    async def _new_producer_id(self, topic: str) -> int:
+        """Brokers give one to every user who may write to some topic."""
+        request = wire.init_producer_id.InitProducerIdRequest(
+            transactional_id=None, transaction_timeout=60_000
+        )
+        try:
+            made = await self._client.request(ANY, request, version=range(5), idempotent=True)
+        except ClientError as error:
+            if error.code is not ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+                raise
+            raise Denied(f"to send letters back, a replay needs WRITE on topic {topic}") from None
+        return made.producer_id
 
     async def _produce(
         self, batch: list[Return], intent: Intent, codec: Codec = Codec.NONE

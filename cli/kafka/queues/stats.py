@@ -9,7 +9,7 @@ from cli.kafka import configs, delays
 from cli.kafka.groups import BACKOFF, LOCKED, record_counts
 from cli.kafka.queues.journal import unsent_letters
 from cli.kafka.queues.lookup import Queue
-from cli.kafka.queues.progress import RecordCounter, offsets
+from cli.kafka.queues.progress import RecordCounter, backlogs, offsets
 from partitions.client import Client
 from partitions.client.groups.descriptions import Kind, describe
 
@@ -28,11 +28,12 @@ async def stats(
     with_locks: bool = True,
     counted_bytes: int | None = None,
 ) -> dict[str, Any]:
-    """Done messages were accepted, rejected, or deleted by the topic's retention. `rooms`: those
-    of the cluster. `with_locks`: ask the admin ports for the messages that are locked or in
-    backoff, which blocks. `counted_bytes`: how much is read to count messages, in place of the
-    usual."""
+    """Done messages were accepted or have a dead letter, and expired ones were deleted before that.
+    `rooms`: those of the cluster. `with_locks`: ask the admin ports for the messages that are
+    locked or in backoff, which blocks. `counted_bytes`: how much is read to count messages, in
+    place of the usual."""
     partitions = await offsets(client, queue)
+    said = await backlogs(client, queue.group, partitions)
     group = await describe(client, queue.group, [Kind.SHARE])
     workers = 0 if group is None else len(group.members)
     settings = await settings_of(client, queue.group)
@@ -41,7 +42,8 @@ async def stats(
         client, committed=isolation == "read_committed", bytes_max=counted_bytes
     )
     ahead = {at: await counter.count(at, each.start, each.end) for at, each in partitions.items()}
-    left = sum(min(ahead[at], each.lag) for at, each in partitions.items())
+    left = sum(min(ahead[at], each.open) for at, each in said.items())
+    expired = sum(min(each.expired, partitions[at].first) for at, each in said.items())
     before = [x.first + await counter.count(at, x.first, x.start) for at, x in partitions.items()]
     may_pause = left and settings.get("share.redelivery.backoff.ms", {}).get("value", "0") != "0"
     counts = {}
@@ -56,12 +58,19 @@ async def stats(
         "queue": queue.name,
         "open": left,
         "locked": sum(locked) if locked or not workers else None,
-        "done": sum(before) + sum(ahead.values()) - left,
+        "done": sum(before) + sum(ahead.values()) - left - expired,
+        "expired": expired,
         "dead": await _dead(client, queue.letters, counted_bytes) if queue.letters else None,
         "workers": workers,
         "backoff": min(left, sum(pausing)) if pausing or not may_pause else None,
         "delayed": delayed["waiting"],
         "overdue": delayed["overdue"],
+        "full": any(each.limit for each in said.values()),
+        "limits": [
+            {"partition": at.partition, "reason": each.limit}
+            for at, each in said.items()
+            if each.limit
+        ],
         "topic": queue.topic,
         "group": queue.group,
     }

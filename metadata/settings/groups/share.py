@@ -126,8 +126,9 @@ SHARE_GROUPS: tuple[ConfigDef, ...] = (
         "2000",
         Scope.BROKER,
         Whole(100, 10_000),
-        "Records of one partition that a share group works on at the same time: from the first one "
-        "that is not acknowledged to the last one that was delivered.",
+        "Records of one partition that a share group works on at the same time: those that are "
+        "locked, pause, or wait for their dead letters.",
+        kafka_note="In Kafka, finished records behind an open one count too.",
     ),
     ConfigDef(
         "group.share.min.partition.max.record.locks",

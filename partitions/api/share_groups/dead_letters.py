@@ -1,20 +1,24 @@
 """The topics of dead letters: which one is allowed, and writing to its leader.
 
-    write_dead_letters  [topic id, partition, batch]  ->  [error, message]
+    write_dead_letters      [topic id, partition, batch]                        ->  [error, message]
+    write_dead_letter_part  [topic id, partition, checksum, size, place, part]  ->  [error, message]
 
-The leader handles the batch like one of a producer.
+The leader handles the batch like one of a producer, but takes any size. A batch that is too large
+for one call is sent in parts, one after the other.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 
 from metadata.cluster.decisions.delays import target_of
 from metadata.rpc import Rpc
 from metadata.settings.delays import DELAY_MAX, DELAY_TARGET
 from metadata.settings.kinds import Writer
-from partitions.api.data.produce import ALL, accepted
+from partitions.api.data.produce import ALL
+from partitions.api.data.recompression import recompressed
 from partitions.api.data.record_checks import RecordChecks
 from partitions.api.framework.controller_calls import ControllerCalls
 from partitions.api.framework.leader_calls import (
@@ -27,15 +31,27 @@ from partitions.api.framework.leader_calls import (
 from partitions.api.framework.leadership import Leadership, asked_topic
 from partitions.api.framework.services import BaseServices
 from partitions.api.framework.topic_creation import TopicCreation, new_topic
-from partitions.coordinators.groups.share.dead_letter_batch import Demands
+from partitions.api.share_groups.batch_parts import BatchParts
+from partitions.coordinators.groups.share.dead_letter_batch import LETTER_BYTES_MAX, Demands
 from partitions.coordinators.groups.share.dead_letters import Destination, OnWritten
 from partitions.delays.times import DELIVER_AFTER, DELIVER_AT, due_ms
 from partitions.errors import ErrorCode, KafkaError
+from partitions.records import parse_header, validate_batch
 from partitions.replicas.interface import Replica
+from raftlog.cbor_schema import Bytes, Id, Int, tuple_of
 
 OPERATION = "write_dead_letters"
 TIMEOUT_US = 10_000_000
 ENABLED = "errors.deadletterqueue.group.enable"
+PART_BYTES = BATCH_BYTES_MAX
+_PART = tuple_of(
+    topic_id=Id(16),
+    partition=Int(0, 2**31 - 1),
+    checksum=Int(0),
+    size=Int(1, LETTER_BYTES_MAX),
+    place=Int(0),
+    part=Bytes(BATCH_BYTES_MAX),
+)
 
 
 class DeadLetterAccess:
@@ -57,6 +73,15 @@ class DeadLetterAccess:
             timeout_us=TIMEOUT_US,
             serve=self._serve,
         )
+        self._parts = BatchParts(services.reactor, 2 * LETTER_BYTES_MAX, TIMEOUT_US)
+        self._part_operation = LeaderOperation(
+            "write_dead_letter_part",
+            rpc=rpc,
+            leadership=leadership,
+            arguments=_PART,
+            timeout_us=TIMEOUT_US,
+            serve=self._serve_part,
+        )
 
     def find(self, topic: str, source: Replica) -> Destination:
         """The partition with the number of the source's, modulo their number, as in Kafka."""
@@ -71,7 +96,8 @@ class DeadLetterAccess:
         return Destination(found, source.partition % len(found.partitions), self._demands(topic))
 
     def _demands(self, topic: str) -> Demands:
-        """A waiting room also demands what the topics behind it do."""
+        """A waiting room also demands what the topics behind it do. It keeps a letter that is too
+        large for them, but cannot hold one that it could never deliver."""
         image, chain = self._services.image(), [self._configs.of_topic(topic)]
         while (target := target_of(image, image.topic_config(topic))) is not None:
             topic = target.name
@@ -82,7 +108,7 @@ class DeadLetterAccess:
         if not limits:
             return Demands(size, needs_keys)
         refuses = partial(_is_refused_delay, self._services.reactor.wall_ms(), min(limits))
-        return Demands(size, needs_keys, refuses)
+        return Demands(size, needs_keys, refuses, BATCH_BYTES_MAX)
 
     def _check_name(self, topic: str, source: Replica) -> None:
         prefix = self._services.settings.dead_letters_prefix
@@ -116,14 +142,41 @@ class DeadLetterAccess:
         def answered(result: Sequence[int] | KafkaError) -> None:
             done(result if isinstance(result, KafkaError) else None)
 
-        self._operation.call(place.topic, place.partition, [place.partition, batch], answered)
+        def send_part(at: int, before: Sequence[int] | KafkaError) -> None:
+            if isinstance(before, KafkaError) or at >= len(batch):
+                answered(before)
+                return
+            part = [number, parse_header(batch).crc, len(batch), at, batch[at : at + PART_BYTES]]
+            self._part_operation.call(topic, number, part, partial(send_part, at + PART_BYTES))
+
+        topic, number, _ = place
+        if len(batch) <= PART_BYTES:
+            self._operation.call(topic, number, [number, batch], answered)
+        else:
+            send_part(0, ())
+
+    def _serve_part(
+        self, reply: Reply, topic_id: bytes, number: int, crc: int, size: int, at: int, part: bytes
+    ) -> None:
+        batch = self._parts.add((topic_id, number, crc), size, at, part)
+        if batch is None:
+            reply(())
+        else:
+            self._serve(reply, topic_id, number, batch)
 
     def _serve(self, reply: Reply, topic_id: bytes, number: int, batch: bytes) -> None:
         topic = asked_topic(self._services.image(), "", topic_id)
         replica = self._leadership.leading_replica(topic, number)
         now_ms = self._services.reactor.wall_ms()
         records = memoryview(bytearray(batch))
-        records, header = accepted(replica, records, RecordChecks(), now_ms, lambda: True)
+        header, config = parse_header(records), replica.config
+        validate_batch(records, header)
+        any_size = replace(config, max_message_bytes=LETTER_BYTES_MAX)
+        records, header = RecordChecks().check(records, header, any_size, now_ms)
+        if config.compression_type != "producer":
+            anew = recompressed(records, header, config)
+            if anew is not None and len(anew) <= LETTER_BYTES_MAX:
+                records, header = memoryview(anew), parse_header(anew)
         replica.append(
             records,
             header,

@@ -28,8 +28,10 @@ from partitions.api.share_groups.acknowledge import (
 )
 from partitions.api.share_groups.services import ShareServices
 from partitions.api.share_groups.sessions import FINAL_EPOCH, FIRST_EPOCH, Name, Place, ShareSession
+from partitions.coordinators.groups.share import isolation
 from partitions.coordinators.groups.share.leader import LedSharePartition
 from partitions.coordinators.groups.share.reading import Wanted
+from partitions.coordinators.groups.share.share_partition import IfIsolated, SharePartition
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import Replica
 from partitions.wire import share_fetch
@@ -231,6 +233,12 @@ class _Target:
         self.led: LedSharePartition | None = None
         self.error: KafkaError | None = None
 
+    @property
+    def window(self) -> SharePartition | None:
+        """The group's records, if they can be read."""
+        led = self.led
+        return None if self.error or led is None or led.closed is not None else led.partition
+
 
 class SharePlan:
     """The partitions of a session, which can be read repeatedly."""
@@ -290,26 +298,39 @@ class SharePlan:
         answers: _Parts = []
         total, left, failed = 0, self._max_records, False
         room = min(self._max_bytes, self._services.response_budget.available(self.address))
-        for target in self.targets:
-            part, count = self._read(target, room - total, left, first=not total and room > 0)
+        targets, how = self._admitted()
+        for target in targets:
+            first = not total and room > 0
+            part, count = self._read(target, room - total, left, how, first=first)
             if part is not None:
                 answers.append((target.place, part))
                 total += len(part.records or b"")
                 left -= count
                 failed = failed or bool(part.error_code)
+            if count and how is IfIsolated.TAKE:
+                how = None  # The record may be isolated. If not, the member asks again.
         return answers, total, failed
 
+    def _admitted(self) -> tuple[list[_Target], IfIsolated | None]:
+        """Return the partitions in the order of reading, and how to read them, if at all."""
+        windows = {each: window for each in self.targets if (window := each.window) is not None}
+        how = isolation.admitted(self._member_id, list(windows.values()))
+        if how is not IfIsolated.TAKE:
+            return self.targets, how
+        urgent = {each for each, window in windows.items() if window.next_is_isolated}
+        return sorted(self.targets, key=lambda each: each not in urgent), how
+
     def _read(
-        self, target: _Target, room: int, records: int, *, first: bool
+        self, target: _Target, room: int, records: int, how: IfIsolated | None, *, first: bool
     ) -> tuple[_Part | None, int]:
         error = target.error
         if error is None and target.led is not None and target.led.closed is not None:
             error = KafkaError(target.led.closed, "the state of the share group is not available")
         if error is not None:
             return self._failed(target, error), 0
-        if records <= 0 or not (first or room > 0) or target.led is None:
+        if how is None or records <= 0 or not (first or room > 0) or target.led is None:
             return None, 0
-        wanted = Wanted(max(0, room), records, self._exactly, first)
+        wanted = Wanted(max(0, room), records, self._exactly, first, how)
         try:
             data, acquired = target.led.deliver(self._member_id, wanted)
         except KafkaError as broken:
@@ -322,6 +343,8 @@ class SharePlan:
             share_fetch.AcquiredRecords(first_offset=a, last_offset=b, delivery_count=n)
             for a, b, n in acquired
         ]
+        if (window := target.window) is not None and window.isolates(self._member_id):
+            part.is_isolated = True
         return part, sum(last + 1 - first for first, last, _ in acquired)
 
     def _failed(self, target: _Target, error: KafkaError) -> _Part:

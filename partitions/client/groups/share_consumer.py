@@ -70,6 +70,9 @@ class Message(NamedTuple):
     deliveries: int
     """The number of times that it was delivered, with this one."""
     session: ShareSession
+    is_isolated: bool = False
+    """It may be what kills workers, so the member should work on nothing else meanwhile. A broker
+    can only see to that for its own partitions."""
 
 
 class Fetched(NamedTuple):
@@ -214,7 +217,8 @@ class ShareSession:
             for part in topic.partitions:
                 source = PartitionId(topic.topic_id, part.partition_index)
                 acquired += sum(e.last_offset + 1 - e.first_offset for e in part.acquired_records)
-                messages += [Message(source, *each, self) for each in acquired_records(part)]
+                records = acquired_records(part)
+                messages += [Message(source, *each, self, part.is_isolated) for each in records]
                 if part.error_code:
                     failures.append(ClientError.of(part.error_code, part.error_message))
                 if code := part.acknowledge_error_code:
@@ -326,6 +330,10 @@ class ShareConsumer:
         for leader in leaders[first:] + leaders[:first]:
             if len(found) < count:
                 found += await self._fetch(leader, count - len(found), 0)
+            if found and found[-1].is_isolated:
+                # A member that is busy gives it back, and must find it first when it is free.
+                self._turn = leaders.index(leader) - 1
+                break
         if not leaders:
             await self._client.network.sleep(wait_s)
         elif not found:

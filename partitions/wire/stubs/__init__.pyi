@@ -39,6 +39,7 @@ from . import delete_topics as delete_topics
 from . import describe_acls as describe_acls
 from . import describe_client_quotas as describe_client_quotas
 from . import describe_cluster as describe_cluster
+from . import describe_committed_sequence as describe_committed_sequence
 from . import describe_compaction as describe_compaction
 from . import describe_configs as describe_configs
 from . import describe_delays as describe_delays
@@ -50,6 +51,7 @@ from . import describe_producers as describe_producers
 from . import describe_quorum as describe_quorum
 from . import describe_room_state as describe_room_state
 from . import describe_share_group_offsets as describe_share_group_offsets
+from . import describe_share_partition as describe_share_partition
 from . import describe_stored_topic as describe_stored_topic
 from . import describe_tiers as describe_tiers
 from . import describe_topic_partitions as describe_topic_partitions

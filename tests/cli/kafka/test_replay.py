@@ -26,6 +26,7 @@ from partitions.testing.reading import visible
 from tests.cli.conftest import send_commands_to
 
 DEAD = "dlq.orders"
+COPIES = "errors.deadletterqueue.copy.record.enable"
 JOURNAL_RIGHT = f"READ on the groups with the prefix quorate-replay.{DEAD}"
 QUEUE = Queue("orders", "orders", "workers", DEAD)
 SETTINGS = {
@@ -57,7 +58,7 @@ class Shop:
         own = {
             LETTERS: DEAD,
             "share.auto.offset.reset": "earliest",
-            "errors.deadletterqueue.copy.record.enable": "true",
+            COPIES: "true",
         }
         self.set(name, own, configs.ResourceType.GROUP)
 
@@ -65,10 +66,10 @@ class Shop:
         self.run(configs.alter(self.client, kind, {name: values}))
         self.run(self.client.network.sleep(0.2))
 
-    def deny(self, kind, prefix, operation=Operation.ALL):
+    def deny(self, kind, prefix, operation=Operation.ALL, pattern=4):
         rules = [
             wire.create_acls.AclCreation(
-                resource_type=kind, resource_name=prefix, resource_pattern_type=4,
+                resource_type=kind, resource_name=prefix, resource_pattern_type=pattern,
                 principal="User:ANONYMOUS", host="*", operation=which, permission_type=permission,
             )
             for which, permission in ((Operation.ALL, 3), (operation, 2))
@@ -176,8 +177,8 @@ def test_a_message_returns_as_it_was_whatever_its_letter_had_to_be(shop, own):
 
 
 def test_a_letter_without_a_copy_stays_if_its_message_is_gone(shop):
-    shop.set(DEAD, {"max.message.bytes": "500"})
-    shop.reject("orders", Record(value=bytes(2000)))
+    shop.set("workers", {COPIES: "false"}, configs.ResourceType.GROUP)
+    shop.reject("orders", Record(value=b"job"))
     shop.run(topics.trim(shop.client, {TopicPartition("orders", 0): 1}))
     sent, [reason] = shop.replay()
     assert not sent and "has no copy" in reason and len(shop.read(DEAD)) == 1
@@ -301,6 +302,14 @@ def test_without_a_journal_only_what_can_be_deleted_is_sent(shop):
     assert result.code and "needs DELETE" in result.err and len(shop.read("refunds")) == 2
 
 
+def test_a_replay_that_may_write_nowhere_names_the_right(shop):
+    shop.reject("orders", Record(value=b"first"))
+    shop.deny(ResourceKind.CLUSTER, "kafka-cluster", Operation.IDEMPOTENT_WRITE, pattern=3)
+    shop.deny(ResourceKind.TOPIC, "*", Operation.WRITE, pattern=3)
+    result = shop.quorate("queue", "dead-letters", "orders", "--replay")
+    assert result.code and "needs WRITE on topic orders" in result.err
+
+
 def test_a_named_queue_that_visibly_has_no_group_gets_nothing(shop):
     shop.write(DEAD, letter(b"orders", b"x"))
     assert shop.replay()[0] == {}
@@ -401,8 +410,10 @@ def kill_at_the_first_batch(shop, monkeypatch, has_arrived):
 def test_a_deleted_letter_does_not_repeat_an_interrupted_batch(
     shop, monkeypatch, trimmed, has_arrived
 ):
-    shop.set(DEAD, {"max.message.bytes": "1500"})
-    shop.reject("orders", *(jobs := [Record(value=bytes(2000)), Record(value=b"has a copy")]))
+    jobs = [Record(value=b"has no copy"), Record(value=b"has a copy")]
+    for job, copies in zip(jobs, ("false", "true"), strict=True):
+        shop.set("workers", {COPIES: copies}, configs.ResourceType.GROUP)
+        shop.reject("orders", job)
     kill_at_the_first_batch(shop, monkeypatch, has_arrived)
     shop.run(topics.trim(shop.client, {TopicPartition(trimmed, 0): 1}))
     sent, reasons = shop.replay()
@@ -415,7 +426,7 @@ def test_stricter_rules_do_not_repeat_an_interrupted_batch(shop, monkeypatch, ha
     shop.reject("orders", *(jobs := [Record(key=b"k"), Record(value=b"keyless")]))
     kill_at_the_first_batch(shop, monkeypatch, has_arrived)
     shop.set("orders", {"cleanup.policy": "compact"})
-    assert shop.replay()[0] == ({} if has_arrived else {"orders": 1})
+    assert shop.replay()[0] == {"orders": 2 if has_arrived else 1}
     shop.set("orders", {"cleanup.policy": "delete"})
     shop.replay()
     assert shop.read("orders") == jobs * 2 and shop.read(DEAD) == []

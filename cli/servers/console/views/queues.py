@@ -33,7 +33,10 @@ SORTED_MAX: Final = 200
 """Queues that can be sorted by their numbers, for which all of them are asked."""
 SORTED_S: Final = 10.0
 """How long their numbers are kept then."""
-NUMBERS: Final = ("waiting", "locked", "backoff", "delayed", "overdue", "done", "dead", "workers")
+NUMBERS: Final = (
+    *("waiting", "locked", "backoff", "delayed", "overdue"),
+    *("done", "expired", "dead", "workers"),
+)
 COUNTED_BYTES: Final = 4 * 1024 * 1024
 """What the page of a queue reads to count messages. The list counts offsets."""
 REPLAY_S: Final = 20.0

@@ -7,6 +7,7 @@ acknowledged by itself.
   one for each partition and group, at the partition's `leader`.
 - Its state is kept by a `state_coordinator`, in `__share_group_state`.
 - `backoff` has the pauses between deliveries, and `resting` keeps them while there are no members.
+- `isolation` finds the record that kills workers, and `bounds` tells which groups are held up.
 
 Start reading at `share_partition`.
 """

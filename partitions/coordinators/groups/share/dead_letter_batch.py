@@ -1,7 +1,8 @@
 """Dead letters as a batch of records, in Kafka's form (KIP-1191).
 
 A letter has headers that say which record failed, where and why. With `copies` it also has the
-record's key, value and headers, unless it would be too large for the dead-letter topic.
+record's key, value and headers. The dead-letter topic's `max.message.bytes` only limits how many
+letters share a batch: the record was accepted, and its letter may soon be the only copy.
 
 A letter that its topic refuses would stop the group. So a letter gets a key where it needs one, and
 a header that the topic refuses gets another name. A replay undoes both.
@@ -26,6 +27,7 @@ from partitions.records import (
 )
 from partitions.records.dead_letters import ADDED_KEY, RENAMED
 from partitions.records.header import MAGIC
+from partitions.records.imported import BATCH_BYTES_MAX
 from partitions.records.record import decode_record, read_varint, write_bytes, write_varint
 from partitions.replicas.interface import Replica
 from raftlog.errors import WouldBlock
@@ -33,9 +35,8 @@ from raftlog.types import Buffer
 
 BATCH_BYTES = 64 * 1024
 """That takes about 10 ms. A batch has more if its only letter is larger."""
-EXPANDED_BYTES_MAX = 1024 * 1024
-"""Limit of a decompressed batch of the source, or the topic's max.message.bytes if that is more:
-all of this runs on the event loop."""
+LETTER_BYTES_MAX = BATCH_BYTES_MAX + 128 * 1024
+"""The largest record fits with the letter's headers, and brokers can still replicate the batch."""
 RECORDS_MAX = 100_000
 """In a batch of the source; the records of a larger one are not copied."""
 HEADERS_MAX = 5_000
@@ -53,8 +54,10 @@ class Demands(NamedTuple):
     """What the dead-letter topic accepts."""
 
     bytes_max: int
+    """It limits a batch of several letters."""
     needs_keys: bool = False
     refuses_header: Callable[[str, bytes | None], bool] | None = None
+    letter_bytes_max: int = LETTER_BYTES_MAX
 
 
 class Letters(NamedTuple):
@@ -104,7 +107,7 @@ def build_letters(
         if count and (size > min(bytes_max, BATCH_BYTES) or headers > HEADERS_MAX):
             end = source.record.offset
             break
-        if size > bytes_max:
+        if size > demands.letter_bytes_max:
             small = _Source(source.failed, Record(source.record.offset), _TOO_LARGE)
             letter = encoder.encode(count, small)
         data += letter
@@ -208,7 +211,7 @@ def _sources(replica: Replica, failed: Iterable[Failed]) -> Iterator[_Source | _
         if not batches:  # compaction has removed the rest
             return
         header, batch = batches[0]
-        yield from _of_batch(replica, header, batch, _up_to(header.last_offset, left))
+        yield from _of_batch(header, batch, _up_to(header.last_offset, left))
         at = header.next_offset
 
 
@@ -216,13 +219,10 @@ def _up_to(offset: int, failed: Iterable[Failed]) -> list[Failed]:
     return list(takewhile(lambda each: each.first <= offset, failed))
 
 
-def _of_batch(
-    replica: Replica, header: BatchHeader, batch: Buffer, failed: list[Failed]
-) -> Iterator[_Source]:
+def _of_batch(header: BatchHeader, batch: Buffer, failed: list[Failed]) -> Iterator[_Source]:
     after = header.base_offset
-    limit = max(EXPANDED_BYTES_MAX, replica.max_message_bytes)
     try:
-        for source in _decoded(header, batch, failed, limit):
+        for source in _decoded(header, batch, failed):
             yield source
             after = source.record.offset + 1
     except (KafkaError, IndexError):  # brokers do not check the records of a batch
@@ -232,13 +232,11 @@ def _of_batch(
                 yield _Source(each, Record(offset), _UNREADABLE)
 
 
-def _decoded(
-    header: BatchHeader, batch: Buffer, failed: list[Failed], limit: int
-) -> Iterator[_Source]:
+def _decoded(header: BatchHeader, batch: Buffer, failed: list[Failed]) -> Iterator[_Source]:
     """Only the failed records are decoded. Raises KafkaError or IndexError."""
     if header.records_count > RECORDS_MAX:
         raise KafkaError(ErrorCode.MESSAGE_TOO_LARGE, f"{header.records_count} records")
-    data = bytes(decompress(header.codec, memoryview(batch)[HEADER_BYTES : header.size], limit))
+    data = bytes(decompress(header.codec, memoryview(batch)[HEADER_BYTES : header.size]))
     left, at, offset = deque(failed), 0, header.base_offset - 1
     for _ in range(header.records_count):
         before = offset

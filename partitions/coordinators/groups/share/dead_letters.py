@@ -143,6 +143,7 @@ class DeadLetterWriter:
 
     async def _write_batch(self, led: LedSharePartition) -> None:
         """If letters are left, `write` is called again when the archived state is durable."""
+        led.skip_deleted()
         failed, rules = led.failed, self._rules(led.key.group_id)
         if not failed:
             return

@@ -192,6 +192,7 @@ class LedSharePartition:
             def found(offset: int) -> None:
                 nonlocal state
                 state = DurableState(offset)
+                self._snapshot = self._snapshot._replace(deleted=self.replica.log_start_offset)
                 self._save(begin, state)
 
             self._find_start(found)
@@ -309,6 +310,17 @@ class LedSharePartition:
             self._save(None)
             self._after()
 
+    def skip_deleted(self) -> None:
+        """Move the window past what the log has lost. The number of offsets that were not done is
+        stored with the window's new start, so they are counted once, and never as done."""
+        if self.partition is None:
+            return
+        if deleted := self.partition.trim(self.replica.log_start_offset):
+            self._snapshot = self._snapshot._replace(deleted=self._snapshot.deleted + deleted)
+            self.failed = self.partition.still_failed(self.failed)
+            self._save(None)
+            self._leader.touched(self)
+
     def check(self) -> None:
         """Write the state again: if an administrator has changed or deleted it, this is closed."""
         self._save(None)
@@ -340,7 +352,7 @@ class LedSharePartition:
     def deliver(self, member: str, wanted: Wanted) -> Delivery:
         """Available records for the member, if there are any."""
         partition = self.partition
-        if partition is None or self._leader.ranges > RANGES_MAX:
+        if partition is None:
             return NOTHING
         before = partition.start, partition.end, len(partition)
         delivery = NOTHING
@@ -353,11 +365,15 @@ class LedSharePartition:
 
     def _deliver(self, partition: SharePartition, member: str, wanted: Wanted) -> Delivery:
         rules, replica = self._follow_rules(partition), self.replica
-        partition.trim(replica.log_start_offset)
+        self.skip_deleted()
         end = replica.last_stable_offset if rules.read_committed else replica.high_watermark
-        for _ in range(READS_MAX):
-            offset = partition.next_offset()
+        if self._leader.is_full:
+            end = min(end, partition.end)  # Only finishing these makes room.
+        for attempt in range(READS_MAX):
+            offset = partition.next_offset(wanted.if_isolated)
             if offset is None or offset >= end:
+                if attempt and partition.next_is_isolated:  # It was behind offsets without records.
+                    self._reactor.call_soon(self._watchers.wake)
                 return NOTHING
             try:
                 batches = self._reader.read(offset, end, wanted, rules.read_committed)
@@ -369,7 +385,9 @@ class LedSharePartition:
                 return NOTHING
             read = self._reader.locate(offset, batches, wanted, rules.limits.record_locks)
             acquired = partition.acquire(
-                member, self._reactor.now_us(), read, wanted.records, exactly=wanted.exactly
+                *(member, self._reactor.now_us(), read, wanted.records),
+                exactly=wanted.exactly,
+                if_isolated=wanted.if_isolated,
             )
             self._leader.touched(self)
             if acquired:
@@ -485,6 +503,11 @@ class ShareLeader:
     @only_reads
     def __iter__(self) -> Iterator[LedSharePartition]:
         return iter([led for groups in self._led.values() for led in groups.values()])
+
+    @property
+    def is_full(self) -> bool:
+        """Do the windows of all groups take so much memory that none may grow?"""
+        return self.ranges > RANGES_MAX
 
     @property
     def failed(self) -> int:

@@ -11,7 +11,7 @@ from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from partitions.coordinators.groups.share.share_partition import Acquired, Read
+from partitions.coordinators.groups.share.share_partition import Acquired, IfIsolated, Read
 from partitions.errors import KafkaError
 from partitions.records import HEADER_BYTES, BatchHeader, decompress, with_visibility
 from partitions.records.record import invalid, read_varint
@@ -36,6 +36,7 @@ class Wanted(NamedTuple):
     """Never more than `records`, even if a batch is longer."""
     at_least_one: bool = True
     """The first batch may be larger than `max_bytes`."""
+    if_isolated: IfIsolated = IfIsolated.STOP
 
 
 class ShareReader:

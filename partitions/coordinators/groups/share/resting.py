@@ -1,7 +1,8 @@
-"""The windows of share groups with a backoff, while these have no members.
+"""The windows of share groups with pauses or isolated records, while these have no members.
 
 Pauses are not stored. If a leader forgot them with the last member, they would begin again with
-each new one, and workers that connect for less than a pause would never get the record.
+each new one, and workers that connect for less than a pause would never get the record. Nor
+would a record that kills a group's only worker ever get its isolated delivery.
 """
 
 from __future__ import annotations
@@ -34,9 +35,14 @@ class RestingWindows:
     def __iter__(self) -> Iterator[tuple[ShareKey, SharePartition]]:
         return iter([(key, each.window) for key, each in self._kept.items()])
 
+    @only_reads
+    def find(self, key: ShareKey) -> SharePartition | None:
+        """The kept window, which stays here."""
+        return self._kept[key].window if key in self._kept else None
+
     def keep(self, key: ShareKey, epoch: int, window: SharePartition) -> None:
-        """Keep a window whose state is written, if a new one would make records pause."""
-        if not (window.limits.backoff.first_us and window.redelivered):
+        """Keep a window whose state is written, if a new one would be different."""
+        if not (window.limits.backoff.first_us and window.redelivered) and not window.has_isolated:
             return
         self._kept[key] = _Resting(epoch, window)
         ranges = sum([len(each.window) for each in self._kept.values()])

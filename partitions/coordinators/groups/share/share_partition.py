@@ -2,9 +2,9 @@
 
 They are a window of the log: everything before `start` is done, everything from `end` on was never
 read for the group. A record in between is available, acquired by a member until its lock ends, or
-done: acknowledged or archived. The window moves on when the records at its start are done.
+done, which is called archived. The window moves on when the records at its start are done.
 
-    available -> acquired -> acknowledged
+    available -> acquired -------------------v
         ^-----------'------> archiving -> archived
 
 What becomes of a record that was rejected, or has had its last delivery, depends on the group's
@@ -12,13 +12,13 @@ settings, and cannot be undone. So it stays locked, by nobody, until `decide` is
 that are known to be current. Then it is archiving until its dead letter is written; without dead
 letters, it is archived at once.
 
-With a backoff, a record whose delivery has failed pauses before it is delivered again. Accepted
-records are then archived, so that those behind a pausing one do not fill the window. A pause is not
-part of the durable state: the next leader begins it again for every record that has failed.
+With a backoff, a record whose delivery has failed pauses before it is delivered again. A pause is
+not part of the durable state: the next leader begins it again for every record that has failed. Nor
+is the mark of a record whose last delivery needs `isolation`.
 
 Offsets without a record (compacted, markers, aborted transactions) are archived when they are read.
-What is archived takes no room in the window, so a gap of any width is one range that does not
-count.
+What is archived takes no room in the window, so any number of records can pass a slow one. Archived
+neighbours are one range, so there are at most twice as many ranges as records that take room.
 
 Neighbours with the same state are one range, so the cost depends on the number of batches, not of
 records. A lock is not part of the durable state: the next leader finds the record available, with
@@ -29,7 +29,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from enum import IntEnum
+from enum import Enum, IntEnum, auto
 from functools import partial
 from itertools import groupby
 from operator import attrgetter, itemgetter
@@ -47,6 +47,7 @@ class RecordState(IntEnum):
     AVAILABLE = 0
     ACQUIRED = 1
     ACKNOWLEDGED = 2
+    """Earlier releases have stored accepted records so. They are loaded as ARCHIVED."""
     ARCHIVING = 3
     ARCHIVED = 4
 
@@ -69,11 +70,19 @@ class AcknowledgeType(IntEnum):
     """Not Kafka's: as RELEASE, but the delivery does not count. The member could not begin."""
 
 
+class IfIsolated(Enum):
+    """What a delivery does when it comes to a record that has to be delivered alone."""
+
+    TAKE = auto()
+    STOP = auto()
+    SKIP = auto()
+
+
 class Limits(NamedTuple):
     """The group's settings; names and defaults are Kafka's."""
 
     record_locks: int = 2000
-    """share.partition.max.record.locks: the most records in the window."""
+    """share.partition.max.record.locks: the most records in flight, which are not done."""
     deliveries: int = 5
     """share.delivery.count.limit."""
     lock_us: int = 30_000_000
@@ -110,6 +119,11 @@ class DurableState(NamedTuple):
             right = [x._replace(first=new.last + 1) for x in touched if x.last > new.last]
             batches[low:high] = _merged(filter(_is_stored, [*left, new, *right]))
         return DurableState(changes.start, tuple(batches))
+
+    def open_before(self, offset: int) -> int:
+        """Count the offsets before this one that are not done."""
+        done = [each for each in self.batches if each.state.is_done and each.first < offset]
+        return max(0, offset - self.start) - sum(min(x.last + 1, offset) - x.first for x in done)
 
 
 class Acknowledgement(NamedTuple):
@@ -170,6 +184,9 @@ class _Range(NamedTuple):
     until_us: int = 0
     """The end of the lock; of available records, the end of their pause, or 0."""
     rejected: bool = False
+    isolated: bool = False
+    """This delivery or the next one is the only one of its member."""
+    renewed: bool = False
 
 
 _Part = tuple[int, int, Callable[[_Range], _Range]]
@@ -189,6 +206,8 @@ class _Index:
         self.archiving: list[_Range] = []
         self.deadlines: list[tuple[int, _Range]] = []
         """The ends of locks and pauses. All four lists are sorted."""
+        self.isolating: set[str] = set()
+        """The members with an isolated record. None has two."""
 
     def add(self, each: _Range) -> None:
         self.records[each.state] += each.last + 1 - each.first
@@ -196,6 +215,8 @@ class _Index:
             insort(similar, each)
         if each.until_us:
             insort(self.deadlines, (each.until_us, each))
+        if each.isolated and each.member:
+            self.isolating.add(each.member)
 
     def remove(self, each: _Range) -> None:
         self.records[each.state] -= each.last + 1 - each.first
@@ -203,6 +224,8 @@ class _Index:
             del similar[bisect_left(similar, each)]
         if each.until_us:
             del self.deadlines[bisect_left(self.deadlines, (each.until_us, each))]
+        if each.isolated:
+            self.isolating.discard(each.member)
 
     def _list_of(self, each: _Range) -> list[_Range] | None:
         if each.state is RecordState.AVAILABLE:
@@ -249,6 +272,8 @@ class SharePartition:
 
     def _loaded(self, now_us: int, records: _Range) -> _Range:
         """Nobody knows how much of a pause is over, so it begins again."""
+        if records.state.is_done:
+            return _archived(records)
         has_failed = records.state is RecordState.AVAILABLE and records.deliveries > 0
         return self._pausing(now_us, records) if has_failed else records
 
@@ -276,8 +301,7 @@ class SharePartition:
     @property
     def done(self) -> int:
         """Offsets in the window that are done, while an earlier one is not."""
-        records = self._index.records
-        return records[RecordState.ACKNOWLEDGED] + records[RecordState.ARCHIVED]
+        return self._index.records[RecordState.ARCHIVED]
 
     @property
     @only_reads
@@ -289,6 +313,11 @@ class SharePartition:
     def locked(self) -> int:
         """Records that members have."""
         return self._index.records[RecordState.ACQUIRED]
+
+    @property
+    def archiving(self) -> int:
+        """Records that wait for their dead letters."""
+        return self._index.records[RecordState.ARCHIVING]
 
     @property
     def redelivered(self) -> int:
@@ -306,29 +335,66 @@ class SharePartition:
     def _count(self, chosen: Callable[[_Range], bool]) -> int:
         return sum(each.last + 1 - each.first for each in self._ranges if chosen(each))
 
-    def next_offset(self) -> int | None:
-        """Where to read for the next member; None if the window is full and nothing in it is
-        available."""
-        if self._index.ready:
-            return self._index.ready[0].first
+    def next_offset(self, if_isolated: IfIsolated = IfIsolated.TAKE) -> int | None:
+        """Where to read for the next member; None if there is nothing for it, however long the log
+        is."""
+        for each in self._index.ready:
+            if not each.isolated or if_isolated is IfIsolated.TAKE:
+                return each.first
+            if if_isolated is IfIsolated.STOP:
+                return None
         return self.end if self.size < self.limits.record_locks else None
+
+    @only_reads
+    def is_full(self, now_us: int, record_locks: int) -> bool:
+        """Would a member get no record with this limit, since too many are in flight?"""
+        is_due = self.deadline is not None and self.deadline <= now_us
+        return self.size >= record_locks and not self._index.ready and not is_due
+
+    # --- isolation
+
+    @property
+    def next_is_isolated(self) -> bool:
+        """Does the first available record have to be delivered alone?"""
+        return bool(self._index.ready) and self._index.ready[0].isolated
+
+    @property
+    def has_isolated(self) -> bool:
+        """Is there any such record, which a new window would not know?"""
+        return any(each.isolated for each in self._ranges)
+
+    def isolates(self, member: str) -> bool:
+        """Does the member hold such a record?"""
+        return member in self._index.isolating
+
+    def renewals_of(self, member: str) -> list[bool]:
+        """Tell for each of the member's locks whether it was renewed."""
+        return [each.renewed for each in self._index.locked if each.member == member]
 
     # --- deliveries
 
     def acquire(
-        self, member: str, now_us: int, read: Read, records_max: int, *, exactly: bool = False
+        self,
+        member: str,
+        now_us: int,
+        read: Read,
+        records_max: int,
+        *,
+        exactly: bool = False,
+        if_isolated: IfIsolated = IfIsolated.TAKE,
     ) -> list[Acquired]:
         """Lock available records of `read` for the member: `records_max`, and the rest of their
         batch unless `exactly`."""
         missing = read.missing()
         self._extend(min(read.end, self._end_of_room(missing)))
         self._archive_missing(missing)
-        chosen = list(self._choose(read, records_max, exactly))
+        chosen = list(self._choose(read, records_max, exactly, if_isolated))
         until_us = now_us + self.limits.lock_us
 
         def lock(records: _Range) -> _Range:
             first, last, _, deliveries, *_ = records
-            return _Range(first, last, RecordState.ACQUIRED, deliveries + 1, member, until_us)
+            state, alone = RecordState.ACQUIRED, records.isolated
+            return _Range(first, last, state, deliveries + 1, member, until_us, isolated=alone)
 
         self._change([(each.first, each.last, lock) for each in chosen])
         self._advance()
@@ -350,12 +416,18 @@ class SharePartition:
 
         self._change([(first, last, archive) for first, last in missing])
 
-    def _choose(self, read: Read, records_max: int, exactly: bool) -> Iterator[Acquired]:
+    def _choose(
+        self, read: Read, records_max: int, exactly: bool, if_isolated: IfIsolated
+    ) -> Iterator[Acquired]:
         left, until = records_max, -1
         for each in self._between(read.offset, read.end - 1):
             if each.state is not RecordState.AVAILABLE or each.until_us:
                 continue
-            few = self._few(each)
+            if each.isolated and if_isolated is IfIsolated.SKIP:
+                continue
+            if each.isolated and if_isolated is IfIsolated.STOP:
+                return
+            few = 1 if each.isolated else self._few(each)
             if (left <= 0 and each.first > until) or (few and left < records_max):
                 return
             last = each.first + left - 1 if left > 0 else until
@@ -399,16 +471,14 @@ class SharePartition:
     def _effect(self, kind: AcknowledgeType, now_us: int) -> Callable[[_Range], _Range]:
         if kind is AcknowledgeType.RENEW:
             until_us = now_us + self.limits.lock_us
-            return lambda each: each._replace(until_us=until_us)
+            return lambda each: each._replace(until_us=until_us, renewed=True)
         if kind is AcknowledgeType.UNUSED:
             return lambda each: _available(each, each.deliveries - 1)
         if kind is AcknowledgeType.REJECT:
             return partial(self._leave_undecided, rejected=True)
         if kind is AcknowledgeType.RELEASE:
             return partial(self._returned, now_us)
-        if kind is AcknowledgeType.GAP or self.limits.backoff.first_us:
-            return _archived
-        return partial(_done, RecordState.ACKNOWLEDGED)
+        return _archived
 
     def _check_lock(self, member: str, first: int, last: int) -> None:
         first = max(first, self._log_start)
@@ -427,7 +497,15 @@ class SharePartition:
         """Available again, unless this was the last delivery."""
         if records.deliveries >= self.limits.deliveries:
             return self._leave_undecided(records)
-        return self._pausing(now_us, records)
+        return self._pausing(now_us, records._replace(isolated=False))
+
+    def _lost(self, now_us: int, records: _Range) -> _Range:
+        """The member has left or hangs, perhaps because of another record."""
+        left = self.limits.deliveries - records.deliveries
+        if not self.limits.dead_letters or left > 1 or (left < 1 and records.isolated):
+            return self._returned(now_us, records)
+        counted = records.deliveries if left == 1 else records.deliveries - 1
+        return self._pausing(now_us, records._replace(deliveries=counted, isolated=True))
 
     def _pausing(self, now_us: int, records: _Range) -> _Range:
         """Available, after the group's backoff if it has one."""
@@ -439,7 +517,7 @@ class SharePartition:
 
     def _leave_undecided(self, records: _Range, *, rejected: bool = False) -> _Range:
         self._undecided.append((records.first, records.last))
-        return records._replace(member="", until_us=0, rejected=rejected)
+        return _Range(*records[:4], rejected=rejected)
 
     def take_undecided(self) -> list[tuple[int, int]]:
         """(first, last) of the records that have begun to wait for `decide` since the last call."""
@@ -452,7 +530,7 @@ class SharePartition:
         self._advance()
 
     def _decided(self, now_us: int, records: _Range) -> _Range:
-        first, last, _, deliveries, _, _, rejected = records
+        first, last, _, deliveries, _, _, rejected, *_ = records
         if not rejected:
             if deliveries < self.limits.deliveries:
                 return self._pausing(now_us, records)
@@ -486,8 +564,7 @@ class SharePartition:
     def release(self, member: str, now_us: int) -> bool:
         """The member has left. Its deliveries count, because a record may be why workers crash.
         Returns whether there were any."""
-        returned = partial(self._returned, now_us)
-        return self._change_locked(lambda each: each.member == member, returned)
+        return self._change_locked(lambda each: each.member == member, partial(self._lost, now_us))
 
     def expire(self, now_us: int) -> bool:
         """End the locks whose time is over. Returns whether there were any."""
@@ -496,7 +573,7 @@ class SharePartition:
 
     def _timed_out(self, now_us: int, records: _Range) -> _Range:
         self._traffic.timed_out += records.last + 1 - records.first
-        return self._returned(now_us, records)
+        return self._lost(now_us, records)
 
     def _change_locked(
         self, chosen: Callable[[_Range], bool], change: Callable[[_Range], _Range]
@@ -531,20 +608,18 @@ class SharePartition:
         """When the next lock or pause ends."""
         return self._index.deadlines[0][0] if self._index.deadlines else None
 
-    def trim(self, log_start: int) -> bool:
-        """The log begins at `log_start`. Returns whether that has moved the window."""
+    def trim(self, log_start: int) -> int:
+        """The log begins at `log_start`. Returns how many offsets before it were not done yet."""
         self._log_start = log_start
         if log_start <= self.start:
-            return False
+            return 0
         self._extend(log_start)
-        self._change([(self.start, log_start - 1, self._deleted)])
+        done = self.done
+        self._change([(self.start, log_start - 1, _archived)])
+        deleted = self.done - done
+        self._traffic.deleted += deleted
         self._advance()
-        return True
-
-    def _deleted(self, records: _Range) -> _Range:
-        if not records.state.is_done:
-            self._traffic.deleted += records.last + 1 - records.first
-        return _archived(records)
+        return deleted
 
     # --- ranges
 
@@ -652,7 +727,8 @@ def _as(new: _Range, records: _Range) -> _Range:
 
 
 def _available(records: _Range, deliveries: int) -> _Range:
-    return _Range(records.first, records.last, RecordState.AVAILABLE, deliveries)
+    state = RecordState.AVAILABLE
+    return _Range(records.first, records.last, state, deliveries, isolated=records.isolated)
 
 
 def _ready(records: _Range) -> _Range:
@@ -663,11 +739,8 @@ def _pauses(records: _Range) -> bool:
     return records.state is RecordState.AVAILABLE and records.until_us > 0
 
 
-def _done(state: RecordState, records: _Range) -> _Range:
-    return _Range(records.first, records.last, state)
-
-
-_archived = partial(_done, RecordState.ARCHIVED)
+def _archived(records: _Range) -> _Range:
+    return _Range(records.first, records.last, RecordState.ARCHIVED)
 
 
 def _end_of_batch(batches: Sequence[tuple[int, int]], offset: int) -> int:

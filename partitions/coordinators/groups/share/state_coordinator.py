@@ -156,7 +156,22 @@ class ShareStateCoordinator(PartitionCoordinator):
             written_ms=now_ms,
         )
 
+    @property
+    def is_full(self) -> bool:
+        """Are further partitions of groups refused?"""
+        return self._live_bytes > LIVE_BYTES_MAX
+
     # --- requests
+
+    def look(self, key: ShareKey, done: OnSnapshot) -> None:
+        """The committed state, if there is one, or the error that its leader would get."""
+
+        def confirmed(error: ErrorCode) -> None:
+            known = None if error else self.committed.get(key)
+            is_refused = not error and known is None and self.is_full
+            done(ErrorCode.POLICY_VIOLATION if is_refused else error, known)
+
+        self.confirm(confirmed)
 
     def read(
         self, key: ShareKey, leader_epoch: int, done: OnSnapshot, histories: Sequence[History] = ()
@@ -164,7 +179,7 @@ class ShareStateCoordinator(PartitionCoordinator):
         """The state for the leader in `leader_epoch`, which excludes earlier ones. It is corrected
         in the same write, since the former epoch tells its place in the partition's `histories`."""
         known = self.get(key)
-        if known is None and self._live_bytes > LIVE_BYTES_MAX:
+        if known is None and self.is_full:
             done(ErrorCode.POLICY_VIOLATION, None)
             return
         value = known or ShareSnapshot(DurableState(NO_OFFSET))
@@ -204,7 +219,8 @@ class ShareStateCoordinator(PartitionCoordinator):
             state_epoch, leader_epoch = known.state_epoch + 1, known.leader_epoch
         if is_later_history(present := self._present_epoch(key), than=max(leader_epoch, 0)):
             leader_epoch = present
-        value = ShareSnapshot(DurableState(start), 0, state_epoch, leader_epoch)
+        deleted = 0 if known is None else min(known.deleted, start)
+        value = ShareSnapshot(DurableState(start), 0, state_epoch, leader_epoch, deleted=deleted)
         self._write(key, self._next(known, value), done)
 
     def delete(self, key: ShareKey, done: Done) -> None:

@@ -2,12 +2,13 @@
 
     read_share_state    [group, topic id, partition, leader epoch]
     read_rewound_state  [group, topic id, partition, leader epoch, the partition's histories]
+    show_share_state    [group, topic id, partition]
     write_share_state   [group, topic id, partition, state]
     update_share_state  [group, topic id, partition, changes of the state]
     begin_share_group   [group, topic id, partition, offset]
     delete_share_state  [group, topic id, partition]
 
-These answer [error, state]; only the first two have a state, in the form of the log's records.
+These answer [error, state]; only the first three have a state, in the form of the log's records.
 
     list_share_states   [group]  ->  [error, [[topic id, partition, progress], ...]]
 
@@ -190,6 +191,7 @@ class ShareStates:
         self._coordinators = coordinators
         self._serve("read_share_state", ShareStateCoordinator.read, leader_epoch=Int(0))
         self._serve("read_rewound_state", _read_rewound, leader_epoch=Int(0), histories=HISTORIES)
+        self._serve("show_share_state", ShareStateCoordinator.look)
         self._serve("write_share_state", ShareStateCoordinator.write, state=_State())
         update = partial(ShareStateCoordinator.write, is_update=True)
         self._serve("update_share_state", update, state=_State())
@@ -208,6 +210,10 @@ class ShareStates:
             self._ask("read_rewound_state", key, arguments, done, unsupported=plain)
         else:
             plain()
+
+    def look(self, key: ShareKey, done: OnSnapshot) -> None:
+        unsupported = partial(done, ErrorCode.UNSUPPORTED_VERSION, None)
+        self._ask("show_share_state", key, [], done, unsupported=unsupported)
 
     def write(self, key: ShareKey, value: ShareSnapshot, done: Done) -> None:
         self._ask("write_share_state", key, [encode_value(value)], lambda error, _: done(error))

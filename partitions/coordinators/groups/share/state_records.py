@@ -31,7 +31,7 @@ _SLOT_BYTES = 4
 _BATCH_BYTES = 20
 _DONE_MAX = 2**31 - 1
 """The field has 32 bits, and a gap in the window may be wider."""
-_OVERHEAD_BYTES = 96 + _SLOT_BYTES
+_OVERHEAD_BYTES = 106 + _SLOT_BYTES
 
 
 class ShareKey(NamedTuple):
@@ -66,6 +66,8 @@ class ShareSnapshot(NamedTuple):
     """Rises with every write."""
     created_ms: int = 0
     written_ms: int = 0
+    deleted: int = 0
+    """Offsets before the start that the log lost before they were done. Kafka has no such field."""
 
     def updated(self, update: ShareSnapshot) -> ShareSnapshot:
         """Return the whole state after an update."""
@@ -113,6 +115,7 @@ def encode_value(value: ShareSnapshot | None) -> bytes | None:
             for first, last, state, deliveries in value.state.batches
         ],
         done=min(value.done, _DONE_MAX),
+        deleted=value.deleted,
     )
     return encode_data(record, 0)
 
@@ -153,6 +156,7 @@ def decode_value(data: bytes) -> ShareSnapshot:
         value.snapshot_epoch,
         value.created_ms,
         value.written_ms,
+        value.deleted,
     )
 
 

@@ -8,6 +8,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from metadata.settings import BrokerLayers, topic_config
+from partitions.api.share_groups.batch_parts import BatchParts
 from partitions.api.share_groups.dead_letters import TIMEOUT_US
 from partitions.coordinators.groups.share import dead_letter_batch
 from partitions.coordinators.groups.share.dead_letters import AGAIN_MAX_US, PATIENCE_US, REPEAT_US
@@ -113,7 +114,7 @@ def test_a_record_that_fails_too_often() -> None:
     member = Member(services, "a", 1)
     member.fetch()
     assert member.fetch((0, 0, RELEASE)) == [(0, 0)]
-    services.reactor.advance(services.share_rules.limits.lock_us)
+    member.fetch((0, 0, RELEASE))
     go_on(services)
     (letter,) = found(letters)
     why = b"Offset delivery count exceeded the threshold."
@@ -139,18 +140,44 @@ def test_letters_are_written_in_batches() -> None:
 
 
 @pytest.mark.parametrize("size", [400, 1000])
-def test_a_record_that_is_too_large_with_its_headers(size: int) -> None:
+def test_the_limit_of_the_topic_keeps_no_record_out(size: int) -> None:
     services, replica, letters = burying(records=0)
     letters.max_message_bytes = size
     services.topic_settings[LETTERS]["max.message.bytes"] = str(size)
-    for value in (b"small", b"x" * (size - 100), b"small"):
+    values = [b"small", b"x" * size, b"small"]
+    for value in values:
         replica.keep([Record(-1, 1000, b"key", value, ())])
     reject(services, 0, 2)
     for _ in range(3):
         go_on(services)
     assert durable(services).start == 3
-    assert [each.key for each in found(letters)] == [b"key", None, b"key"]
-    assert b"it is too large" in (about(found(letters)[1])["message"] or b"")
+    assert [each.value for each in found(letters)] == values
+    assert [len(each) > size for each in letters.batches] == [False, True, False]
+
+
+def test_parts_of_a_batch_are_joined_in_order_and_within_limits() -> None:
+    reactor = FakeServices().reactor
+    parts = BatchParts(reactor, 10, 1000)
+    assert [parts.add("a", 6, at, b"ab") for at in (0, 2, 0, 2, 4)] == [None] * 4 + [b"ababab"]
+    parts.add("a", 6, 0, b"ab")
+    with pytest.raises(KafkaError, match="other large batches"):
+        parts.add("b", 6, 0, b"ab")
+    reactor.advance(1001)
+    with pytest.raises(KafkaError, match="missing"):
+        parts.add("a", 6, 2, b"ab")
+    assert parts.add("b", 6, 0, b"ab") is None
+
+
+def test_a_record_that_is_deleted_before_its_letter_is_written_is_not_done() -> None:
+    services, replica, letters = burying()
+    letters.refusal = KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS, "too few")
+    reject(services, 0, 2)
+    replica.log_start_offset, letters.refusal = 2, None
+    services.reactor.advance(AGAIN_MAX_US)
+    for _ in range(3):
+        go_on(services)
+    stored = services.share_states.all()[0].committed[ShareKey(GROUP, T, 0)]
+    assert (stored.state.start, stored.deleted, len(found(letters))) == (3, 2, 1)
 
 
 def test_a_record_that_cannot_be_decoded() -> None:

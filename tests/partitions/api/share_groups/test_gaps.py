@@ -58,9 +58,10 @@ def test_a_gap_of_any_width_takes_no_room_in_the_window() -> None:
     compacted(replica, WIDE, range(WIDE, WIDE + 5), WIDE + 4)
     member = Member(services, "a", 1)
     assert member.fetch() == [(0, 0), (WIDE, WIDE + 1)]
-    assert member.fetch((WIDE, WIDE, ACCEPT)) == []
+    assert member.fetch(wait=0) == []
+    assert member.fetch((WIDE, WIDE, ACCEPT)) == [(WIDE + 2, WIDE + 2)]
     replica.leader_epoch += 1
-    assert Member(services, "b", 2).fetch() == [(0, 0), (WIDE + 1, WIDE + 1)]
+    assert Member(services, "b", 2).fetch() == [(0, 0), (WIDE + 1, WIDE + 2)]
 
 
 @pytest.mark.parametrize("why", ["marker", "empty batch", "deleted"])

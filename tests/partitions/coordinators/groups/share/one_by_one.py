@@ -33,6 +33,17 @@ class Record(NamedTuple):
     member: str = ""
     until_us: int = 0
     rejected: bool = False
+    isolated: bool = False
+    renewed: bool = False
+
+    def lost(self, limits: Limits) -> Record:
+        """After its member has left, or its lock has ended."""
+        is_last = self.deliveries >= limits.deliveries
+        if limits.dead_letters and is_last and not self.isolated:
+            return Record(AVAILABLE, self.deliveries - 1, isolated=True)
+        if limits.dead_letters and self.deliveries == limits.deliveries - 1:
+            return Record(AVAILABLE, self.deliveries, isolated=True)
+        return self.returned(limits)
 
     def returned(self, limits: Limits) -> Record:
         """After a delivery that has failed."""
@@ -120,7 +131,9 @@ class History:
             for each in range(first, last + 1):
                 before = self.expected(each)
                 assert (before.state, before.deliveries + 1) == (AVAILABLE, deliveries), each
-                self.records[each] = Record(ACQUIRED, deliveries, member, self.now_us + 100)
+                assert not before.isolated or acquired == [(each, each, deliveries)]
+                locked = Record(ACQUIRED, deliveries, member, self.now_us + 100)
+                self.records[each] = locked._replace(isolated=before.isolated)
                 count += 1
         assert count <= most or not exactly
         assert all(n in present for first, last, _ in acquired for n in range(first, last + 1))
@@ -152,16 +165,15 @@ class History:
     def _end(self, offset: int, kind: AcknowledgeType) -> None:
         record = self.records[offset]
         if kind is AcknowledgeType.RENEW:
-            self.records[offset] = record._replace(until_us=self.now_us + 100)
+            self.records[offset] = record._replace(until_us=self.now_us + 100, renewed=True)
         elif kind is AcknowledgeType.RELEASE:
             self.records[offset] = record.returned(self.limits)
         elif kind is AcknowledgeType.UNUSED:
-            self.records[offset] = Record(AVAILABLE, record.deliveries - 1)
+            self.records[offset] = record.undone()._replace(isolated=record.isolated)
         elif kind is AcknowledgeType.REJECT:
             self.records[offset] = Record(ACQUIRED, record.deliveries, rejected=True)
         else:
-            accepted = kind is AcknowledgeType.ACCEPT
-            self.records[offset] = Record(ACKNOWLEDGED if accepted else ARCHIVED)
+            self.records[offset] = Record(ARCHIVED)
 
     def wait(self) -> None:
         """Some locks end."""
@@ -169,7 +181,7 @@ class History:
         ended = [n for n, each in self._acquired() if each.member and each.until_us <= self.now_us]
         assert self.partition.expire(self.now_us) == bool(ended)
         for each in ended:
-            self.records[each] = self.records[each].returned(self.limits)
+            self.records[each] = self.records[each].lost(self.limits)
 
     def leave(self) -> None:
         """A member closes its session."""
@@ -177,7 +189,7 @@ class History:
         held = [n for n, each in self._acquired() if each.member == member]
         assert self.partition.release(member, 0) == bool(held)
         for each in held:
-            self.records[each] = self.records[each].returned(self.limits)
+            self.records[each] = self.records[each].lost(self.limits)
 
     def lose_leader(self) -> None:
         """The next leader continues with the durable state."""
@@ -187,7 +199,7 @@ class History:
         for offset, record in self._acquired():
             self.records[offset] = record.undone()
         for offset, record in self.records.items():
-            self.records[offset] = record._replace(rejected=False)
+            self.records[offset] = record._replace(rejected=False, isolated=False)
 
     def decide(self) -> None:
         """The limits are current, and may allow more deliveries."""
@@ -212,8 +224,11 @@ class History:
     def delete(self) -> None:
         """The log's start moves."""
         if self.random.random() < 0.2:
-            self.log_start = self.random.randint(self.log_start, self.log_end)
-            self.partition.trim(self.log_start)
+            start = self.random.randint(self.log_start, self.log_end)
+            missed = sum(not self.expected(n).state.is_done for n in range(self.log_start, start))
+            assert self.partition.durable().open_before(start) == missed
+            assert self.partition.trim(start) == missed
+            self.log_start = start
 
     # --- checks
 
@@ -243,6 +258,7 @@ class History:
             at = each.last + 1
             assert {self.expected(n) for n in range(each.first, at)} == {Record(*each[2:])}, each
         assert at == partition.end
+        assert len(partition) <= 2 * partition.size
         assert all(n < at for n, _ in self._acquired())
         deadlines = [each.until_us for _, each in self._acquired() if each.member]
         assert partition.deadline == min(deadlines, default=None)

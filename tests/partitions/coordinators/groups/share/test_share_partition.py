@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import partial
 from typing import Any
 
 import pytest
 
-from partitions.coordinators.groups.share import share_partition
 from partitions.coordinators.groups.share.share_partition import (
     Acknowledgement,
     AcknowledgeType,
@@ -19,7 +17,6 @@ from partitions.coordinators.groups.share.share_partition import (
     SharePartition,
     StateBatch,
     _available,
-    _done,
 )
 from partitions.errors import ErrorCode, KafkaError
 from tests import soak
@@ -133,8 +130,7 @@ def test_the_durable_state_is_short() -> None:
         0,
         (
             StateBatch(0, 3, RecordState.AVAILABLE, 1),
-            StateBatch(10, 14, RecordState.ACKNOWLEDGED, 0),
-            StateBatch(15, 19, RecordState.ARCHIVED, 0),
+            StateBatch(10, 19, RecordState.ARCHIVED, 0),
         ),
     )
     assert partition.done == 10
@@ -183,6 +179,7 @@ MUTANTS: list[tuple[str, Callable[..., Any]]] = [
     ("expire", a_lock_never_ends),
     ("_archive_missing", missing_records_stay),
     ("_end_of_room", gaps_take_room),
+    ("_lost", SharePartition._returned),
 ]
 
 
@@ -196,11 +193,23 @@ def test_a_mistake_is_noticed(
             History(seed).play(STEPS)
 
 
-def test_accepted_and_rejected_records_differ(monkeypatch: pytest.MonkeyPatch) -> None:
-    rejected = partial(_done, RecordState.ARCHIVED)
-    monkeypatch.setattr(share_partition, "_done", lambda _, records: rejected(records))
-    with pytest.raises((AssertionError, pytest.fail.Exception, KafkaError)):
-        History(0).play(STEPS)
+def test_finished_records_behind_a_slow_one_take_no_room() -> None:
+    partition = new(record_locks=20)
+    assert fetch(partition, "slow", records=1, size=1) == [(0, 0, 1)]
+    for offset in range(1, 500):
+        assert fetch(partition, records=1, size=1) == [(offset, offset, 1)]
+        partition.acknowledge(
+            "a", 0, [Acknowledgement(offset, offset, [ACCEPT, REJECT][offset % 2])]
+        )
+        partition.decide(partition.take_undecided(), 0)
+    assert partition.durable() == DurableState(0, (StateBatch(1, 499, RecordState.ARCHIVED, 0),))
+
+
+def test_nor_do_those_that_an_earlier_release_has_stored() -> None:
+    accepted = StateBatch(1, 19, RecordState.ACKNOWLEDGED, 0)
+    partition = SharePartition(DurableState(0, (accepted,)), Limits(record_locks=20))
+    assert fetch(partition) == [(0, 0, 1), (20, 29, 1)]
+    assert partition.done == 19
 
 
 def test_an_unused_delivery_does_not_count_even_if_it_is_the_last() -> None:

@@ -1,0 +1,50 @@
+"""DescribeCommittedSequence: tells a writer that was interrupted whether its batch has arrived."""
+
+from __future__ import annotations
+
+from partitions.api.data.services import DataServices
+from partitions.api.framework.context import Answer, RequestContext, guarded
+from partitions.api.framework.gather import Gather
+from partitions.api.framework.leader_confirmation import not_confirmed
+from partitions.errors import ErrorCode, KafkaError
+from partitions.replicas.interface import Replica
+from partitions.security import Operation, topic_resource
+from partitions.wire import describe_committed_sequence as schema
+
+TIMEOUT_US = 10_000_000
+NO_SEQUENCE = -1
+
+
+def handle(
+    services: DataServices,
+    context: RequestContext,
+    request: schema.DescribeCommittedSequenceRequest,
+) -> Answer[schema.DescribeCommittedSequenceResponse]:
+    """A replaced leader may lack the batch, and an uncommitted one may yet be lost."""
+    services.access.require(context, Operation.WRITE, topic_resource(request.topic))
+    topic = services.image().topic(request.topic)
+    replica = services.leadership.leading_replica(topic, request.partition)
+    body = schema.DescribeCommittedSequenceResponse(error_code=ErrorCode.REQUEST_TIMED_OUT.value)
+    gather = Gather[schema.DescribeCommittedSequenceResponse]()
+
+    def confirmed(leads: bool) -> None:
+        try:
+            body.last_sequence = _last_sequence(replica, request.producer_id, leads=leads)
+            body.error_code = ErrorCode.NONE.value
+        except KafkaError as error:
+            body.error_code, body.error_message = error.code.value, error.message
+        gather.arrived()
+
+    gather.expect()
+    replica.confirm(guarded(context, confirmed))
+    return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
+
+
+def _last_sequence(replica: Replica, producer_id: int, *, leads: bool) -> int:
+    if not leads:
+        raise not_confirmed()
+    if replica.last_batch_of(producer_id) >= replica.high_watermark:
+        text = "the producer's last batch is not committed yet"
+        raise KafkaError(ErrorCode.OFFSET_NOT_AVAILABLE, text)
+    known = {each.producer_id: each.last_sequence for each in replica.active_producers()}
+    return known.get(producer_id, NO_SEQUENCE)

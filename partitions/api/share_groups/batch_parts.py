@@ -1,0 +1,53 @@
+"""Joins the parts of batches that are too large for one call between brokers."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from functools import partial
+from typing import NamedTuple
+
+from partitions.errors import ErrorCode, KafkaError
+from raftlog.seams import Reactor, Timer
+
+
+class _Begun(NamedTuple):
+    size: int
+    data: bytearray
+    timer: Timer
+
+
+class BatchParts:
+    """The batches of which a broker has received only the first parts."""
+
+    def __init__(self, reactor: Reactor, bytes_max: int, timeout_us: int) -> None:
+        """A batch is forgotten if its next part does not come within `timeout_us`."""
+        self._reactor = reactor
+        self._bytes_max = bytes_max
+        self._timeout_us = timeout_us
+        self._begun: dict[Hashable, _Begun] = {}
+
+    def add(self, name: Hashable, size: int, place: int, part: bytes) -> bytes | None:
+        """Return the batch if this is its last part. After a KafkaError, the sender has to begin
+        again."""
+        before = self._forget(name)
+        data = before.data if before is not None and place else bytearray()
+        if len(data) != place or place + len(part) > size:
+            raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, "a part of the batch is missing")
+        if size + sum([each.size for each in self._begun.values()]) > self._bytes_max:
+            raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, "other large batches are being received")
+        data += part
+        if len(data) == size:
+            return bytes(data)
+        due_us = self._reactor.now_us() + self._timeout_us
+        timer = self._reactor.call_at(due_us, partial(self._expire, name))
+        self._begun[name] = _Begun(size, data, timer)
+        return None
+
+    def _forget(self, name: Hashable) -> _Begun | None:
+        begun = self._begun.pop(name, None)
+        if begun is not None:
+            begun.timer.cancel()
+        return begun
+
+    def _expire(self, name: Hashable) -> None:
+        del self._begun[name]

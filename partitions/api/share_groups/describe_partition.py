@@ -1,0 +1,53 @@
+"""DescribeSharePartition, our own request behind `quorate queue list`.
+
+Only the partition's leader knows both where the log begins and what is in flight. It looks at the
+stored state without taking it over, so that no group begins because somebody has asked.
+"""
+
+from __future__ import annotations
+
+from partitions.api.framework.context import Answer, RequestContext, guarded
+from partitions.api.framework.gather import Gather
+from partitions.api.share_groups.services import ShareServices
+from partitions.coordinators.groups.share import bounds
+from partitions.coordinators.groups.share.share_partition import DurableState
+from partitions.coordinators.groups.share.state_records import NO_OFFSET, ShareKey, ShareSnapshot
+from partitions.errors import ErrorCode
+from partitions.internal_topics import SHARE_GROUP_STATE
+from partitions.security import Operation, group_resource, topic_resource
+from partitions.wire import describe_share_partition as schema
+
+TIMEOUT_US = 10_000_000
+
+
+def handle(
+    services: ShareServices, context: RequestContext, request: schema.DescribeSharePartitionRequest
+) -> Answer[schema.DescribeSharePartitionResponse]:
+    """A group that has not begun counts from offset 0."""
+    services.access.require(context, Operation.DESCRIBE, group_resource(request.group_id))
+    services.access.require(context, Operation.DESCRIBE, topic_resource(request.topic))
+    image, leader = services.image(), services.share_groups
+    replica = services.leadership.leading_replica(image.topic(request.topic), request.partition)
+    key = ShareKey(request.group_id, replica.topic_id, replica.partition)
+    body = schema.DescribeSharePartitionResponse(error_code=ErrorCode.REQUEST_TIMED_OUT.value)
+    gather = Gather[schema.DescribeSharePartitionResponse]()
+
+    def found(error: ErrorCode, stored: ShareSnapshot | None) -> None:
+        body.limit = bounds.reached_by(leader, key)
+        if error is ErrorCode.POLICY_VIOLATION:
+            error, body.limit = ErrorCode.NONE, bounds.STORED_STATE
+        if stored is None or stored.state.start == NO_OFFSET:
+            stored = ShareSnapshot(DurableState(0))
+        stored = stored.surviving(replica.histories)
+        unnoticed = stored.state.open_before(replica.log_start_offset)
+        body.deleted_offsets = stored.deleted + unnoticed
+        body.open_offsets = max(0, stored.state.open_before(replica.high_watermark) - unnoticed)
+        body.error_code = error.value
+        gather.arrived()
+
+    gather.expect()
+    if image.topic(SHARE_GROUP_STATE) is None:
+        found(ErrorCode.NONE, None)
+    else:
+        leader.states.look(key, guarded(context, found))
+    return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)

@@ -1,0 +1,17 @@
+"""Asks a partition's leader about a share group."""
+
+from __future__ import annotations
+
+from partitions.client.client import Client
+from partitions.client.routing import Leader, TopicPartition
+from partitions.wire import describe_share_partition as schema
+
+
+async def describe(
+    client: Client, group: str, place: TopicPartition
+) -> schema.DescribeSharePartitionResponse:
+    """Raises UNSUPPORTED_VERSION if the leader or the state's coordinator is too old."""
+    request = schema.DescribeSharePartitionRequest(
+        group_id=group, topic=place.topic, partition=place.partition
+    )
+    return await client.request(Leader(*place), request)

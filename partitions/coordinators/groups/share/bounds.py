@@ -1,0 +1,48 @@
+"""Tells which limit keeps the members of a share group from further records, for health and for
+`quorate queue list`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from partitions.coordinators.groups.share.leader import RANGES_MAX, ShareLeader
+from partitions.coordinators.groups.share.share_partition import SharePartition
+from partitions.coordinators.groups.share.state_records import ShareKey
+
+STORED_STATE: Final = (
+    "a partition of __share_group_state is full, and takes no further groups; delete share groups "
+    "that are not needed"
+)
+_MEMORY: Final = (
+    f"the share groups on its leader have more than {RANGES_MAX:,} ranges of records in flight; "
+    "lower their share.partition.max.record.locks, or move leaders away"
+)
+
+
+def reached(leader: ShareLeader) -> Iterator[tuple[ShareKey, str]]:
+    """Yield the groups that are held up in partitions of this broker, with the reasons."""
+    for key in [*[led.key for led in leader], *[key for key, _ in leader.resting]]:
+        if reason := reached_by(leader, key):
+            yield key, reason
+
+
+def reached_by(leader: ShareLeader, key: ShareKey) -> str | None:
+    """Return why this group is held up in this partition, and the cure."""
+    led = leader.find(key)
+    window = leader.resting.find(key) if led is None else led.partition
+    if window is None:
+        return None
+    limit = leader.rules(key.group_id).limits.record_locks
+    if window.is_full(leader.reactor.now_us(), limit):
+        return _of_full(window, limit)
+    return _MEMORY if leader.is_full else None
+
+
+def _of_full(window: SharePartition, limit: int) -> str:
+    paused = window.size - window.locked - window.archiving
+    return (
+        f"share.partition.max.record.locks ({limit:,}) is reached, with {window.locked:,} records "
+        f"locked, {paused:,} in backoff, and {window.archiving:,} that wait for their dead "
+        "letters; fix what fails or hangs, or raise that setting of the group"
+    )
