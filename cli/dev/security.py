@@ -5,18 +5,20 @@ The files are in the directory `security` of the cluster, and are made once.
 
 from __future__ import annotations
 
+import os
 import secrets
 import tempfile
 from pathlib import Path
 from typing import Final
 
-from cli.client_settings.client_files import read_client_file
+from cli.client_settings.client_files import ADDRESSES, read_client_file
 from cli.dev.plan import BrokerPlan, Plan
 from cli.errors import PreconditionFailed
 from cli.offline.first_users import first_users
 from metadata.cluster.access_rules import WILDCARD, Operation, PatternType, Permission, ResourceType
 from metadata.cluster.records import Acl, AclSet, FirstUser
 from metadata.cluster.scram_credentials import Mechanism
+from metadata.input import files
 from metadata.input.text import shell_word
 
 ADMIN: Final = "admin"
@@ -40,8 +42,9 @@ def client_config(plan: Plan, user: str) -> Path:
 
 
 def client_settings(plan: Plan, user: str) -> dict[str, str]:
-    """The user's settings, with librdkafka's names."""
-    return read_client_file(client_config(plan, user)).settings
+    """The user's settings of TLS and the login, with librdkafka's names."""
+    settings = read_client_file(client_config(plan, user)).settings
+    return {name: value for name, value in settings.items() if name != ADDRESSES}
 
 
 def prepare(plan: Plan) -> tuple[FirstUser, ...]:
@@ -55,6 +58,8 @@ def prepare(plan: Plan) -> tuple[FirstUser, ...]:
                 "it back, or use another --data-dir"
             )
         _make(plan, place)
+    for user in USERS:
+        _set_addresses(client_config(plan, user), plan.bootstrap)
     passwords = {user: client_settings(plan, user)["sasl.password"] for user in USERS}
     users = [
         f"{mechanism.title}=[name={user},password={password}]"
@@ -74,15 +79,29 @@ def prepare(plan: Plan) -> tuple[FirstUser, ...]:
     return (*known, *[AclSet(right, exists=True) for right in rights])
 
 
+def _set_addresses(file: Path, bootstrap: str) -> None:
+    """This is done at each start, because the files of earlier releases have no addresses."""
+    lines = files.read_text(file, files.CLIENT_SETTINGS, latin1=True).splitlines()
+    others = [line for line in lines if line.partition("=")[0].strip() != ADDRESSES]
+    wanted = f"{ADDRESSES}={bootstrap}"
+    if wanted not in lines:
+        draft = file.with_name(f".{file.name}")
+        with draft.open("w", encoding="utf-8") as stream:
+            stream.writelines(f"{line}\n" for line in (wanted, *others))
+            stream.flush()
+            os.fsync(stream.fileno())  # The file has the only copy of the password.
+        draft.replace(file)
+
+
 def _make(plan: Plan, place: Path) -> None:
     """Create the directory with all its files at once: a run that is killed leaves none."""
     from cli.dev.certificates import Authority
     from raftlog.host.mesh import node_uri
 
     authority = Authority()
-    files = {"ca.pem": authority.pem}
+    contents = {"ca.pem": authority.pem}
     for broker in plan.brokers:
-        files[f"broker-{broker.id}.pem"] = authority.issue(
+        contents[f"broker-{broker.id}.pem"] = authority.issue(
             f"broker {broker.id}", node_uri(broker.id)
         )
     for user in USERS:
@@ -93,11 +112,11 @@ def _make(plan: Plan, place: Path) -> None:
             "sasl.username": user,
             "sasl.password": secrets.token_urlsafe(PASSWORD_BYTES),
         }
-        files[f"{user}.properties"] = "".join(
+        contents[f"{user}.properties"] = "".join(
             [f"{name}={value}\n" for name, value in settings.items()]
         ).encode()
     draft = Path(tempfile.mkdtemp(prefix=".security-", dir=place.parent))  # for this user only
-    for name, content in files.items():
+    for name, content in contents.items():
         (draft / name).write_bytes(content)
     draft.rename(place)
 
@@ -141,5 +160,5 @@ def examples(plan: Plan, bootstrap: str) -> list[str]:
         f"  sasl.mechanism={MECHANISM}",
         f'  sasl.jaas.config={module} required username="{ALICE}" password="{password}";',
         "kcat:",
-        f"  kcat -F {shell_word(client_config(plan, ALICE))} -b {shell_word(bootstrap)} -L",
+        f"  kcat -F {shell_word(client_config(plan, ALICE))} -L",
     ]

@@ -334,6 +334,9 @@ def test_a_secure_cluster_keeps_its_files(tmp_path: Path) -> None:
     files = security.directory(plan)
     assert files.stat().st_mode & 0o077 == 0, "passwords are for this user only"
     kept = {file.name: file.read_bytes() for file in files.iterdir()}
+    first, *of_earlier_releases = kept["alice.properties"].splitlines(keepends=True)
+    assert first.decode() == f"bootstrap.servers={plan.bootstrap}\n"
+    (files / "alice.properties").write_bytes(b"".join(of_earlier_releases))
     again = plans.obtain(tmp_path, None, None)
     assert again.secure
     assert directories.prepare(again, tmp_path / plans.PLAN_FILE, fsync=True) == {}
