@@ -306,7 +306,7 @@ def consume_group(
         try:
             there.also(Address(str(each.host), each.port) for each in found.brokers.values())
             clients.require_topics(found, reader.topics, target)
-            source = reader.batches(client, lambda event: is_record(event, None, target))
+            source = reader.batches(client, lambda x: is_record(x, None, target, in_group=True))
             source = reader.settled(watched(source, interrupts, there, sys.stdout.buffer))
             source = until_idle(source, idle_ms, reader.has_joined)
             source = reader.matching(source)
@@ -497,7 +497,9 @@ def batches(
             client.incremental_unassign([TopicPartition(*p) for p in before - ends.keys()])
 
 
-def is_record(event: Message, ends: dict[Place, int] | None, target: Target) -> bool:
+def is_record(
+    event: Message, ends: dict[Place, int] | None, target: Target, *, in_group: bool = False
+) -> bool:
     """True for a record to print; removes partitions whose end is reached from `ends`."""
     error = event.error()
     if error is not None and error.code() == error._AUTO_OFFSET_RESET:
@@ -507,7 +509,7 @@ def is_record(event: Message, ends: dict[Place, int] | None, target: Target) -> 
             "shows the valid range"
         )
     if error is not None and error.code() != error._PARTITION_EOF:
-        if error.fatal() or not clients.passes_by_itself(error):
+        if error.fatal() or not clients.passes_by_itself(error, in_group=in_group):
             clients.fail(error, target, "consuming")
         return False
     if ends is None:

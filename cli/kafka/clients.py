@@ -32,7 +32,8 @@ if TYPE_CHECKING:
 
 
 CONSUMER_GROUP = "quorate-cli"
-"""librdkafka wants a name; offsets are never committed under it."""
+"""librdkafka wants a name, and asks for that group's coordinator. The group is never joined, and no
+offsets are committed under it, so the user needs no right to it."""
 
 SUSPICIOUS_S = 1.0
 """After this time without an answer, look whether the broker wants TLS or a login."""
@@ -203,10 +204,13 @@ def fail(error: KafkaError, target: Target, doing: str) -> NoReturn:
     raise kind(f"{doing}: {told(error)} ({target.servers})", advice)
 
 
-def passes_by_itself(error: KafkaError) -> bool:
-    """True for errors that librdkafka reports while it keeps retrying."""
+def passes_by_itself(error: KafkaError, *, in_group: bool = False) -> bool:
+    """True for errors that librdkafka reports while it keeps retrying. A consumer that is not
+    `in_group` reads on without the coordinator of `CONSUMER_GROUP`."""
     from confluent_kafka import KafkaError as Codes
 
+    if error.code() == Codes.GROUP_AUTHORIZATION_FAILED:
+        return not in_group
     passing = (
         Codes._MAX_POLL_EXCEEDED,  # the reader of the output was slow: librdkafka rejoins the group
         Codes._UNKNOWN_PARTITION,  # no leader for now: that it exists was checked before

@@ -16,6 +16,7 @@ from confluent_kafka import Consumer, KafkaError, Message, Producer
 from cli.client_settings.client_files import read_client_file
 from tests.live.cluster import Cluster, running
 from tests.live.conftest import Result, command
+from tests.live.waiting import wait_for
 from tests.soak import first
 
 pytestmark = pytest.mark.live
@@ -47,7 +48,7 @@ def produce(cluster: Cluster, topic: str) -> int | None:
         outcomes.append(error)
 
     settings: dict[str, Any] = settings_of(cluster, "alice")
-    producer = Producer({"bootstrap.servers": cluster.bootstrap, **settings})
+    producer = Producer(settings)
     producer.produce(topic, b"x", on_delivery=done)
     producer.flush(PATIENCE_S)
     (error,) = outcomes
@@ -66,6 +67,29 @@ def test_alice_uses_her_topics_and_no_others(secure: Cluster) -> None:
     message = consumer.poll(PATIENCE_S)
     assert message is not None and message.value() == b"x"
     consumer.close()
+
+
+def test_reading_without_a_group_needs_only_read_on_the_topic(
+    secure: Cluster, tmp_path: Path
+) -> None:
+    (tmp_path / "lines").write_text("1\n" * 20_000)
+    for words in (
+        ("topic", "create", "shared"),
+        ("produce", "shared", "--file", str(tmp_path / "lines")),
+        ("acl", "create", "alice", "--consume", "shared"),
+    ):
+        assert quorate(secure, *words).code == 0
+
+    def read(*words: str) -> Result:
+        return quorate(secure, *words, user="alice")
+
+    wait_for(lambda: read("consume", "shared", "--last", "1").out == "1\n", 60, "the rule")
+    # This one waits, so the refusal of the group's coordinator arrives before the end.
+    waited = read("consume", "shared", "--offset", "latest", "--timeout-ms", "1500")
+    assert (waited.code, waited.err) == (0, "0 records\n")
+    assert read("sql", "select count(*) from shared", "-o", "csv").out.split()[-1:] == ["20000"]
+    member = read("consume", "shared", "--group", "others", "--until-end")
+    assert member.code == 1 and "GROUP_AUTHORIZATION_FAILED" in member.err
 
 
 def test_the_settings_for_aiokafka(secure: Cluster) -> None:
