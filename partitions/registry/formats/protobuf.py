@@ -21,9 +21,9 @@ from partitions.registry.formats.avro_data import read_long
 from partitions.registry.formats.comparison import Break, Sides, compare
 from partitions.registry.formats.errors import InvalidData, InvalidSchema, brief
 from partitions.registry.formats.protobuf_text import Printer, json_name
+from partitions.registry.formats.protoc import DESCRIPTOR
 from partitions.registry.formats.schema import Decoded, Schema
 
-_DESCRIPTOR: Final = "google/protobuf/descriptor.proto"
 _OWN_NAME: Final = "default"  # Confluent's registry calls every file so.
 _GOOGLE: Final = {
     f"google/{folder}/{name}.proto": f"google.{folder}.{name}_pb2"
@@ -41,7 +41,7 @@ _CONFLUENT: Final = {
     + "message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }",
     "confluent/type/variant.proto": _TYPE
     + "message Variant { bytes metadata = 1; bytes value = 2; }",
-    protoc.META: f'syntax = "proto3"; package confluent; import "{_DESCRIPTOR}"; '
+    protoc.META: f'syntax = "proto3"; package confluent; import "{DESCRIPTOR}"; '
     "message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; "
     "repeated Rule rules = 4; } "
     "message Rule { string name = 1; string doc = 2; string expr = 3; string sql = 4; } "
@@ -109,7 +109,7 @@ class _Loader:
         try:
             imports = [*file.dependency, *file.option_dependency]
             if not _defines_options(file):
-                imports.insert(0, _DESCRIPTOR)
+                imports.insert(0, DESCRIPTOR)
             for one in (*self._closure(imports).values(), file):
                 pool.AddSerializedFile(protoc.for_libraries(one).SerializeToString())
         except TypeError as error:
@@ -143,7 +143,8 @@ class _Loader:
         if name in self._open:
             raise InvalidSchema(f"The file {brief(name)} imports itself.")
         self._open.add(name)
-        text = None if name == _DESCRIPTOR else self._references.get(name, _CONFLUENT.get(name))
+        built_in = _CONFLUENT.get(name) or protoc.bundled_text(name)
+        text = None if name == DESCRIPTOR else self._references.get(name, built_in)
         if text is not None:
             try:
                 file = self.load(text)
@@ -165,7 +166,7 @@ class _Loader:
 
 def is_built_in(name: str) -> bool:
     """Can this file be imported without a reference?"""
-    return name in _GOOGLE or name in _CONFLUENT
+    return name in _GOOGLE or name in _CONFLUENT or name in protoc.FEATURES
 
 
 def _defines_options(file: FileDescriptorProto) -> bool:

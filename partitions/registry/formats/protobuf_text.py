@@ -181,6 +181,9 @@ class Printer:
         ):
             label = Field.Label.Name(field.label).removeprefix("LABEL_").lower() + " "
         options = self._options(field.options)
+        if field.type_name not in inner.implied and _key_has_features(field, inner):
+            # protoc refuses these on a map that is spelt out. Compiling takes them from the key.
+            options = [one for one in options if _name(one) != "features"]
         if field.HasField("default_value"):
             default = field.default_value
             if field.type in (Field.TYPE_STRING, Field.TYPE_BYTES):
@@ -273,6 +276,14 @@ class Printer:
         if field.enum_type and value in field.enum_type.values_by_number:
             return str(field.enum_type.values_by_number[value].name)
         return str(value).lower()
+
+
+def _key_has_features(field: Field, inner: _Inner) -> bool:
+    """Is it a map whose features were copied to its key, as protoc does?"""
+    entry = inner.messages.get(field.type_name)
+    if entry is None or not entry.options.map_entry or not entry.field:
+        return False
+    return entry.field[0].options.features == field.options.features
 
 
 def _name(option: str) -> str:

@@ -33,6 +33,9 @@ from partitions.registry.formats.json_text import STRING, without_comments
 from partitions.registry.formats.protobuf_text import json_name
 
 META: Final = "confluent/meta.proto"
+DESCRIPTOR: Final = "google/protobuf/descriptor.proto"
+FEATURES: Final = [f"google/protobuf/{name}_features.proto" for name in ("cpp", "go", "java")]
+"""Files of editions import these for their languages. Protobuf's library does not contain them."""
 _INPUT: Final = "schema.proto"
 _IMPORT: Final = re.compile(
     rf"{STRING}|\bimport\s*+(?P<how>(?:public|weak|option)\s*+)?(?P<name>(?:(?:{STRING})\s*+)++)"
@@ -42,6 +45,12 @@ _PLAIN_NAME: Final = re.compile(r"""(["'])([^"'\\\n]*)\1\s*""")
 # takes the option's place while protoc runs.
 _MAP_ENTRY: Final = re.compile(rf"{STRING}|(\boption\s++map_entry\s*+=\s*+true\s*+;)")
 _MAP_MARK: Final = "quorate_map_entry"
+# In editions, the features that the entry's key and value may have depend on the option. So
+# protoc also gets it there, by its full name, which it does not forbid.
+_EDITION: Final = re.compile(r"\s*edition\s*=")
+_EDITION_MAP_ENTRY: Final = (
+    f"reserved {_MAP_MARK}; option (.google.protobuf.MessageOptions.map_entry) = true;"
+)
 # Kafka Connect's converter gives defaults to fields of proto3, which protoc forbids. An option that
 # means nothing there takes their place while it runs.
 _PROTO3: Final = re.compile(r"""\s*syntax\s*=\s*["']proto3["']""")
@@ -94,6 +103,15 @@ class Source:
             # Confluent's registry knows its own options without the import.
             self.imports.append(META)
             self._text += f'\nimport "{META}";'
+        self._is_edition = bool(_EDITION.match(self._text))
+        self._borrows_descriptor = (
+            self._is_edition
+            and DESCRIPTOR not in self.imports
+            and any(one[1] for one in _MAP_ENTRY.finditer(self._text))
+        )
+        if self._borrows_descriptor:
+            self.imports.append(DESCRIPTOR)
+            self._text += f'\nimport "{DESCRIPTOR}";'
 
     def compile(
         self, files: Mapping[str, FileDescriptorProto], budget: limits.Budget
@@ -117,20 +135,38 @@ class Source:
             return f'import {(found["how"] or "").strip()} "{aliases[_name(found)]}"{lines}'
 
         text = _IMPORT.sub(aliased, self._text)
-        text = _MAP_ENTRY.sub(lambda one: f'reserved "{_MAP_MARK}";' if one[1] else one[0], text)
+        mark = _EDITION_MAP_ENTRY if self._is_edition else f'reserved "{_MAP_MARK}";'
+        text = _MAP_ENTRY.sub(lambda one: mark if one[1] else one[0], text)
         if is_proto3 := bool(_PROTO3.match(text)):
             text = _DEFAULT.sub(_hidden_default, text)
         file = _run_leniently(text, dependencies, names, budget)
         _rename(file, "", names)
+        if self._borrows_descriptor:
+            file.dependency.remove(DESCRIPTOR)
         for message in _all_messages(file.message_type):
             # Confluent's clients count only the messages that the text shows.
-            message.nested_type.sort(key=lambda one: one.options.map_entry)
+            message.nested_type.sort(
+                key=lambda one: one.options.map_entry and _MAP_MARK not in one.reserved_name
+            )
+            _restore_features_of_maps(message)
             for field in message.field if is_proto3 else ():
                 _restore_default(field)
             if _MAP_MARK in message.reserved_name:
                 message.reserved_name.remove(_MAP_MARK)
                 message.options.map_entry = True
         return file
+
+
+def bundled_text(name: str) -> str | None:
+    """The text of one of `FEATURES`. Older releases of grpcio-tools lack some."""
+    file = _tools_folder() / "_proto" / name
+    return file.read_text("utf-8") if name in FEATURES and file.is_file() else None
+
+
+def _tools_folder() -> Path:
+    spec = find_spec("grpc_tools")
+    assert spec and spec.origin
+    return Path(spec.origin).parent
 
 
 def for_libraries(file: FileDescriptorProto) -> FileDescriptorProto:
@@ -217,6 +253,16 @@ def _restore_default(field: FieldDescriptorProto) -> None:
     field.default_value = value
 
 
+def _restore_features_of_maps(message: DescriptorProto) -> None:
+    """Where a map's entry is spelt out, only its key and value have the features of the map."""
+    keys = {x.name: x.field[0] for x in message.nested_type if x.options.map_entry and x.field}
+    for field in message.field:
+        key = keys.get(field.type_name.rpartition(".")[2])
+        is_bare = field.label == field.LABEL_REPEATED and not field.options.HasField("features")
+        if key is not None and is_bare and key.options.HasField("features"):
+            field.options.features.CopyFrom(key.options.features)
+
+
 def _all_messages(messages: Iterable[DescriptorProto]) -> Iterator[DescriptorProto]:
     for message in messages:
         yield message
@@ -240,9 +286,7 @@ def _run(
     text: str, dependencies: FileDescriptorSet, names: Mapping[str, str], budget: limits.Budget
 ) -> FileDescriptorProto:
     budget.look()
-    spec = find_spec("grpc_tools")
-    assert spec and spec.origin
-    command = [sys.executable, "-I", "-S", "-c", _CHILD, str(Path(spec.origin).parent.parent)]
+    command = [sys.executable, "-I", "-S", "-c", _CHILD, str(_tools_folder().parent)]
     command += [str(limits.WORK_SECONDS_MAX), str(_MEMORY_BYTES_MAX), "protoc"]
     command += ["--proto_path=source", "--descriptor_set_in=in", "--descriptor_set_out=out"]
     command += ["--retain_options", _INPUT]

@@ -225,6 +225,32 @@ def test_other_syntaxes_survive_the_stored_text(text: str) -> None:
     assert descriptor(proto(schema.canonical + " ")) == descriptor(schema)
 
 
+@pytest.mark.parametrize(
+    ("head", "tags"),
+    [
+        ("", "map<string, string> tags = 1;"),
+        ("option features.message_encoding = DELIMITED;", "map<string, M> tags = 1;"),
+        ("", "map<int32, string> tags = 1 [features.utf8_validation = NONE];"),
+        (
+            'import "google/protobuf/descriptor.proto"; '
+            'import "google/protobuf/java_features.proto"; '
+            "option features.(pb.java).legacy_closed_enum = true;",
+            "map<string, string> tags = 1;",
+        ),
+    ],
+    ids=["plain", "delimited", "features of the map", "features of a language"],
+)
+def test_an_edition_may_have_a_message_after_a_map(head: str, tags: str) -> None:
+    text = f'edition = "2023"; {head} message M {{ {tags} message In {{ int32 n = 1; }} }}'
+    sent = descriptor(proto(text))
+    sent.message_type[0].nested_type.sort(key=lambda one: one.name != "TagsEntry")  # as protoc does
+    schema = proto(serialized(sent))
+    for one in (schema, proto(schema.canonical + " ")):
+        assert descriptor(one) == sent
+        assert one.decode(b"\x04\x00\x02\x08\x07") == ({"n": 7}, "M.In")
+    assert schema.normalized == proto(text).normalized
+
+
 def test_a_map_that_java_spells_out_keeps_the_indexes_of_messages() -> None:
     schema = proto(
         P3 + "message M { repeated .M.TagsEntry tags = 1; message TagsEntry { "
