@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from cli.apply.declarations import Declarations, Difference, Step, at
 from cli.apply.schemas import SchemaComparison
-from cli.apply.topics import TopicComparison
-from cli.errors import Failed, TimedOut
+from cli.apply.topics import POLL_S, TopicComparison
+from cli.errors import TimedOut
 from cli.kafka.cluster_description import metadata
 from cli.kafka.connecting import complete, connected, greet
 from cli.schemas.client import RegistryClient
@@ -18,7 +18,8 @@ from cli.terminal.output import note
 from cli.terminal.progress import Progress, waiting
 from partitions.client import Client
 
-POLL_S: Final = 0.1
+RETAKE_S: Final = 1.0
+RETAKES_MAX: Final = 3
 WAIT_S: Final = 60.0
 
 
@@ -44,57 +45,64 @@ def apply_declarations(
 
         with waiting("comparing the file with the cluster"):
             steps = compare()
-        progress, changes = Progress("steps"), []
+        run = _Run(on_change, dry_run)
+        run.take(steps)
+        if run.changes and not dry_run:
+            with waiting("waiting for the leaders of the new partitions"):
+                _verify(client, compare, run, wait_s)
+
+
+class _Run:
+    """Takes steps, and reports each change and each warning once."""
+
+    def __init__(self, on_change: Callable[[Difference], object], dry_run: bool) -> None:
+        self._on_change, self._dry_run = on_change, dry_run
+        self.changes: set[Difference] = set()
+        """They are without their former values, which another run may change."""
+        self._warnings: set[str] = set()
+
+    def take(self, steps: Sequence[Step]) -> None:
+        progress = Progress("steps")
         for number, step in enumerate(steps):
             progress.look(number, f", of {len(steps)}")
-            if step.take is None:
-                _warn(step)
-                continue
-            if not dry_run:
-                _take(step.take, step, compare)
+            if step.warning and step.warning not in self._warnings:
+                self._warnings.add(step.warning)
+                note(f"quorate: warning: {step.place}: {step.warning}")
+            if step.take is not None and not self._dry_run:
+                _take(step.take, step.place)
             for each in step.differences:
-                changes.append(each)
-                on_change(each)
-        if changes and not dry_run:
-            grown = {each.name for each in changes if each.change in ("create", "grow")}
-            with waiting("waiting for the leaders of the new partitions"):
-                _verify(client, compare, grown, wait_s)
+                if (change := each._replace(before=None)) not in self.changes:
+                    self.changes.add(change)
+                    self._on_change(each)
 
 
-def _warn(step: Step) -> None:
-    for each in step.differences:
-        moves = each.change == "move"
-        why = "`quorate topic reassign` changes that" if moves else "none can be removed"
-        note(
-            f"quorate: warning: {step.place}: the number of {each.setting} of {each.name} stays "
-            f"{each.before}, not {each.after}: {why}"
-        )
+def _take(take: Callable[[], object], place: str) -> None:
+    with at(place):
+        take()
 
 
-def _take(take: Callable[[], object], step: Step, compare: Callable[[], list[Step]]) -> None:
-    try:
-        with at(step.place):
-            take()
-    except Failed:
-        # Only growing is refused when another run of the same file was quicker.
-        first = step.differences[0]
-        if first.change != "grow" or any(first in each.differences for each in compare()):
-            raise
-
-
-def _verify(
-    client: Client, compare: Callable[[], list[Step]], grown: Collection[str], wait_s: float
-) -> None:
-    deadline = client.network.now_s() + wait_s
+def _verify(client: Client, compare: Callable[[], list[Step]], run: _Run, wait_s: float) -> None:
+    """A difference may remain because a broker lags, or because a run with another file came in
+    between, and created a topic with fewer partitions, say. So it gets some time to go away, and
+    then its step is taken again."""
+    now_s = client.network.now_s
+    deadline, taken_s, retakes = now_s() + wait_s, now_s(), 0
     while True:
-        missing = [f"{each.place} still differs" for each in compare() if each.take]
+        steps = compare()
+        grown = {each.name for each in run.changes if each.change in ("create", "grow")}
+        missing = [f"{each.place} still differs" for each in steps if each.take]
+        if missing and retakes < RETAKES_MAX and now_s() >= taken_s + RETAKE_S:
+            run.take(steps)
+            taken_s, retakes = now_s(), retakes + 1
+            continue
         missing += [
             f"a partition of {topic.name} has no leader"
             for topic in complete(metadata(client)).topics
             if topic.name in grown and any(each.leader_id < 0 for each in topic.partitions)
         ]
         if not missing:
+            run.take(steps)  # Only warnings are left.
             return
-        if client.network.now_s() >= deadline:
+        if now_s() >= deadline:
             raise TimedOut(f"the changes were accepted, but after {wait_s:g} s {missing[0]}")
         complete(client.network.sleep(POLL_S))

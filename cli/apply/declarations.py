@@ -71,11 +71,15 @@ class Difference(NamedTuple):
 
 
 class Step(NamedTuple):
-    """One operation, and the differences that it removes. Without `take`, they stay."""
+    """One operation, and the differences that it removes. It does no harm to take it twice.
+
+    A step without `take` only has a `warning`, about a difference that has to stay.
+    """
 
     place: str
     differences: list[Difference]
     take: Callable[[], object] | None
+    warning: str = ""
 
 
 @contextmanager

@@ -7,7 +7,9 @@ new schemas are parsed and compared here, by the rules of our own registry.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from functools import partial
+from contextlib import suppress
+from functools import cached_property, partial
+from typing import Any, Final
 
 from cli.apply.declarations import DeclaredSchema, Difference, Step, at
 from cli.errors import Failed, Invalid, PreconditionFailed
@@ -18,9 +20,13 @@ from cli.schemas.client import (
     Reference,
     Refused,
     RegistryClient,
+    path_of,
 )
 from cli.schemas.serdes import parsed, referenced_texts
+from metadata.input.text import hint
 from partitions.registry import formats, names
+
+_READ_ONLY: Final = ("READONLY", "READONLY_OVERRIDE")
 
 
 class SchemaComparison:
@@ -40,14 +46,35 @@ class SchemaComparison:
             with at(schema.place):
                 level = schema.compatibility or self._client.level(subject)
                 if schema.compatibility and level != (before := self._client.own_level(subject)):
+                    self._refuse_modes(subject, _READ_ONLY)
                     row = Difference("schema", subject, "set", "compatibility", before, level)
                     yield Step(schema.place, [row], partial(self._client.set_level, subject, level))
                 versions = self._live_versions(subject)
-                self._versions[subject] = self._look_up(schema) if versions else None
-                if self._versions[subject] is None:
+                found = self._versions[subject] = self._look_up(schema) if versions else None
+                if found is None:
+                    self._refuse_modes(subject, (*_READ_ONLY, "IMPORT"))
+                    if schema.type not in self._types:
+                        raise Failed(f"the registry does not support the type {schema.type}")
                     self._check(schema, level, versions)
                     row = Difference("schema", subject, "register", "type", None, schema.type)
                     yield Step(schema.place, [row], partial(self._register, schema))
+                elif found < versions[0]:
+                    yield Step(schema.place, [], None, _not_latest(subject, found, versions[0]))
+
+    @cached_property
+    def _types(self) -> Sequence[str]:
+        """A registry that does not tell its types is assumed to have all."""
+        with suppress(Refused):
+            return self._client.ask(list[str], path_of("schemas", "types"))
+        return formats.TYPES
+
+    def _refuse_modes(self, subject: str, modes: Sequence[str]) -> None:
+        try:
+            said = self._client.ask(dict[str, Any], path_of("mode", subject, defaultToGlobal=True))
+        except Refused:
+            return  # Not every registry has modes, or tells them to every user.
+        if said.get("mode") in modes:
+            raise Failed(f"the registry refuses this change in the mode {said['mode']}")
 
     def _live_versions(self, subject: str) -> list[int]:
         try:
@@ -107,3 +134,12 @@ class SchemaComparison:
         _, self._versions[subject] = self._client.register(
             subject, entry, normalize=schema.normalize
         )
+
+
+def _not_latest(subject: str, declared: int, latest: int) -> str:
+    delete = hint("quorate schema delete", subject, options=f"--version {latest}")
+    more = ", and the same for the versions between them" if latest > declared + 1 else ""
+    return (
+        f"the latest version of {subject} stays {latest}: the file's schema is version {declared}, "
+        f"and a registry takes no schema twice. To go back, run {delete}{more}"
+    )

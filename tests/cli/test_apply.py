@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import json
+from copy import copy
 
 import pytest
 
 from cli.apply import applying
+from cli.apply import topics as comparing
 from cli.errors import Failed
 from cli.exits import ExitCode
-from partitions.client import topics
+from cli.kafka.cluster_description import Levels
+from partitions.client import Client, ClientError, topics
+from partitions.errors import ErrorCode
 from tests.cli.simulated_groups import Broker
 
 FILE = """
@@ -130,6 +134,74 @@ def test_another_run_may_be_quicker(apply, monkeypatch):
     usual = applying._take
     monkeypatch.setattr(applying, "_take", lambda take, *more: (take(), usual(take, *more)))
     assert ("t", "partitions", "2", "3") in changes(apply(FILE + "[topics.t]\npartitions = 3"))
+
+
+def once_before(monkeypatch, owner, name, interfere):
+    usual = getattr(owner, name)
+
+    def first(*arguments):
+        monkeypatch.setattr(owner, name, usual)
+        interfere()
+        return usual(*arguments)
+
+    monkeypatch.setattr(owner, name, first)
+
+
+@pytest.mark.parametrize("is_new", [True, False])
+@pytest.mark.parametrize("lags", [False, True])
+def test_another_run_may_finish_during_the_comparison(apply, broker, monkeypatch, is_new, lags):
+    if not is_new:
+        changes(apply(FILE))
+    text, usual = FILE.replace("= 2", "= 3").replace("1d", "2d"), Client.metadata
+
+    def other_run():
+        before = broker.run(broker.client.metadata())
+        changes(apply(text))
+        until_s = broker.client.network.now_s() + lags
+
+        async def metadata(client, names=None, *more):
+            if client.network.now_s() >= until_s:
+                return await usual(client, names, *more)
+            shown = copy(before)
+            shown.topics = [x for x in before.topics if names is None or x.name in names]
+            return shown
+
+        monkeypatch.setattr(Client, "metadata", metadata)
+
+    once_before(monkeypatch, comparing.TopicComparison, "steps", other_run)
+    result = apply(text)
+    assert (result.code, result.err) == (0, "")
+    assert partitions(broker)["orders"] == partitions(broker)["delay.orders"] == 3
+    assert changes(apply(text)) == []
+
+
+def test_a_refusal_to_grow_counts_if_the_partitions_are_missing(apply, broker, monkeypatch):
+    async def refuse(*arguments, **options):
+        raise ClientError.of(ErrorCode.INVALID_PARTITIONS, "too many")
+
+    monkeypatch.setattr(topics, "grow", refuse)
+    result = apply("[topics.first]\n[topics.t]\npartitions = 3")
+    assert result.code == ExitCode.FAILED and "topics.t: too many" in result.err
+    assert partitions(broker) == {"t": 2}
+
+
+def test_a_topic_that_another_file_has_just_created_is_completed(apply, broker, monkeypatch):
+    once_before(monkeypatch, applying, "_take", lambda: broker.create("orders", 1))
+    assert ("orders", "partitions", "1", "2") in changes(apply(FILE))
+    assert changes(apply(FILE)) == []
+
+
+@pytest.mark.parametrize(
+    ("found", "said"), [(None, "Apache Kafka has none"), (Levels(7, 10), "need feature level 8")]
+)
+def test_a_cluster_without_rooms_is_not_changed(apply, broker, monkeypatch, found, said):
+    async def levels(client):
+        return found
+
+    monkeypatch.setattr(comparing, "levels", levels)
+    result = apply(FILE)
+    assert result.code == ExitCode.FAILED and said in result.err
+    assert partitions(broker) == {"t": 2}
 
 
 def test_a_change_that_does_not_show_is_no_success(apply, monkeypatch):

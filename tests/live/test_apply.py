@@ -6,6 +6,7 @@ import json
 import os
 import subprocess
 from contextlib import contextmanager
+from urllib.request import Request, urlopen
 
 import pytest
 
@@ -16,6 +17,7 @@ from tests.live.waiting import wait_for
 
 pytestmark = [pytest.mark.live, pytest.mark.guard]
 
+JSON = {"Content-Type": "application/json"}
 FILE = """
 [topics.orders]
 partitions = 3
@@ -67,6 +69,18 @@ def test_dev_is_ready_with_the_file_and_schemas_are_checked_before_any_change(fi
         ]
         file.write_text('[schemas.pinned]\nfile = "place.avsc"\ncompatibility = "BACKWARD"')
         assert [row["change"] for row in json.loads(apply().out)] == ["set", "register"]
+
+        file.write_text('[schemas.place]\nfile = "place.avsc"')
+        file.with_name("place.avsc").write_text(json.dumps(PLACE))
+        reverted = apply()
+        assert reverted.code == 0 and "the latest version of place stays 2" in reverted.err
+
+        mode = Request(f"{ready['schema_registry']}/mode/last", b'{"mode": "READONLY"}', JSON)
+        mode.method = "PUT"
+        urlopen(mode, timeout=60).close()
+        file.write_text('[schemas.first]\nfile = "place.avsc"\n[schemas.last]\nfile = "place.avsc"')
+        refused = apply()
+        assert (refused.code, refused.out) == (1, "") and "mode READONLY" in refused.err
 
 
 def test_a_container_is_ready_only_when_the_file_is_applied(file, tmp_path):
