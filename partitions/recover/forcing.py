@@ -7,6 +7,7 @@ from random import Random
 from typing import NamedTuple
 
 from metadata.quorum.groups import STORE_GROUP
+from metadata.store.snapshots import RECOVERED
 from partitions.recover import audit
 from partitions.recover.copies import Copy, Opened, opened
 from partitions.recover.object_store import NO_BUCKET, Bucket
@@ -119,7 +120,7 @@ def plan(
     terms = tuple([_term(copy, properties) for copy in copies])
     if any(copy.is_store and copy.group != STORE_GROUP for copy in copies):
         voter = _own_voter(properties, address)
-        new_store = properties._replace(cluster_id=f"recovered-{digits.hex()}", voters=(voter,))
+        new_store = properties._replace(cluster_id=RECOVERED + digits.hex(), voters=(voter,))
         # Its snapshot gets the store's highest level.
         new_store = new_store._replace(upgraded=max(properties.upgraded, 1))
         return Forced(new_store, tuple(copies), terms)
@@ -197,7 +198,8 @@ def force(
     before = read_properties(fs)
     salvaged = {each.copy.group for each in wanted.salvages}
     groups = [copy.group for copy in wanted.copies if copy.group not in salvaged]
-    states = _look(opened(OverlayFileSystem(fs), before, part_bytes, groups, Random(0)), wanted)
+    overlay = OverlayFileSystem(fs)
+    states = _look(opened(overlay, before, part_bytes, groups, Random(0)), wanted, wall_ms)
     found = opened(fs, before, part_bytes, groups, random)
     try:
         _check_unchanged(found, wanted)
@@ -234,12 +236,14 @@ def force(
     audit.record(fs, wall_ms, "forced recovery is durable", facts)
 
 
-def _look(found: Opened, wanted: Forced) -> dict[int, bytes]:
+def _look(found: Opened, wanted: Forced, wall_ms: int) -> dict[int, bytes]:
     """Check the plan on an overlay, and return the states that the stores continue with."""
     try:
         _check_unchanged(found, wanted)
         stores = [copy for copy in wanted.copies if copy.is_store]
-        return {copy.group: recovered_state(found, copy, wanted.properties) for copy in stores}
+        return {
+            copy.group: recovered_state(found, copy, wanted.properties, wall_ms) for copy in stores
+        }
     finally:
         found.close(clean=False)
 

@@ -70,7 +70,7 @@ def saved_parts(fs: FileSystem) -> Iterator[Iterator[bytes]]:
         found.close(clean=False)
 
 
-def recovered_state(found: Opened, copy: Copy, after: Properties, wall_ms: int = 0) -> bytes:
+def recovered_state(found: Opened, copy: Copy, after: Properties, wall_ms: int) -> bytes:
     """The snapshot that the store continues with. Raises Misconfigured."""
     try:
         parts: Sequence[bytes] = list(parts_of_log(_log(found, copy))) if copy.last.index else []
