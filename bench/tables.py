@@ -3,6 +3,8 @@
 Each reader is a process of its own. Its processor time counts from after its imports, for all
 threads, and includes connecting and the sample. Garbage is collected before that, or the imports
 could cause a full collection during the short loop. RECORDS and MEGABYTES change the sizes.
+
+The commands are measured as whole processes, with their imports.
 """
 
 from __future__ import annotations
@@ -10,6 +12,9 @@ from __future__ import annotations
 import gc
 import json
 import os
+import resource
+import subprocess
+import sys
 import time
 from collections.abc import Callable
 from concurrent.futures import ProcessPoolExecutor
@@ -35,6 +40,7 @@ LOOP_RECORDS = RECORDS // 20
 DISTINCT = 5000
 ROUNDS = 3
 PARTITIONS = 2
+WIDE_FIELDS = 50
 
 
 def _record(name: str, /, **fields: object) -> dict[str, object]:
@@ -231,8 +237,54 @@ def _compare_memory(bootstrap: str) -> None:
             say(f"tables, {way}", megabytes=size, peak_mib=peak_mib)
 
 
+def _wide_record(number: int) -> bytes:
+    values = cycle(
+        [number, f"text {number}", number / 4, number % 2 == 0, f"article-{number % 99}"]
+    )
+    fields = {f"field{place}": next(values) for place in range(WIDE_FIELDS)}
+    return json.dumps(fields, separators=(",", ":")).encode()
+
+
+def _cpu_s(*words: str) -> float:
+    """The median processor time of Python with these arguments."""
+
+    def once() -> float:
+        before = resource.getrusage(resource.RUSAGE_CHILDREN)
+        subprocess.run([sys.executable, *words], check=True, capture_output=True)
+        after = resource.getrusage(resource.RUSAGE_CHILDREN)
+        return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
+
+    return median(once() for _ in range(ROUNDS))
+
+
+def _compare_commands(bootstrap: str) -> None:
+    def command_s(*words: str) -> float:
+        return _cpu_s("-m", "cli.main", *words, "-b", bootstrap, "--profile=none")
+
+    _fill(bootstrap, "wide", [_wide_record(number) for number in range(DISTINCT)], RECORDS)
+    one = command_s("sql", "select count(field0) from wide")
+    every = command_s("sql", "select count(columns(*)) from wide")
+    say(
+        f"tables, one of {WIDE_FIELDS} fields",
+        one_cpu_ms=1000 * one,
+        all_cpu_ms=1000 * every,
+        percent=100 * one / every,
+    )
+    _fill(bootstrap, "two", [_order(0)], 2)
+    query, consume = command_s("sql", "from two"), command_s("consume", "two", "--until-end")
+    imports = _cpu_s("-c", "import duckdb, numpy, pyarrow.compute, pyarrow.json") - _cpu_s("-c", "")
+    say(
+        "tables, two records",
+        sql_cpu_ms=1000 * query,
+        consume_cpu_ms=1000 * consume,
+        imports_cpu_ms=1000 * imports,
+        ratio=query / (consume + imports),
+    )
+
+
 def bench_tables() -> None:
     """One broker is enough, because only the readers are measured."""
     with kafka_broker() as kafka:
         _compare_memory(kafka.bootstrap)
         _compare_rates(kafka.bootstrap, kafka.schema_registry)
+        _compare_commands(kafka.bootstrap)

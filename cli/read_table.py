@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import time
+import warnings
 from collections.abc import Iterable, Mapping
 from datetime import date, timedelta
 from typing import TYPE_CHECKING, Any, Literal
@@ -99,7 +100,10 @@ def read_table(
             target = _target.invoke(context)
     except click.ClickException as error:
         raise Invalid(error.format_message()) from None
-    return TopicTable(target, topic, options)
+    table = TopicTable(target, topic, options)
+    for sentence in filter(None, (table.unreadable(), table.lost_digits())):
+        warnings.warn(sentence, stacklevel=2)
+    return table
 
 
 @click.command()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from contextlib import nullcontext
 from functools import partial
 from pathlib import Path
@@ -24,6 +25,7 @@ from cli.shared_options import (
     target_options,
 )
 from cli.tables.options import FORMATS, ON_ERRORS, SAMPLE, Options
+from cli.tables.startup import leave_out_pandas
 
 _OF_FILES = ("json", "csv", "parquet")
 _OFFSET = click.IntRange(0, 2**63 - 1)
@@ -65,7 +67,8 @@ _OFFSET = click.IntRange(0, 2**63 - 1)
     type=click.IntRange(min=0),
     default=SAMPLE,
     show_default=True,
-    help="How many records of a topic decide its columns; 0 is all.",
+    help="How many records of a topic decide its columns; 0 is all. If they are too few and "
+    "nothing is printed yet, the query runs again with all.",
 )
 @click.option(
     "--errors",
@@ -79,6 +82,12 @@ _OFFSET = click.IntRange(0, 2**63 - 1)
     type=UserPath(dir_okay=False),
     help="Write to this file, which appears when whole. Its suffix or --output is the format.",
 )
+@click.option(
+    "--spreadsheet",
+    is_flag=True,
+    help="CSV is exact, so a spreadsheet would run a cell such as =1+1 as a formula. "
+    "This puts an apostrophe before such cells, which keeps them as text.",
+)
 @partial(output_option, further=("csv", "parquet"))
 @registry_option
 @target_options
@@ -86,6 +95,7 @@ def sql(
     query: str,
     schemas: tuple[tuple[str, str], ...],
     file: Path | None,
+    spreadsheet: bool,
     output: str,
     target: Target,
     **reading: Any,
@@ -105,10 +115,14 @@ def sql(
         raise Invalid("--file needs the suffix .parquet, .csv or .json, or such an --output")
     if file is None and output == "parquet":
         raise Invalid("--output parquet needs --file")
+    if spreadsheet and output != "csv":
+        raise Invalid("--spreadsheet needs --output csv, or a --file with the suffix .csv")
     extras.require("quorate sql", "tables", extras.TABLES)
+    if query in sys.argv:  # Otherwise, a program has called `cli.main.main`.
+        leave_out_pandas()
     from cli.tables import results
     from cli.tables.query import run_query
 
     with nullcontext() if file is None else results.when_whole(file) as draft:
-        write = partial(results.write, output=output, file=draft)
+        write = partial(results.write, output=output, file=draft, for_spreadsheet=spreadsheet)
         run_query(query, target, options, dict(schemas), write)

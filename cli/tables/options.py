@@ -11,6 +11,7 @@ from cli.errors import Failed, Invalid
 FORMATS: Final = ("auto", "json", "text", "bytes")
 ON_ERRORS: Final = ("fail", "keep")
 SAMPLE: Final = 10_000
+SAMPLE_ALL: Final = "with --sample 0, or sample=0, all records decide the columns"
 
 Offsets = int | Mapping[int, int] | None
 """One offset for all partitions, or one for each of some partitions."""
@@ -60,3 +61,7 @@ class UnreadableRecord(Failed):
             'with --errors keep, or errors="keep", it is a row with _error',
         )
         self.topic, self.partition, self.offset = topic, partition, offset
+
+
+class SampleTooSmall(UnreadableRecord):
+    """The record is sound, and would have fitted if it had been in the sample."""

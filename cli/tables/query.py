@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import json
 import re
 import threading
-from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import wait
 from dataclasses import replace
 from tempfile import TemporaryDirectory
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 import duckdb
 import pyarrow as pa
@@ -18,8 +16,12 @@ import pyarrow as pa
 from cli.errors import Failed, Invalid
 from cli.kafka import connecting
 from cli.kafka.topic_partitions import why_unlisted
-from cli.tables.options import Options
+from cli.tables import doubts
+from cli.tables.formats.arrow_types import Mark, marked, settled, with_leaves
+from cli.tables.formats.merging import alike
+from cli.tables.options import SAMPLE_ALL, Options, SampleTooSmall
 from cli.tables.table import TopicTable
+from cli.tables.usage import Usage, usage_of
 from cli.target import Target
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.output import note
@@ -36,8 +38,15 @@ _QUERIES: Final = ("SELECT", "MULTI")
 """DuckDB counts DESCRIBE and SUMMARIZE as the first kind of statement, and PIVOT as the second."""
 _NO_TABLE: Final = re.compile(r"Table with name ([\w.-]+) does not exist!")
 _MISTAKES: Final = (duckdb.ParserException, duckdb.BinderException, duckdb.CatalogException)
+_NEEDS_QUOTES: Final = "a topic with . or - in its name needs double quotes"
 
-Writer = Callable[[duckdb.DuckDBPyRelation], None]
+
+class Writer(Protocol):
+    """Writes a result. If it has not called `on_print`, it can be called again."""
+
+    def __call__(
+        self, result: duckdb.DuckDBPyRelation, *, on_print: Callable[[], None]
+    ) -> None: ...
 
 
 def run_query(
@@ -73,6 +82,14 @@ class _Table(TopicTable):
             raise
 
 
+class _NeedsAllRecords(Exception):
+    """The sample does not show the columns that the query needs."""
+
+
+class _NeedsAllColumns(Exception):
+    """The query uses a column in a way that `usage` has not seen."""
+
+
 class _Query:
     def __init__(
         self,
@@ -84,6 +101,8 @@ class _Query:
         self._database, self._target = database, target
         self._options, self._schemas = options, schemas
         self._tables: list[_Table] = []
+        self._warned: set[str] = set()
+        self._has_printed = False
         self.fetched = 0
         self.stopped = threading.Event()
 
@@ -94,53 +113,104 @@ class _Query:
             statements = self._database.extract_statements(text)
             if len(statements) != 1 or statements[0].type.name not in _QUERIES:
                 raise Invalid("give one query, such as SELECT or DESCRIBE; topics are only read")
-            topics = self._topics(self._table_names(text))
+            usage = usage_of(self._database, text)
+            topics = self._topics(usage)
             if unused := self._schemas.keys() - topics:
                 raise Invalid(f"--schema names {min(unused)}, which is no topic of the query")
-            for topic in topics:
-                self._register(topic)
-            write(self._database.sql(text))
+            while True:  # Each of the two causes occurs at most once.
+                try:
+                    return self._attempt(text, usage, topics, write)
+                except _NeedsAllRecords:
+                    note("quorate: the sample is too small for this query: now as with --sample 0")
+                    self._options = replace(self._options, sample=0)
+                except _NeedsAllColumns:
+                    usage = replace(usage, selection=None)
         except duckdb.Error as error:
             raise self._failure(error) from None
 
-    def _table_names(self, text: str) -> set[str]:
-        names = set()
+    def _attempt(self, text: str, usage: Usage, topics: list[str], write: Writer) -> None:
+        self._tables = [self._table(topic, usage) for topic in topics]
+        sampled = [each for each in self._tables if not each.is_sample_whole]
+        if any(doubts.computes_with_unknown_types(each, usage) for each in sampled):
+            raise _NeedsAllRecords
+        for table in self._tables:
+            doubts.require_numbers(table, usage)
+            self._database.register(table.topic, table)
+        try:
+            result = self._database.sql(text)
+        except duckdb.BinderException:
+            if doubts.lacks_names(self._tables, usage):
+                if sampled:
+                    raise _NeedsAllRecords from None
+                for sentence in filter(None, (x.unreadable(even_some=True) for x in self._tables)):
+                    self._warn(sentence)  # These values may have the missing field.
+            self._warn_of_columns(usage)
+            if usage.selection is None:
+                raise
+            self._bind_to_all_columns(text)
+            raise _NeedsAllColumns from None
+        self._warn_of_columns(usage)
+        try:
+            write(result, on_print=self._on_print)
+        except duckdb.Error:
+            is_too_small = any(isinstance(each.failure, SampleTooSmall) for each in sampled)
+            if is_too_small and not self._has_printed:
+                raise _NeedsAllRecords from None
+            raise
 
-        def collect(node: dict[str, Any]) -> dict[str, Any]:
-            if node.get("type") == "BASE_TABLE":
-                names.add(node["table_name"])
-            elif node.get("type") == "SHOW_REF" and not node.get("query"):
-                raise Invalid("each topic is a table, and `quorate topic list` shows them")
-            return node
+    def _bind_to_all_columns(self, text: str) -> None:
+        """DuckDB's error about a wrong name then suggests the right one."""
+        for table in self._tables:
+            empty = pa.Table.from_batches([], pa.schema(settled(table.outline)))
+            self._database.register(table.topic, empty)
+        self._database.sql(text)
 
-        [(tree,)] = self._database.execute("select json_serialize_sql(?)", [text]).fetchall()
-        if json.loads(tree, object_hook=collect)["error"]:  # DuckDB gives no tree of a PIVOT.
-            return set(re.findall(r"[\w.-]+", text))
-        return names
-
-    def _topics(self, names: set[str]) -> list[str]:
+    def _topics(self, usage: Usage) -> list[str]:
         listed = {each.name or "" for each in connecting.run(self._target, Client.metadata).topics}
-        inexact = {name.lower() for name in names - listed}
-        topics = sorted(each for each in listed if each in names or each.lower() in inexact)
-        if alike := _alike(topics):
-            raise Invalid(f"SQL cannot tell the topics {alike} apart: they differ only in case")
+        inexact = {name.lower() for name in usage.tables - listed}
+        topics = sorted(x for x in listed if x in usage.tables or x.lower() in inexact)
+        if twins := ", ".join(alike(topics)):
+            raise Invalid(f"SQL cannot tell the topics {twins} apart: they differ only in case")
+        for name, last in usage.qualified.items():  # DuckDB has the schemas `main` and `temp`.
+            if name.lower() in map(str.lower, listed):
+                raise Invalid(f'write the topic {name} as "{name}"', _NEEDS_QUOTES)
+            if last.lower() in map(str.lower, topics):
+                self._warn(f"{name} can only mean the topic {last}; {_NEEDS_QUOTES}")
         return topics
 
-    def _register(self, topic: str) -> None:
+    def _table(self, topic: str, usage: Usage) -> _Table:
         options = self._options
         if columns := self._schemas.get(topic):
             empty = self._database.sql(f"select unnest(null::struct({columns}))")
             fields = zip(empty.to_arrow_table().schema, map(str, empty.types), strict=True)
-            schema = {x.name: pa.json_() if kind == "JSON" else x.type for x, kind in fields}
+            schema = {
+                x.name: pa.json_() if kind == "JSON" else with_leaves(x.type, _without_unit)
+                for x, kind in fields
+            }
             options = replace(options, schema=schema)
-        table = _Table(self._target, topic, options, self._on_poll)
-        if alike := _alike(table.schema.names):
-            note(
-                f"quorate: warning: the fields {alike} of {topic} differ only in case, so later "
-                "ones get a suffix such as _1; DESCRIBE shows it"
-            )
-        self._tables.append(table)
-        self._database.register(topic, table)
+        table = _Table(
+            self._target, topic, options, self._on_poll, selection=usage.selection, for_sql=True
+        )
+        if sentence := table.unreadable():
+            if options.errors != "keep":
+                raise Failed(
+                    sentence, "--errors keep shows each cause, and --value-format bytes the data"
+                )
+            self._warn(sentence)
+        return table
+
+    def _warn_of_columns(self, usage: Usage) -> None:
+        for table in self._tables:
+            for sentence in doubts.warnings(table, usage):
+                self._warn(sentence)
+
+    def _warn(self, sentence: str) -> None:
+        if sentence not in self._warned:
+            self._warned.add(sentence)
+            note(f"quorate: warning: {sentence}")
+
+    def _on_print(self) -> None:
+        self._has_printed = True
 
     def _on_poll(self, count: int) -> None:
         self.fetched += count
@@ -154,11 +224,14 @@ class _Query:
         if missing := _NO_TABLE.search(str(error)):
             return connecting.run(self._target, why_unlisted, missing[1])
         reason = " ".join(str(error).partition("\n\nLINE ")[0].split())
-        needs_quotes = 'near "-"' in reason or "because schema" in reason
-        advice = "a topic with . or - in its name needs double quotes" if needs_quotes else ""
+        advice = _NEEDS_QUOTES if 'near "-"' in reason or "because schema" in reason else ""
+        is_sampled = not all(each.is_sample_whole for each in self._tables)
+        if is_sampled and isinstance(error, duckdb.BinderException):
+            advice = advice or SAMPLE_ALL
         return (Invalid if isinstance(error, _MISTAKES) else Failed)(reason, advice)
 
 
-def _alike(names: list[str]) -> str:
-    counts = Counter(name.lower() for name in names)
-    return ", ".join(name for name in names if counts[name.lower()] > 1)
+def _without_unit(kind: pa.DataType) -> pa.DataType:
+    """Arrow gives `timestamp` and `timestamptz` a unit that the user has not named."""
+    is_plain = pa.types.is_timestamp(kind) and kind.unit == "us"
+    return marked(kind, Mark.NO_UNIT) if is_plain else kind

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Iterator
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterator
 from contextlib import suppress
+from dataclasses import dataclass, field
 from functools import cached_property, lru_cache
 from typing import Any, Final, NamedTuple
 from uuid import UUID
@@ -17,9 +18,12 @@ from cli.errors import Denied, NotFound
 from cli.schemas import serdes
 from cli.schemas.client import RegistryClient
 from cli.schemas.connecting import registry_of
-from cli.tables.formats.arrow_types import Decoder
 from cli.tables.formats.avro import AvroDecoder
+from cli.tables.formats.decoding import Decoder
 from cli.tables.formats.json_values import JsonDecoder
+from cli.tables.formats.resolution import Shape
+from cli.tables.formats.selection import Selection
+from cli.tables.formats.steps import SAME, Step
 from cli.target import Target
 from partitions.registry.formats import InvalidData
 
@@ -36,6 +40,11 @@ class Group(NamedTuple):
 
     def part(self, start: int, size: int) -> Group:
         return Group(self.rows.slice(start, size), self.values.slice(start, size))
+
+    def where(self, wanted: pa.BooleanArray) -> Group:
+        if not wanted.false_count:
+            return self
+        return Group(self.rows.filter(wanted), self.values.filter(wanted))
 
 
 def _grouped(pairs: list[tuple[int, bytes]]) -> Group:
@@ -73,11 +82,41 @@ class Refusal(NamedTuple):
 
     cause: str
 
-    def type_of(self, values: pa.BinaryArray) -> pa.DataType:
-        return pa.null()
+    @property
+    def shape(self) -> Shape:
+        return Shape("null")
 
-    def decode(self, values: pa.BinaryArray, wanted: pa.DataType) -> pa.Array:
+    def type_of(self, values: pa.BinaryArray, selection: Selection = None) -> pa.DataType:
         raise InvalidData(self.cause)
+
+    def decode(
+        self,
+        values: pa.BinaryArray,
+        wanted: pa.DataType,
+        selection: Selection = None,
+        step: Step = SAME,
+    ) -> pa.Array:
+        raise InvalidData(self.cause)
+
+
+@dataclass(frozen=True)
+class Version:
+    """A schema, and for Protobuf one of its messages. Plain JSON has no `id`."""
+
+    id: int | UUID | None
+    message: str | None
+    decoder: Decoder = field(compare=False)
+    format: str = field(default="JSON", compare=False)
+    text: str = field(default="", compare=False)
+
+
+class History(NamedTuple):
+    """The versions that give a topic its columns. Both lists begin with the newest."""
+
+    written: list[Version]
+    unwritten: list[Version]
+    of_subject: set[Version]
+    """These are in the topic's own subject."""
 
 
 class Schemas:
@@ -86,7 +125,7 @@ class Schemas:
     def __init__(self, target: Target, topic: str, field: str) -> None:
         self._target, self._topic, self._field = target, topic, field
         self._decoder = lru_cache(serdes.SCHEMAS_KEPT_MAX)(decoder_of)
-        self._messages: dict[str | None, None] = {}
+        self._subjects: dict[str, list[int]] = {}
         self.is_named = bool(target.registry.named)
 
     @cached_property
@@ -97,28 +136,67 @@ class Schemas:
     def _lookup(self) -> serdes.Decoder:
         return serdes.Decoder(self._client)
 
-    def decoders(self, wanted: int | UUID, group: Group) -> Iterator[tuple[Decoder, Group]]:
+    def versions(self, wanted: int | UUID, group: Group) -> Iterator[tuple[Version, Group]]:
         """The values of one schema with their decoders. Raises Failed about the registry."""
         try:
             schema = self._lookup.schema(self._topic, self._field, wanted)
         except InvalidData as error:
-            yield Refusal(str(error)), group
+            yield Version(wanted, None, Refusal(str(error))), group
             return
         is_protobuf = schema.schema_type == "PROTOBUF"
         for message, some in _by_message(schema, group) if is_protobuf else [(None, group)]:
-            self._messages[message] = None
-            yield self._decoder(schema, message), some
+            yield self._version(wanted, schema, message), some
 
-    def of_subject(self) -> Iterator[Decoder]:
-        """The decoders of the versions of the topic's own subject, if the user may list them."""
-        subject = f"{self._topic}-{self._field}"
-        with suppress(NotFound, Denied):
-            for version in self._client.versions(subject)[-VERSIONS_MAX:]:
-                number = self._client.version(subject, version).id or 0
-                with suppress(InvalidData):
-                    schema = self._lookup.schema(self._topic, self._field, number)
-                    messages = [*self._messages] or [next(iter(schema.message_names()), None)]
-                    yield from (self._decoder(schema, each) for each in messages)
+    def _version(self, number: int | UUID, schema: Any, message: str | None) -> Version:
+        decoder = self._decoder(schema, message)
+        return Version(number, message, decoder, schema.schema_type, schema.canonical)
+
+    def ids_of(self, field: str) -> list[int]:
+        """The schemas of the topic's subject for keys or values, if the user may list them."""
+        return self._ids(f"{self._topic}-{field}")
+
+    def _ids(self, subject: str) -> list[int]:
+        if subject not in self._subjects:
+            found = []
+            with suppress(NotFound, Denied):
+                for version in self._client.versions(subject)[-VERSIONS_MAX:]:
+                    found.append(self._client.version(subject, version).id or 0)
+            self._subjects[subject] = found
+        return self._subjects[subject]
+
+    def history(self, written: Collection[Version]) -> History:
+        """A later schema has a higher id, unless it was registered in another subject before.
+        So subjects decide the order as far as they can."""
+        listed = list(self._of_subject([each.message for each in written if each.message]))
+        by_text = {(each.text, each.message): each for each in listed}
+        same = {x: x if x in listed else by_text.get((x.text, x.message), x) for x in written}
+        ordered = sorted(written, key=lambda each: _number(same[each]))
+        names = Counter(x.decoder.shape.names[:1] for x in written if same[x] not in listed)
+        several = [name for some, count in names.items() if count > 1 for name in some]
+        subjects = [each for name in several for each in (name, f"{self._topic}-{name}")]
+        for ids in (*map(self._ids, subjects), self.ids_of(self._field)):
+            places = {number: place for place, number in enumerate(ids)}
+            known = {x: places[number] for x in ordered if (number := _number(same[x])) in places}
+            in_order = iter(sorted(known, key=known.__getitem__))
+            ordered = [next(in_order) if each in known else each for each in ordered]
+        unwritten = [each for each in listed if each not in same.values()]
+        own = {*listed, *(each for each in written if same[each] in listed)}
+        return History(ordered[::-1], unwritten[::-1], own)
+
+    def _of_subject(self, messages: list[str]) -> Iterator[Version]:
+        for number in dict.fromkeys(self.ids_of(self._field)):
+            with suppress(InvalidData, NotFound, Denied):
+                schema = self._lookup.schema(self._topic, self._field, number)
+                own = schema.message_names()
+                used = [each for each in own if each in messages] if messages else own[:1]
+                for message in used if own else [None]:
+                    version = self._version(number, schema, message)
+                    if not isinstance(version.decoder, Refusal):
+                        yield version
+
+
+def _number(version: Version) -> int:
+    return version.id if isinstance(version.id, int) else 0
 
 
 def _by_message(schema: Any, group: Group) -> list[tuple[str | None, Group]]:
@@ -143,7 +221,7 @@ def decoder_of(schema: Any, message: str | None) -> Decoder:
         if schema.schema_type == "JSON":
             from cli.tables.formats.json_schema import declared_type
 
-            return JsonDecoder(declared_type(schema.root))
+            return JsonDecoder(declared_type(schema.root), schema.root.get("title", str))
         if message not in schema.message_names():
             return Refusal("It names no message of its schema.")
         from cli.tables.formats.protobuf import ProtobufDecoder

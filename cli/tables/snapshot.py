@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
 from cli.errors import Denied, Failed
-from cli.kafka import configs
 from cli.kafka.connecting import run
 from cli.kafka.topic_partitions import PartitionSelection, existing, positions
 from cli.tables.fetching import Gap, Records, fetch
@@ -64,11 +63,17 @@ class Snapshot:
             self._whole[partition] = range(firsts[partition], end)
         return topic_id
 
+    @property
+    def is_sample_whole(self) -> bool:
+        """Whether the sample has every record."""
+        size = self._options.sample
+        return not size or sum(map(len, self.ranges.values())) <= size
+
     def sample(self, is_enough: Callable[[], bool]) -> Iterator[Records]:
         """Records from both ends of each partition. Offsets need not have values, so more follow
         until it `is_enough`: at last from outside the bounds, for an empty table's columns."""
         size, ranges = self._options.sample, self.ranges
-        if not size or sum(map(len, ranges.values())) <= size:
+        if self.is_sample_whole:
             yield from _records(self._within(ranges))
         else:
             each = -(-size // (2 * sum(map(bool, ranges.values()))))
@@ -121,6 +126,8 @@ class Snapshot:
         yield from latest.missing()
 
     def _may_be_compacted(self) -> bool:
+        from cli.kafka import configs  # It imports all settings, which slows each query's start.
+
         try:
             rows = run(self._target, configs.describe, configs.Owner(configs.TOPIC, self._topic))
         except Denied:

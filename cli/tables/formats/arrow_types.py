@@ -1,129 +1,106 @@
-"""The common type of several schemas, and conversions to it that lose nothing."""
+"""Arrow's types, and marks on them for what a sample has shown beyond the type.
+
+Marks guide merging, conversions and warnings. Users never get one: `settled` removes them.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from typing import Any, Final, Protocol
+from collections.abc import Callable, Iterator, Mapping
+from enum import StrEnum, auto
+from functools import lru_cache
+from typing import Final
 
-import msgspec
 import pyarrow as pa
 import pyarrow.compute as pc
 from pyarrow import types
 
-from partitions.registry.formats import InvalidData
-
-JSON_TEXT: Final = pa.large_string()
-"""This type holds, as JSON, the values that have no common type. Other text is `pa.string()`."""
-WIDE_INTEGER: Final = pa.decimal256(19, 0)
-"""Until types are `settled`, this stands for an int64 with values that a double would round."""
 DIGITS_MAX: Final = 38
 """DuckDB and polars have no longer decimals."""
 DEPTH_MAX: Final = 24
 FIELDS_MAX: Final = 2000
-NESTED_FIELDS_MAX: Final = 50_000
-MISFITS: Final = (
-    *(InvalidData, ValueError, ArithmeticError, RecursionError, msgspec.DecodeError),
-    *(pa.ArrowTypeError, pa.ArrowNotImplementedError),
-)
-"""What decoders and conversions raise about a value."""
-SAMPLE_ALL: Final = "with --sample 0, or sample=0, all records decide the columns"
-_encode: Final = msgspec.json.Encoder(decimal_format="number").encode
+
+Path = tuple[str, ...]
+"""The names that lead to a field. Lists and maps add none."""
 
 
-class Decoder(Protocol):
-    """Both methods raise one of MISFITS if any of the values is damaged."""
+class Mark(StrEnum):
+    """What is known about the values of a type."""
 
-    def type_of(self, values: pa.BinaryArray) -> pa.DataType:
-        """A type that holds these values, of which there may be none."""
+    MIXED = auto()
+    """It is JSON, because the values have several types."""
+    ALIKE = auto()
+    """It is JSON, because SQL cannot tell its fields apart. The detail has their names."""
+    EMPTY = auto()
+    """It is JSON, because no field of its objects was seen."""
+    NUMBER = auto()
+    """It is numbers as digits, which no numeric type need hold. The detail is a schema's scale."""
+    AS_TEXT = auto()
+    """It is JSON that the user has asked for, which is given as text."""
+    LARGE = auto()
+    """It has integers that a double would round."""
+    MEASURED = auto()
+    """It is a decimal whose precision is only that of the values that were seen."""
+    BASE64 = auto()
+    """It is a decimal of Kafka Connect, for which text is base64."""
+    FAR = auto()
+    """It has times outside of the 584 years that 64 bits of nanoseconds reach."""
+    FINE = auto()
+    """It has times with digits below the microsecond."""
+    CUT = auto()
+    """It has times that lose their digits below the microsecond."""
+    NO_UNIT = auto()
+    """It is SQL's `timestamp`, which does not say what a number counts."""
 
-    def decode(self, values: pa.BinaryArray, wanted: pa.DataType) -> pa.Array:
-        """One element of the wanted type for each value."""
+
+def marked(kind: pa.DataType, mark: Mark, detail: str = "") -> pa.DataType:
+    """The type with a mark. Arrays can have such a type too."""
+    return pa.opaque(kind, mark.value, detail)
 
 
-class FieldCount:
-    """A short schema that uses each of its types twice can stand for billions of columns."""
-
-    def __init__(self) -> None:
-        self._count = 0
-
-    def add(self) -> None:
-        """Count one field, and fail at the limit."""
-        self._count += 1
-        if self._count > NESTED_FIELDS_MAX:
-            raise InvalidData(f"Its schema has more than {NESTED_FIELDS_MAX} nested fields.")
+def mark_of(kind: pa.DataType) -> Mark | None:
+    """The mark of this type itself, and not of its fields."""
+    return Mark(kind.type_name) if isinstance(kind, pa.OpaqueType) else None
 
 
-def json_text(value: object) -> str | None:
-    """The form of a value in a column of JSON_TEXT."""
-    return None if value is None else _encode(value).decode()
+def detail_of(kind: pa.DataType) -> str:
+    """The detail that a marked type was given."""
+    return str(kind.vendor_name)
 
 
-def no_column(name: str) -> InvalidData:
-    """The error for a field that was not in the sample."""
-    return InvalidData(f"The field {name[:80]!r} has no column ({SAMPLE_ALL}).")
+def bare(kind: pa.DataType) -> pa.DataType:
+    """The type without its own mark. All JSON is JSON_TEXT then."""
+    if isinstance(kind, pa.JsonType):
+        return JSON_TEXT
+    return kind.storage_type if mark_of(kind) else kind
+
+
+JSON_TEXT: Final = pa.large_string()
+"""This type holds JSON until it is settled. Other text is `pa.string()`."""
+MIXED: Final = marked(JSON_TEXT, Mark.MIXED)
+NUMBER: Final = marked(JSON_TEXT, Mark.NUMBER)
+
+
+@lru_cache(maxsize=1024)
+def settled(kind: pa.DataType) -> pa.DataType:
+    """The type that users get."""
+    return with_leaves(kind, _settled_leaf)
+
+
+def _settled_leaf(kind: pa.DataType) -> pa.DataType:
+    if mark_of(kind) is Mark.MEASURED:
+        return pa.decimal128(DIGITS_MAX, bare(kind).scale)
+    is_json = bare(kind) == JSON_TEXT and mark_of(kind) is not Mark.AS_TEXT
+    return pa.json_() if is_json else bare(kind)
+
+
+def folded(name: str) -> str:
+    """A name as SQL compares it. DuckDB ignores the case only of ASCII's letters."""
+    return name.lower() if name.isascii() else name.encode(errors="replace").lower().decode()
 
 
 def fields_of(struct: pa.StructType) -> dict[str, pa.DataType]:
     """The types of its fields by their names."""
     return {field.name: field.type for field in struct}
-
-
-def merged(one: pa.DataType, other: pa.DataType) -> pa.DataType:
-    """A type for the values of both."""
-    if one == other or types.is_null(other):
-        return one
-    if types.is_null(one):
-        return other
-    if types.is_struct(one) and types.is_struct(other):
-        fields = fields_of(one)
-        for field in other:
-            fields[field.name] = merged(fields.get(field.name, pa.null()), field.type)
-        return pa.struct(fields) if len(fields) <= FIELDS_MAX else JSON_TEXT
-    if types.is_list(one) and types.is_list(other):
-        return pa.list_(merged(one.value_type, other.value_type))
-    if types.is_map(one) and types.is_map(other):
-        return pa.map_(merged(one.key_type, other.key_type), merged(one.item_type, other.item_type))
-    return _merged_scalars(one, other)
-
-
-def _merged_scalars(one: pa.DataType, other: pa.DataType) -> pa.DataType:
-    both = {one, other}
-
-    def are(*kinds: Callable[[pa.DataType], bool]) -> bool:
-        return all(any(is_kind(each) for is_kind in kinds) for each in both)
-
-    if both == {WIDE_INTEGER, pa.int64()}:
-        return WIDE_INTEGER
-    if are(types.is_integer):
-        if are(types.is_unsigned_integer):
-            return pa.uint64()
-        return pa.decimal128(DIGITS_MAX) if pa.uint64() in both else pa.int64()
-    if are(types.is_integer, types.is_floating):
-        return pa.float64()
-    if are(types.is_integer, types.is_decimal):
-        return pa.decimal128(DIGITS_MAX, max(getattr(each, "scale", 0) for each in both))
-    if are(types.is_timestamp, types.is_duration, types.is_time):
-        one, other = _in_microseconds(one), _in_microseconds(other)
-        return one if one == other else JSON_TEXT
-    return pa.binary() if are(types.is_string, types.is_binary) else JSON_TEXT
-
-
-def _in_microseconds(kind: pa.DataType) -> pa.DataType:
-    if types.is_timestamp(kind):
-        return pa.timestamp("us", kind.tz)
-    return pa.time64("us") if types.is_time(kind) else pa.duration("us")
-
-
-def completed(declared: pa.DataType, found: pa.DataType) -> pa.DataType:
-    """The declared type, with the found one wherever it says nothing."""
-    if types.is_struct(declared) and types.is_struct(found):
-        fields = fields_of(declared)
-        for field in found:
-            fields[field.name] = completed(fields.get(field.name, pa.null()), field.type)
-        return pa.struct(fields)
-    if types.is_list(declared) and types.is_list(found):
-        return pa.list_(completed(declared.value_type, found.value_type))
-    return found if types.is_null(declared) else declared
 
 
 def with_leaves(kind: pa.DataType, change: Callable[[pa.DataType], pa.DataType]) -> pa.DataType:
@@ -137,61 +114,37 @@ def with_leaves(kind: pa.DataType, change: Callable[[pa.DataType], pa.DataType])
     return change(kind)
 
 
-def settled(kind: pa.DataType) -> pa.DataType:
-    """The type that users get. Parquet has no struct without fields."""
-    final = {WIDE_INTEGER: pa.int64(), pa.struct([]): JSON_TEXT}
-    return with_leaves(kind, lambda leaf: final.get(leaf, leaf))
+def leaves(kind: pa.DataType, path: Path = ()) -> Iterator[tuple[Path, pa.DataType]]:
+    """Each innermost type, with its place."""
+    if types.is_struct(kind):
+        for field in kind:
+            yield from leaves(field.type, (*path, field.name))
+    elif types.is_map(kind) or types.is_list(kind):
+        yield from leaves(item_of(kind), path)
+    else:
+        yield path, kind
+
+
+def item_of(kind: pa.DataType) -> pa.DataType:
+    """The type of a list's items, or of a map's values."""
+    return kind.item_type if types.is_map(kind) else kind.value_type
+
+
+def with_item(kind: pa.DataType, item: pa.DataType) -> pa.DataType:
+    """The same kind of list or map, of other items."""
+    return pa.map_(kind.key_type, item) if types.is_map(kind) else pa.list_(item)
+
+
+def children_of(array: pa.StructArray) -> dict[str, pa.Array]:
+    """Its fields by their names. They are null where the struct is."""
+    return dict(zip(array.type.names, array.flatten(), strict=True))
 
 
 def struct_of(children: Mapping[str, pa.Array], is_null: pa.BooleanArray) -> pa.StructArray:
     """Unlike Arrow's constructor, this keeps the length of a struct without fields."""
     if not children:
-        return pa.array([None if each else {} for each in is_null.to_pylist()], pa.struct([]))
+        return pc.if_else(is_null, None, pa.repeat(pa.scalar({}, pa.struct([])), len(is_null)))
     return pa.StructArray.from_arrays(list(children.values()), list(children), mask=is_null)
-
-
-def converted(array: pa.Array, wanted: pa.DataType) -> pa.Array:
-    """Raises one of MISFITS where Arrow's own cast would drop a field, or round."""
-    kind = array.type
-    if kind == wanted:
-        return array
-    if array.null_count == len(array):
-        return pa.nulls(len(array), wanted)
-    if wanted == JSON_TEXT:
-        plain = converted(array, with_times_as_text(kind)).to_pylist(maps_as_pydicts="strict")
-        return pa.array(map(json_text, plain), JSON_TEXT)
-    if types.is_nested(kind) and kind.id == wanted.id:
-        return _converted_children(array, wanted)
-    if types.is_nested(kind) or types.is_nested(wanted) or types.is_null(wanted):
-        raise InvalidData(f"It has {kind} where the column has {wanted} ({SAMPLE_ALL}).")
-    result = array.cast(wanted)
-    if pa.string() not in (kind, wanted):
-        is_same = pc.or_(pc.equal(result.cast(kind), array), array.is_null(nan_is_null=True))
-        if is_same.false_count:
-            raise InvalidData(f"It has a {kind} that {wanted} would round ({SAMPLE_ALL}).")
-    return result
-
-
-def with_times_as_text(kind: pa.DataType) -> pa.DataType:
-    """The type in which JSON has such values."""
-    return with_leaves(kind, lambda leaf: pa.string() if types.is_temporal(leaf) else leaf)
-
-
-def _converted_children(array: pa.Array, wanted: pa.DataType) -> pa.Array:
-    is_null = array.is_null()
-    if types.is_list(wanted):
-        items = converted(array.values, wanted.value_type)
-        return pa.ListArray.from_arrays(array.offsets, items, mask=is_null)
-    if types.is_map(wanted):
-        keys = converted(array.keys, wanted.key_type)
-        items = converted(array.items, wanted.item_type)
-        return pa.MapArray.from_arrays(array.offsets, keys, items, mask=is_null)
-    own: dict[str, Any] = dict(zip(array.type.names, array.flatten(), strict=True))
-    absent = pa.nulls(len(array))
-    children = {each.name: converted(own.pop(each.name, absent), each.type) for each in wanted}
-    if own:
-        raise no_column(min(own))
-    return struct_of(children, is_null)
 
 
 def joined(*parts: pa.BinaryArray | bytes) -> pa.Buffer:

@@ -8,6 +8,7 @@ record has its own position and must end at its end.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Any, Final
 
 import numpy as np
@@ -15,12 +16,13 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from numpy.typing import NDArray
 
-from cli.tables.formats.arrow_types import JSON_TEXT, joined, struct_of
+from cli.tables.formats.arrow_types import JSON_TEXT, fields_of, item_of, joined, struct_of
 from partitions.registry.formats import InvalidData, avro_data
 from partitions.registry.formats.avro_types import Type
 
 Numbers = NDArray[Any]
 _DECIMAL_BYTES: Final = 16
+_SIZES: Final = {"boolean": 1, "float": 4, "double": 8}
 _STEPS_MIN: Final = 1000
 _BYTES_PER_STEP: Final = 100
 """A step takes about as long as so many bytes do record by record."""
@@ -31,7 +33,10 @@ class _Unsuitable(Exception):
 
 
 def decode(root: Type, kind: pa.DataType, values: pa.BinaryArray) -> pa.Array | None:
-    """The values as an array that is not yet validated, or None if this way does not suit them."""
+    """The values as an array that is not yet validated, or None if this way does not suit them.
+
+    The fields that the type lacks are passed over.
+    """
     reader = _Reader(values)
     try:
         array = reader.read(root, kind, np.arange(len(values)))
@@ -60,12 +65,9 @@ class _Reader:
     def read(self, one: Type, kind: pa.DataType, rows: Numbers) -> pa.Array:
         if not len(rows) or one.kind == "null":
             return pa.nulls(len(rows), kind)
-        self._steps_left -= 1
-        if self._steps_left < 0 or (one.kind == "record" and kind == JSON_TEXT):
-            raise _Unsuitable
+        self._step()
         if one.kind == "record":
-            fields = {x.name: self.read(x.type, kind[x.name].type, rows) for x in one.fields}
-            return struct_of(fields, pa.repeat(False, len(rows)))
+            return self._record(one, kind, rows)
         if one.kind == "union":
             return self._union(one, kind, rows)
         if one.kind in ("array", "map"):
@@ -73,6 +75,51 @@ class _Reader:
         if one.kind in ("string", "bytes", "fixed"):
             return self._sized(one, kind, rows)
         return self._scalar(one, kind, rows)
+
+    def _step(self) -> None:
+        self._steps_left -= 1
+        if self._steps_left < 0:
+            raise _Unsuitable
+
+    def _record(self, one: Type, kind: pa.DataType, rows: Numbers) -> pa.Array:
+        if kind == JSON_TEXT:
+            raise _Unsuitable
+        fields, wanted = {}, fields_of(kind)
+        for each in one.fields:
+            if each.name in wanted:
+                fields[each.name] = self.read(each.type, wanted[each.name], rows)
+            else:
+                self._skip(each.type, rows)
+        return struct_of(fields, pa.repeat(False, len(rows)))
+
+    def _skip(self, one: Type, rows: Numbers) -> None:
+        if not len(rows) or one.kind == "null":
+            return
+        self._step()
+        if one.kind == "record":
+            for field in one.fields:
+                self._skip(field.type, rows)
+        elif one.kind == "union":
+            choices = self._choices(rows, len(one.inner))
+            for index, branch in enumerate(one.inner):
+                self._skip(branch, rows[choices == index])
+        elif one.kind in ("array", "map"):
+            for active in self._item_rows(rows):
+                if one.kind == "map":
+                    self._skip(Type("string"), rows[active])
+                self._skip(one.inner[0], rows[active])
+        else:
+            self._skip_scalar(one, rows)
+
+    def _skip_scalar(self, one: Type, rows: Numbers) -> None:
+        if one.kind == "enum":
+            self._choices(rows, len(one.symbols))
+        elif one.kind in ("int", "long"):
+            self._longs(rows)
+        elif one.kind in ("string", "bytes"):
+            self._advance(rows, self._longs(rows))
+        else:
+            self._advance(rows, _SIZES.get(one.kind, one.size))
 
     def _scalar(self, one: Type, kind: pa.DataType, rows: Numbers) -> pa.Array:
         if one.kind == "enum":
@@ -96,7 +143,7 @@ class _Reader:
         buffers = [None, pa.py_buffer(bounds), self._buffer]
         pieces = pa.Array.from_buffers(pa.binary(), len(bounds) - 1, buffers)
         values = pieces.take(np.arange(0, len(bounds), 2))
-        if one.kind != "string" and kind == pa.string():
+        if one.kind != "string" and kind != pa.binary():
             return pa.array([avro_data.bytes_text(one, each) for each in values.to_pylist()], kind)
         return values.view(kind)
 
@@ -123,23 +170,13 @@ class _Reader:
         return branches.popitem()[1] if one.is_optional else struct_of(branches, pa.array(is_null))
 
     def _collection(self, one: Type, kind: pa.DataType, rows: Numbers) -> pa.Array:
-        """Reads the first items of all records, then the second ones, and so on."""
         is_map = one.kind == "map"
         keys, items, owners = [], [], []
-        active, left = np.arange(len(rows)), np.zeros(len(rows), np.int64)
-        while len(active):
-            left[left == 0] = self._block_counts(rows[active[left == 0]])
-            active, left = active[left > 0], left[left > 0] - 1
-            some = rows[active]
-            before = self.positions[some]
+        for active in self._item_rows(rows):
             if is_map:
-                keys.append(self.read(Type("string"), pa.string(), some))
-            items.append(
-                self.read(one.inner[0], kind.item_type if is_map else kind.value_type, some)
-            )
+                keys.append(self.read(Type("string"), pa.string(), rows[active]))
+            items.append(self.read(one.inner[0], item_of(kind), rows[active]))
             owners.append(active)
-            if (self.positions[some] == before).any():  # Nothing here bounds items without bytes.
-                raise _Unsuitable
         owner = np.concatenate(owners)
         order = owner.argsort(kind="stable")
         offsets = pa.array(np.bincount(owner + 1, minlength=len(rows) + 1).cumsum(), pa.int32())
@@ -151,6 +188,18 @@ class _Reader:
         if (pairs[1:] == pairs[:-1]).any():  # Of a key that is repeated, the last value counts.
             raise _Unsuitable
         return pa.MapArray.from_arrays(offsets, names.take(order), values)
+
+    def _item_rows(self, rows: Numbers) -> Iterator[Numbers]:
+        """The places in `rows` that have a first item, then those with a second one, and so on.
+        The caller reads these items before it goes on."""
+        active, left = np.arange(len(rows)), np.zeros(len(rows), np.int64)
+        while len(active):
+            left[left == 0] = self._block_counts(rows[active[left == 0]])
+            active, left = active[left > 0], left[left > 0] - 1
+            before = self.positions[rows[active]]
+            yield active
+            if (self.positions[rows[active]] == before).any():
+                raise _Unsuitable  # Nothing here bounds items without bytes.
 
     def _block_counts(self, rows: Numbers) -> Numbers:
         counts = self._longs(rows)

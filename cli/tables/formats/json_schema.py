@@ -7,14 +7,9 @@ from typing import Final
 
 import pyarrow as pa
 
-from cli.tables.formats.arrow_types import (
-    DEPTH_MAX,
-    DIGITS_MAX,
-    JSON_TEXT,
-    FieldCount,
-    completed,
-    merged,
-)
+from cli.tables.formats.arrow_types import DEPTH_MAX, DIGITS_MAX, JSON_TEXT, Mark, marked
+from cli.tables.formats.decoding import FieldCount
+from cli.tables.formats.merging import completed, merged
 from partitions.registry.formats.json_nodes import Node
 
 _PLAIN: Final = {
@@ -65,7 +60,7 @@ def _scalar(node: Node) -> pa.DataType:
     name = node.get("format" if node.kind == "string" else "title", str) or ""
     scale = str((node.get("connect.parameters", dict) or {}).get("scale"))
     if name == f"{_CONNECT}Decimal" and scale.isdecimal() and int(scale) <= DIGITS_MAX:
-        return pa.decimal128(DIGITS_MAX, int(scale))
+        return marked(pa.decimal128(DIGITS_MAX, int(scale)), Mark.BASE64)
     if name in _TIMES and (node.kind == "string") != name.startswith(_CONNECT):
         return _TIMES[name]
     return _PLAIN[node.kind]

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import math
-from codecs import BOM_UTF8
-from collections import defaultdict
+from base64 import b64decode
 from collections.abc import Callable
+from contextlib import suppress
 from decimal import Decimal
-from functools import lru_cache, partial, reduce
+from functools import lru_cache, partial
 from struct import Struct
 from typing import Any, Final
 
@@ -17,83 +17,131 @@ import pyarrow.compute as pc
 import pyarrow.json
 from pyarrow import types
 
+from cli.tables.formats import times
 from cli.tables.formats.arrow_types import (
-    DEPTH_MAX,
-    DIGITS_MAX,
-    FIELDS_MAX,
     JSON_TEXT,
-    SAMPLE_ALL,
-    WIDE_INTEGER,
-    completed,
-    converted,
+    Mark,
+    Path,
+    bare,
+    fields_of,
+    item_of,
     joined,
-    json_text,
-    merged,
-    no_column,
+    mark_of,
+    settled,
+    with_item,
     with_leaves,
 )
+from cli.tables.formats.conversion import converted, encode_json, json_text, no_column, place_of
+from cli.tables.formats.json_types import SCALARS, NotFinite, inferred, load
+from cli.tables.formats.numbers import EXACT_MAX, is_number
+from cli.tables.formats.resolution import Shape
+from cli.tables.formats.selection import Selection, is_selected, within
+from cli.tables.formats.steps import SAME, Step
 from partitions.registry.formats import InvalidData
 
-_EXACT_MAX: Final = 2**53
-"""A double holds every integer up to this one."""
-_SCALARS: Final = {bool: pa.bool_(), str: pa.string(), Decimal: pa.float64(), type(None): pa.null()}
-_NATIVE: Final = (*_SCALARS.values(), pa.int32(), pa.int64())
+_NATIVE: Final = (*SCALARS.values(), pa.int32(), pa.int64())
 _REALS: Final = {16: Struct("<e"), 32: Struct("<f"), 64: Struct("<d")}
-_decode: Final = msgspec.json.Decoder(float_hook=Decimal).decode
-
-
-def _load(data: bytes) -> Any:
-    """Programs on Windows may write a byte order mark first."""
-    return _decode(data.removeprefix(BOM_UTF8))
+_CONNECT_TIMESTAMP: Final = pa.timestamp("ms", "UTC")
 
 
 class JsonDecoder:
-    """Infers the types that `declared` leaves open."""
+    """Infers the types that `declared` leaves open. JSON has no rules for versions, so no step."""
 
-    def __init__(self, declared: pa.DataType) -> None:
+    def __init__(self, declared: pa.DataType, title: str | None = None) -> None:
         self._declared = declared
+        self.shape = Shape("by name", declared, (title,) if title else ())
 
-    def type_of(self, values: pa.BinaryArray) -> pa.DataType:
-        return completed(self._declared, _inferred(list(map(_load, values.to_pylist())), 0))
+    def type_of(self, values: pa.BinaryArray, selection: Selection = None) -> pa.DataType:
+        return inferred(list(map(load, values.to_pylist())), self._declared, selection)
 
-    def decode(self, values: pa.BinaryArray, wanted: pa.DataType) -> pa.Array:
-        written = with_leaves(wanted, _as_written)
+    def decode(
+        self,
+        values: pa.BinaryArray,
+        wanted: pa.DataType,
+        selection: Selection = None,
+        step: Step = SAME,
+    ) -> pa.Array:
+        if selection is not None and types.is_struct(wanted):
+            values = _shortened(values, wanted, selection)
+        read = _as_declared(wanted, self._declared)
+        written = with_leaves(read, _as_written)
         array = read_at_once(values, written)
         if array is None:
-            check = _checker(wanted, "")
-            array = pa.array([check(_load(each)) for each in values.to_pylist()], written)
+            check = _checker(read, ())
+            array = pa.array([check(load(each)) for each in values.to_pylist()], written)
         return converted(array, wanted)
 
 
+def _as_declared(wanted: pa.DataType, declared: pa.DataType) -> pa.DataType:
+    """Connect's decimals and times have the scale and the unit of their own schema, whatever
+    their column has."""
+    if types.is_struct(wanted) and types.is_struct(declared):
+        own = fields_of(declared)
+        return pa.struct({x.name: _as_declared(x.type, own.get(x.name, pa.null())) for x in wanted})
+    if wanted.id == declared.id and (types.is_list(wanted) or types.is_map(wanted)):
+        return with_item(wanted, _as_declared(item_of(wanted), item_of(declared)))
+    if mark_of(declared) is Mark.BASE64 and is_number(wanted):
+        return declared
+    if declared in (_CONNECT_TIMESTAMP, pa.date32()) and types.is_temporal(bare(wanted)):
+        return declared
+    return wanted
+
+
 def _as_written(kind: pa.DataType) -> pa.DataType:
-    return pa.string() if types.is_timestamp(kind) or types.is_date(kind) else kind
+    if types.is_timestamp(bare(kind)) or types.is_date(kind):
+        return pa.string()
+    return JSON_TEXT if bare(kind) == JSON_TEXT else settled(kind)
 
 
-def _inferred(values: list[Any], depth: int) -> pa.DataType:
-    classes = set(map(type, values)) - {type(None)}
-    if classes == {dict} and depth < DEPTH_MAX:
-        fields = defaultdict(list)
-        for each in filter(None, values):
-            for name, value in each.items():
-                fields[name].append(value)
-        # Arrow's interface to other libraries ends a name at a zero byte.
-        if len(fields) > FIELDS_MAX or any("\0" in name for name in fields):
-            return JSON_TEXT
-        # The names in a struct of DuckDB are not empty, and differ in more than their case.
-        if depth and len(set(map(str.lower, fields)) - {""}) < len(fields):
-            return JSON_TEXT
-        return pa.struct({name: _inferred(some, depth + 1) for name, some in fields.items()})
-    if classes == {list} and depth < DEPTH_MAX:
-        return pa.list_(_inferred([item for each in values for item in each or ()], depth + 1))
-    found = [_integers(values) if x is int else _SCALARS.get(x, JSON_TEXT) for x in classes]
-    return reduce(merged, found, pa.null())
+def _shortened(values: pa.BinaryArray, wanted: pa.DataType, selection: Selection) -> pa.Array:
+    """The values without their unused fields, which msgspec checks but does not decode."""
+    data = values.to_numpy(zero_copy_only=False)
+    try:
+        decode = _picker(_names(wanted, selection)).decode
+    except ValueError:  # msgspec takes no names that need escapes.
+        return pa.array([_picked_slowly(each, selection) for each in data], pa.binary())
+    with suppress(msgspec.DecodeError):
+        return pa.array(list(map(encode_json, map(decode, data))), pa.binary())
+    found = []
+    for each in data:
+        try:
+            found.append(encode_json(decode(each)))
+        except msgspec.DecodeError:
+            found.append(_picked_slowly(each, selection))
+    return pa.array(found, pa.binary())
 
 
-def _integers(values: list[Any]) -> pa.DataType:
-    largest = max(max(each, ~each) for each in values if type(each) is int)
-    if largest < 2**63:
-        return pa.int64() if largest < _EXACT_MAX else WIDE_INTEGER
-    return pa.decimal128(DIGITS_MAX) if largest < 10**DIGITS_MAX - 1 else JSON_TEXT
+_Names = tuple[tuple[str, "_Names | None"], ...]
+"""The fields to keep, each with its own, or with None for the whole value."""
+
+
+def _names(kind: pa.DataType, selection: Selection) -> _Names | None:
+    """The query's own spellings are kept too, so that it is noticed if a record has one."""
+    if selection is None or not types.is_struct(kind):
+        return None
+    known = {each.name: _names(each.type, within(selection, each.name)) for each in kind}
+    return tuple((dict.fromkeys(selection) | known).items())
+
+
+@lru_cache(maxsize=16)
+def _picker(names: _Names | None) -> msgspec.json.Decoder[Any]:
+    def class_of(some: _Names | None) -> Any:
+        if some is None:
+            return msgspec.Raw
+        fields = [(f"field{n}", class_of(inner), None) for n, (_, inner) in enumerate(some)]
+        rename = {f"field{n}": name for n, (name, _) in enumerate(some)}
+        return msgspec.defstruct("Some", fields, rename=rename, omit_defaults=True, gc=False) | None
+
+    return msgspec.json.Decoder(class_of(names))
+
+
+def _picked_slowly(data: bytes, selection: Selection) -> bytes:
+    def picked(value: Any, used: Selection) -> Any:
+        if used is None or type(value) is not dict:
+            return value
+        return {k: picked(x, within(used, k)) for k, x in value.items() if is_selected(used, k)}
+
+    return encode_json(picked(load(data), selection))
 
 
 def read_at_once(values: pa.BinaryArray, kind: pa.DataType) -> pa.Array | None:
@@ -125,23 +173,23 @@ def _is_exact(array: pa.Array) -> bool:
         return all(map(_is_exact, array.flatten()))
     if types.is_list(array.type):
         return _is_exact(array.values)
-    return array.type != pa.float64() or not pc.less(pc.abs(array), float(_EXACT_MAX)).false_count
+    return array.type != pa.float64() or not pc.less(pc.abs(array), float(EXACT_MAX)).false_count
 
 
 @lru_cache(maxsize=64)
-def _checker(kind: pa.DataType, path: str) -> Callable[[Any], Any]:
+def _checker(kind: pa.DataType, path: Path) -> Callable[[Any], Any]:
     """A function that prepares a value for `pa.array`, which alone would drop fields and round."""
-    if kind == JSON_TEXT:
+    if bare(kind) == JSON_TEXT:
         return json_text
-    ways = _nested_ways(kind, path) if types.is_nested(kind) else _scalar_ways(kind)
+    ways = _nested_ways(kind, path) if types.is_nested(kind) else _scalar_ways(kind, path)
 
     def check(value: Any) -> Any:
         way = ways.get(type(value))
         result = way(value) if way else None
         if result is None and value is not None:
-            place = f"The field {path[1:81]!r}" if path else "It"
+            expected = "object" if types.is_struct(kind) else settled(kind)
             raise InvalidData(
-                f"{place} is {json_text(value)!s:.60}, which is no {kind!s:.60} ({SAMPLE_ALL})."
+                f"{place_of(path)} is {json_text(value)!s:.60}, which is no {expected!s:.60}."
             )
         return result
 
@@ -152,38 +200,43 @@ Ways = dict[type, Callable[[Any], Any]]
 """The conversion for each class that a column takes. It gives None for what does not fit."""
 
 
-def _nested_ways(kind: pa.DataType, path: str) -> Ways:
+def _nested_ways(kind: pa.DataType, path: Path) -> Ways:
     if types.is_map(kind):
         item = _checker(kind.item_type, path)
         return {dict: lambda value: [(name, item(each)) for name, each in value.items()]}
     if not types.is_struct(kind):
         item = _checker(kind.value_type, path)
         return {list: lambda value: list(map(item, value))}
-    fields = {field.name: _checker(field.type, f"{path}.{field.name}") for field in kind}
+    fields = {field.name: _checker(field.type, (*path, field.name)) for field in kind}
 
     def struct(value: dict[str, Any]) -> dict[str, Any]:
         try:
             return {name: fields[name](each) for name, each in value.items()}
         except KeyError as error:
-            raise no_column(f"{path}.{error.args[0]}"[1:]) from None
+            raise no_column((*path, error.args[0])) from None
 
     return {dict: struct}
 
 
-def _scalar_ways(kind: pa.DataType) -> Ways:
-    def decimal(value: Any) -> Decimal | None:
-        number = Decimal(value)
-        is_near = -kind.scale <= number.adjusted() < kind.precision - kind.scale
-        return number if number.is_finite() and (is_near or not number) else None
+def _scalar_ways(marked: pa.DataType, path: Path) -> Ways:
+    kind, mark = settled(marked), mark_of(marked)
+
+    def time(number: int | Decimal) -> str | None:
+        """A number counts the column's unit."""
+        if mark is Mark.NO_UNIT:
+            times.require_microseconds(number, place_of(path))
+        return pa.scalar(number, kind).cast(pa.string()).as_py() if type(number) is int else None
 
     if types.is_integer(kind):
-        return {int: int, Decimal: lambda x: int(x) if abs(x) < 2**64 and x == int(x) else None}
+        return {int: int, Decimal: _integer}
     if types.is_floating(kind):
-        return dict.fromkeys((int, Decimal), partial(_real, _REALS[kind.bit_width]))
+        real = partial(_real, _REALS[kind.bit_width])
+        return {int: real, Decimal: real, NotFinite: lambda raw: float(bytes(raw))}
     if types.is_decimal(kind):
-        return dict.fromkeys((int, Decimal, str), decimal)
-    if types.is_timestamp(kind) or types.is_date(kind):  # A number counts the column's unit.
-        return {str: str, int: lambda number: pa.scalar(number, kind).cast(pa.string()).as_py()}
+        ways: Ways = dict.fromkeys((int, Decimal, str), partial(_decimal, kind))
+        return ways | {str: partial(_of_base64, kind)} if mark is Mark.BASE64 else ways
+    if types.is_timestamp(kind) or types.is_date(kind):
+        return {str: str, int: time, Decimal: time}
     if types.is_time(kind):
         return {str: partial(_time_of_day, kind)}
     if types.is_boolean(kind):
@@ -191,11 +244,37 @@ def _scalar_ways(kind: pa.DataType) -> Ways:
     return {} if types.is_null(kind) else {str: str}
 
 
+def _integer(number: Decimal) -> int | None:
+    is_whole = abs(number) < 2**64 and number == int(number)
+    return int(number) if is_whole else None
+
+
+def _decimal(kind: pa.DataType, value: int | Decimal | str) -> Decimal | None:
+    try:
+        number = Decimal(value)
+    except ArithmeticError:
+        return None
+    is_near = -kind.scale <= number.adjusted() < kind.precision - kind.scale
+    return number if number.is_finite() and (is_near or not number) else None
+
+
+def _of_base64(kind: pa.DataType, text: str) -> Decimal | None:
+    """Connect writes the digits without the point, as an integer with the highest byte first."""
+    try:
+        data = b64decode(text, validate=True)
+        return (
+            _decimal(kind, f"{int.from_bytes(data, signed=True)}e-{kind.scale}") if data else None
+        )
+    except ValueError:
+        return None
+
+
 def _real(layout: Struct, number: int | Decimal) -> float | None:
     """A fraction is rounded to the column's precision, but an integer has to stay exact."""
     nearest: float = layout.unpack(layout.pack(float(number)))[0]
-    fits = nearest == number if isinstance(number, int) else math.isfinite(nearest)
-    return nearest if fits else None
+    if isinstance(number, int):
+        return nearest if nearest == number else None
+    return nearest if math.isfinite(nearest) else None
 
 
 def _time_of_day(kind: pa.DataType, text: str) -> Any:

@@ -39,15 +39,30 @@ def framed(number, payload):
     return b"\0" + number.to_bytes(4) + payload
 
 
+def publish(registry, schemas, subject="t-value", ids=None, **more):
+    """Register the schemas as the versions of a subject. Their ids begin with 1."""
+    ids = ids or range(1, len(schemas) + 1)
+    for number, schema in zip(ids, schemas, strict=True):
+        registry.add(subject, number, schema, **more)
+    known, path = registry.responses, f"GET /subjects/{subject}/versions"
+    known[path] = list(range(1, len(schemas) + 1))
+    for version, number in enumerate(ids, 1):
+        known[f"{path}/{version}"] = known[f"GET /schemas/ids/{number}"] | {"id": number}
+
+
+def target_of(registry):
+    return Target((), 60, (), RegistrySettings((("", registry.url),) if registry else ()))
+
+
 def decoded(values, registry=None, *, sample=None, given=None, field="value", headers=()):
     """The array and the errors. By default, all values are the sample."""
-    named = (("", registry.url),) if registry else ()
-    schemas = Schemas(Target((), 60, (), RegistrySettings(named)), "t", field)
+    schemas = Schemas(target_of(registry), "t", field)
     column = Column(field, "auto", schemas, pa.struct(given) if given else pa.null())
     sample = values if sample is None else sample
     column.learn(pa.array(sample, pa.binary()), [headers] * len(sample))
     column.settle()
-    array, errors = column.decode(pa.array(values, pa.binary()), [headers] * len(values))
+    found = column.decode(pa.array(values, pa.binary()), [headers] * len(values), keeps_on=True)
+    array, errors = found.array, {row: each.cause for row, each in found.misfits.items()}
     array.validate(full=True)
     assert array.type == column.type
     return array, errors

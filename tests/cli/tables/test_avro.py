@@ -12,8 +12,8 @@ import pyarrow as pa
 import pytest
 
 from cli.tables.formats import avro_columns
-from cli.tables.formats.arrow_types import MISFITS
 from cli.tables.formats.avro import COLUMNS_FROM, AvroDecoder
+from cli.tables.formats.decoding import MISFITS
 from partitions.registry import formats
 from tests.cli.tables.kit import (
     REFUSED,
@@ -163,7 +163,7 @@ def test_logical_types(registry, count, kind, logical, value):
         ({"type": "array", "items": "null"}, b"\4\0", [None, None]),
         (["null", "R"], b"\2\2\0", '{"x":{"x":null}}'),
         (record("Empty"), b"", "{}"),
-        (MONEY | {"precision": 50}, b"\2\xff", "-0.01"),
+        (MONEY | {"precision": 50}, b"\2\xff", Decimal("-0.01")),
         (
             {"type": "fixed", "name": "U", "size": 16, "logicalType": "uuid"},
             bytes(16),

@@ -273,8 +273,10 @@ def test_a_file_is_whole_or_unchanged(sql, tmp_path):
 
 def test_the_process_ends_before_the_end_of_a_topic_and_at_ctrl_c(bootstrap, tmp_path):
     command = [sys.executable, "-m", "cli.main", "sql", "-b", bootstrap, "-ocsv", "--errors=keep"]
-    shown = subprocess.check_output([*command, "select n from long limit 1"], timeout=PATIENCE_S)
-    assert shown == b"n\n1\n"
+    logging = [command[0], "-v", *command[1:], "select n from long limit 1"]
+    done = subprocess.run(logging, timeout=PATIENCE_S, capture_output=True, check=True)
+    assert done.stdout == b"n\n1\n"
+    assert b"import 'duckdb'" in done.stderr and b"import 'pandas'" not in done.stderr
     endless = "select sum(hash(n + range)) from long, range(1000000000000)"
     with subprocess.Popen([*command, endless, f"--file={tmp_path}/x"]) as process:
         try:

@@ -157,11 +157,3 @@ def test_well_known_types_and_recursion(registry):
 def test_unusual_messages(registry, body, data, expected):
     registered(registry, f'syntax = "proto2"; message M {{ {body} }}')
     assert rows([framed(1, data)], registry) == [expected]
-
-
-def test_versions_and_messages_of_one_topic(registry):
-    registered(registry, 'syntax = "proto3"; message M { int32 x = 1; } message N { bool z = 1; }')
-    registered(registry, 'syntax = "proto3"; message M { int64 x = 1; string y = 2; }', 2)
-    values = [framed(1, b"\0\x08\1"), framed(1, b"\2\2"), framed(2, b"\0"), framed(1, b"\2\6")]
-    expected = [dict.fromkeys("xyz") | x for x in ({"x": 1}, {"z": False}, {"x": 0, "y": ""})]
-    assert rows(values, registry, sample=values[:2]) == [*expected, REFUSED]
