@@ -256,3 +256,9 @@ def own_the_objects_after_a_recovery(patch: Patch) -> None:
 def look_for_clones_only_in_sweeps(patch: Patch) -> None:
     """Without tokens, an idle leader notices a clone later than that begins to remove."""
     patch.setattr(TierLeader, "_is_check_due", lambda self: False)
+
+
+@mutant()
+def discard_at_once_without_tokens(patch: Patch) -> None:
+    """Without tokens, a leader discards before an original can take its folder back."""
+    patch.setattr(Claim, "is_discard_due", lambda self: True)

@@ -33,6 +33,7 @@ from partitions.storage.remote.manifest import (
     read_head,
 )
 from partitions.storage.remote.segments import RemoteSegment, parse_key
+from partitions.tiering.ownership import removal_wait_us
 from partitions.tiering.restore import TERM, waiting_restore
 from partitions.tiering.surroundings import Surroundings
 from raftlog.logs import get_logger
@@ -92,6 +93,7 @@ class Claim:
         """The id of the stop whose records an operator has given up."""
         self.discards = False
         """The other history's objects are still to be removed."""
+        self._accepted_us = 0
         self._replica = replica
         self._prefix = prefix
         self._writer = writer
@@ -119,6 +121,7 @@ class Claim:
                 stop = stop._replace(reason=f"the restore of {name} still copies from its folder")
             else:
                 stop, self.discards, is_overtaken = None, True, False
+                self._accepted_us = self._around.reactor.now_us()
         if stop is not None and stop != self.stop:
             log.error(
                 "uploads and removals are stopped",
@@ -126,6 +129,7 @@ class Claim:
                 reason=stop.reason,
             )
         self.stop = stop
+        self.discards &= stop is None
         if not self._around.ownership.may_write:
             return False  # after a start, the stop is shown before anything can be written
         if (stop is not None or is_overtaken) and not self._has_note:
@@ -147,6 +151,13 @@ class Claim:
         if self.is_held and self._writer.is_below((await self._list(HEADS)).head):
             self.is_held = False
         return self.is_held
+
+    def is_discard_due(self) -> bool:
+        """Without tokens, this may be a clone. An original that runs then takes the folder back
+        during a wait, which ends the discard."""
+        around = self._around
+        wait_us = 0 if around.ownership.has_tokens else removal_wait_us(around.queues.limits())
+        return around.reactor.now_us() >= self._accepted_us + wait_us
 
     def discarded(self) -> None:
         """The other history's objects and the note are removed."""

@@ -441,7 +441,8 @@ class TierLeader:
         if garbage is None:
             return False
         if self.claim.discards:
-            await self._discard()
+            if self.claim.is_discard_due():
+                await self._discard()
             return False
         if not self._around.ownership.may_remove:
             return False

@@ -85,7 +85,7 @@ def test_records_outlive_their_leader_and_their_cluster(store, tmp_path):
         quorate.succeeds("topic", "delete", "old")
 
         def copies() -> list[str]:
-            return [key for key in objects() if key not in source and not key.endswith("/cluster")]
+            return [key for key in objects() if key not in source and key.count("/") > 2]
 
         wait_for(lambda: not copies(), PATIENCE_S, "the removal of the copies")
     assert source.items() <= objects().items()

@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import nullcontext, suppress
 from copy import copy
 from random import Random
+from unittest.mock import patch
 
 import pytest
 
@@ -60,6 +61,11 @@ def filled(nodes: int = 1, **settings: str) -> Rig:
     rig.run(rig.create())
     rig.run(uploaded(rig, 4))
     return rig
+
+
+def without_tokens() -> Rig:
+    with patch.object(controller, "LEVEL_MAX", OBJECT_STORE_OWNER - 1):
+        return filled()
 
 
 def tokens(rig: Rig) -> list[str]:
@@ -212,14 +218,24 @@ def the_metadata_is_recovered_by_force() -> None:
 
 
 def a_clone_runs_below_the_level_of_tokens() -> None:
-    with pytest.MonkeyPatch.context() as patched:
-        patched.setattr(controller, "LEVEL_MAX", OBJECT_STORE_OWNER - 1)
-        rig = filled()
+    rig = without_tokens()
     wait(rig, 6.5)  # the original's listings of the whole folder have become rare
     staging = Staging(rig)
     staging.clone.start()
     trims_in_vain(rig, staging)
     assert not tokens(rig)
+
+
+def a_clone_discards_below_the_level_of_tokens() -> None:
+    rig = without_tokens()
+    staging = Staging(rig)
+    rig.run(uploaded(rig, 2))
+    staging.clone.start()
+    wait(rig, 2)
+    staging.do(discard(staging.rig))
+    wait(rig, 2)
+    require(not staging.clone.removed, "the original's objects are removed")
+    rig.run(uploaded(rig, 1))
 
 
 @pytest.mark.parametrize("is_broken", [False, True])
@@ -236,6 +252,7 @@ def a_clone_runs_below_the_level_of_tokens() -> None:
         (a_broker_has_not_looked_since_a_take_over, "trust-an-old-look-at-the-owner"),
         (the_metadata_is_recovered_by_force, "own-the-objects-after-a-recovery"),
         (a_clone_runs_below_the_level_of_tokens, "look-for-clones-only-in-sweeps"),
+        (a_clone_discards_below_the_level_of_tokens, "discard-at-once-without-tokens"),
     ],
 )
 def test_a_clone_does_harm_only_without_its_rule(story, mutant, is_broken, monkeypatch) -> None:
@@ -278,9 +295,7 @@ def test_a_broker_that_restarts_in_a_running_cluster_does_not_wait_to_remove() -
 
 
 def test_objects_are_adopted_when_the_level_rises_and_a_copy_from_before_is_refused() -> None:
-    with pytest.MonkeyPatch.context() as patched:
-        patched.setattr(controller, "LEVEL_MAX", OBJECT_STORE_OWNER - 1)
-        rig = filled()
+    rig = without_tokens()
     staging = Staging(rig)
     rig.run(rig.client.update_features(LEVEL_FEATURE, LEVEL_MAX))
     rig.run(uploaded(rig, 2))
