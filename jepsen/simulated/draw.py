@@ -78,7 +78,7 @@ ACTIVITIES: Final = {
     "recovery": 1,
 }
 """Both tables have the feature level that each needs."""
-HISTORIES: Final = ("restore", "clone")
+HISTORIES: Final = {"restore": 1, "clone": 1, "staging": levels.TIERED_STORAGE}
 """These activities have a cluster and random numbers of their own, so they change no other draw."""
 LETTER_TOPICS: Final[Mapping[str, dict[str, str]]] = {
     "plain": {},
@@ -158,12 +158,13 @@ def draw(seed: int) -> Draw:
     needs = {name: feature.level for name, feature in FEATURES.items()}
     queue_feature = random.choice(("compaction", "tiering", "rolling"))
     apart = Random(f"{NAME}/{seed}/histories")
+    histories = [name for name in HISTORIES if apart.random() < 0.25 and HISTORIES[name] <= level]
     return Draw(
         workload=random.choice(MAIN_WORKLOADS),
         sides=some(SIDE_WORKLOADS, 0.2),
         ledgers=tuple(_compatible(some(needs, 0.35), random) for _ in range(random.randint(1, 3))),
         queue_feature=queue_feature if needs[queue_feature] <= level else "",
-        activities=activities + tuple([name for name in HISTORIES if apart.random() < 0.25]),
+        activities=activities + tuple(histories),
         steps=tuple(steps),
         lone_faults=tuple(name for name in LONE_FAULTS if random.random() < 0.2),
         brokers=brokers,

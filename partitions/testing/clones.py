@@ -14,7 +14,7 @@ _STEP_US = 5_000
 class Clone:
     """It has a network of its own, and its clock follows the original's."""
 
-    def __init__(self, original: SimCluster, random: Random) -> None:
+    def __init__(self, original: SimCluster, random: Random, *, frozen: bool = True) -> None:
         """Take the snapshots of all running brokers, at one moment."""
         self.cluster = SimCluster(original.seed, len(original.brokers), whole_trace=False)
         self.changes: list[str] = []
@@ -26,7 +26,8 @@ class Clone:
             source = original.brokers[node]
             broker.kept_down = not source.running
             if source.running:
-                broker.take_over(source, source.disk.copy(Random(random.random())))
+                disk = source.disk.copy(Random(random.random()), frozen=frozen)
+                broker.take_over(source, disk)
                 broker.settings = dict(broker.settings)
         bucket, shared = self.cluster.world.bucket, original.world.bucket
         bucket.objects, bucket.modified_ms = shared.objects, shared.modified_ms

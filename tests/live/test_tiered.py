@@ -4,16 +4,21 @@ from __future__ import annotations
 
 import json
 import shutil
+import signal
 from functools import partial
 from typing import Any
 
 import pytest
 
+from cli.dev.plan import toml
+from metadata.cluster.feature_levels import TIERED_STORAGE
 from metadata.settings.loading import environment_name
 from tests import s3_server
 from tests.live.cluster import running
-from tests.live.conftest import Command
+from tests.live.conftest import Command, command
 from tests.live.waiting import wait_for
+from tests.releases.broker import SETTINGS, Broker
+from tests.releases.write_directories import format_directory
 
 pytestmark = [pytest.mark.live, pytest.mark.guard, pytest.mark.usefixtures("short_sessions")]
 
@@ -89,3 +94,60 @@ def test_records_outlive_their_leader_and_their_cluster(store, tmp_path):
 
         wait_for(lambda: not copies(), PATIENCE_S, "the removal of the copies")
     assert source.items() <= objects().items()
+
+
+def test_a_staging_clone_serves_clients_and_leaves_the_objects_of_production(tmp_path):
+    production, staging = (Broker(tmp_path / name, 1) for name in ("production", "staging"))
+    bucket = production.bucket
+    bucket.mkdir()
+    for each in (production, staging):
+        each.settings |= SETTINGS[TIERED_STORAGE] | {"remote.log.storage.url": f"file://{bucket}"}
+    staging.settings["remote.log.storage.request.timeout.ms"] = 100  # It would remove after 2 s.
+    format_directory(production, production)
+
+    def ask(broker: Broker, line: str, stdin: str = "", code: int = 0) -> str:
+        result = command(str(broker.address), *line.split(), stdin=stdin.encode())
+        assert result.code == code, result
+        return result.out + (result.err if code else "")
+
+    def is_uploaded(end: int) -> bool:
+        (row,) = json.loads(ask(production, "topic describe old -o json"))
+        return (row["tiers"] or {}).get("local_start") == end
+
+    def newest_token() -> int:
+        return max(int(path.name.split("-")[1]) for path in bucket.glob("*/owner/0*"))
+
+    with production.running() as process:
+        own = "-cremote.storage.enable=true -csegment.bytes=1MB -clocal.retention.ms=1s"
+        ask(production, f"topic create old -r 1 {own}")
+        ask(production, "produce old", LINES)
+        wait_for(partial(is_uploaded, RECORDS), PATIENCE_S, "the uploads")
+        process.send_signal(signal.SIGSTOP)
+        try:
+            shutil.copytree(production.data, staging.data)
+        finally:
+            process.send_signal(signal.SIGCONT)
+        segments = set(bucket.rglob("*.log"))
+        config = tmp_path / "staging.toml"
+        config.write_text(toml({name: str(value) for name, value in staging.settings.items()}))
+        step = "--restored-as", "staging", "--force-unclean-recovery"
+        staging.quorate("cluster", "recover", "--config", config, *step)
+
+        with staging.running():
+            ask(staging, "produce old", "staging\n")
+            assert ask(staging, "consume old --until-end") == LINES + "staging\n"
+            ask(staging, "topic alter old -cretention.ms=1s")
+            ask(staging, "topic trim old --everything")
+            said = ask(staging, "topic resume old --discard", code=1)
+            assert "does not own its objects" in said
+            assert "the owner seems to run" in ask(staging, "cluster take-over", code=1)
+            ask(staging, "topic delete old")
+            number = newest_token()
+            wait_for(lambda: newest_token() > number + 20, PATIENCE_S, "twenty more tokens")
+        assert segments == set(bucket.rglob("*.log")) and not list(bucket.rglob("keep-*"))
+
+        ask(production, "produce old", "production\n")
+        wait_for(partial(is_uploaded, RECORDS + 1), PATIENCE_S, "the next upload")
+        assert ask(production, "consume old --until-end") == LINES + "production\n"
+        ask(production, "topic delete old")
+        wait_for(lambda: not list(bucket.rglob("*.log")), PATIENCE_S, "the removal")

@@ -44,7 +44,7 @@ async def run_beside(cluster: SimCluster, random: Random, findings: Findings) ->
     await client.create_topic(TOPIC, 1, 3, tiering.CONFIGS)
     values += [await _write(client, TOPIC, random) for _ in range(RECORDS)]
     await check_objects(cluster, TOPIC, 1)
-    clone = Clone(cluster, random)
+    clone = Clone(cluster, random, frozen=random.random() < 0.5)
     await cluster.sleep(random.choice(AGES_US))
     clone.start()
     misuse = clone.cluster.spawn(_misuse(clone.cluster, Random(random.random()), findings))
