@@ -150,13 +150,13 @@ class MetadataImage:
     remote_topics: Mapping[bytes, str] = field(default_factory=dict)
     """Names by id of the topics that were ever tiered. A deleted one stays until the controller has
     removed its objects."""
-    owner_token: OwnerTokenSet | None = None
     users_bytes: int = 0
     """Bytes of the text and keys in `configs`, `acls`, `credentials` and `quotas`; derived, for
     their limit."""
     wishes: Mapping[WishKey, tuple[int, ...]] = field(default_factory=dict)
     """The `nodes` of each wish that the controller works towards."""
     stop_reservation: StopReserved = field(default_factory=StopReserved)
+    owner_token: OwnerTokenSet | None = None
 
     @property
     def feature_level(self) -> int:
