@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from partitions.replicas import redundancy
+from partitions.replicas.reliability import LAG_MAX_US
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import SETTLE_US, Violation
 from raftlog.engine import Engine, Group
@@ -36,7 +37,7 @@ class HealthCheck:
     def _look(self) -> None:
         reactor = self._cluster.reactor
         now_us = reactor.now_us()
-        while self._recent and self._recent[0][0] < now_us - redundancy.LAG_MAX_US:
+        while self._recent and self._recent[0][0] < now_us - LAG_MAX_US:
             _, number, commit = self._recent.popleft()
             self._due[number] = max(self._due[number], commit)
         engines = self._engines()

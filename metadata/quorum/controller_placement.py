@@ -19,6 +19,7 @@ from raftlog.boundary import Duty
 from raftlog.cbor_schema import ANYTHING, Int, Items
 from raftlog.core.membership import MAX_MEMBERS, members_of
 from raftlog.engine import Engine
+from raftlog.engine.transfer_backoff import TransferBackoff
 from raftlog.logs import get_logger
 from raftlog.seams import Reactor
 from raftlog.types import ReplicaId, Role
@@ -39,6 +40,7 @@ class ControllerPlacement:
         self._rpc = rpc
         self._engine = engine
         self._app = app
+        self._transfers = TransferBackoff(reactor)
         self._missed: set[int] = set()
         """Brokers that were not connected at the last check."""
         rpc.serve(HEARD, ANYTHING, self._serve)
@@ -81,6 +83,8 @@ class ControllerPlacement:
             return
         if voter not in node.configuration.voters:
             return  # the voters have changed since the request
-        if self._heard() < set(answer.value) and may_lead(voter, group.id):
+        self._transfers.review()
+        is_better = self._heard() < set(answer.value) and may_lead(voter, group.id)
+        if is_better and self._transfers.allows(voter):
             log.info("transferring the controller to a voter with more connections", to=voter.node)
-            group.try_transfer(voter)
+            self._transfers.start(group, voter)

@@ -73,6 +73,7 @@ from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.reassignment import Reassignments
 from partitions.replicas.replica import PartitionReplica
 from partitions.replicas.slow_disk import SlowDisk
+from partitions.replicas.status_notices import StatusNotices
 from partitions.security.quotas import Quotas
 from partitions.storage import FileLimits
 from raftlog.addresses import join
@@ -185,8 +186,15 @@ class Broker:
             reactor, live, properties.cluster_id, host.open_object_store
         )
         notices = self.leader_notices = LeaderNotices(reactor, rpc, me, image)
-        self.slow_disk = SlowDisk(reactor, rpc, engine, self._sync_limit_us, self._drain_if_wanted)
-        self.draining = Draining(reactor, rpc, engine, me, self.slow_disk.stalls)
+        self.slow_disk = SlowDisk(reactor, rpc, engine, self._sync_limit_us, self._disk_changed)
+        self._isr = IsrTracker(
+            engine=engine,
+            replica=self._replica,
+            notices=notices,
+            lag_max_us=settings.integer("replica.lag.time.max.ms") * 1000,
+        )
+        self._statuses = StatusNotices(rpc, engine, self._isr.look_now)
+        self.draining = Draining(reactor, rpc, engine, me, self._statuses, self.slow_disk.stalls)
         control = self.control = ControlPlane(
             settings=settings,
             properties=properties,
@@ -206,6 +214,7 @@ class Broker:
             settings=replica_settings(settings, live),
             file_limits=host.file_limits,
             objects=self.objects,
+            isr=self._isr,
             image=image,
             layers=live.layers,
             is_current=control.has_caught_up,
@@ -213,12 +222,6 @@ class Broker:
             on_leadership=self._leadership,
             first_term=lowest_term(properties.recovery),
             fail=fail,
-        )
-        self._isr = IsrTracker(
-            engine=engine,
-            replicas=manager.replicas,
-            notices=notices,
-            lag_max_us=settings.integer("replica.lag.time.max.ms") * 1000,
         )
         self.store_copy = BrokerStore(
             settings=settings,
@@ -306,6 +309,9 @@ class Broker:
             budget_bytes=budget_bytes,
         )
 
+    def _replica(self, group: int) -> PartitionReplica | None:
+        return self.manager.replicas.get(group)
+
     def _image(self) -> MetadataImage:
         return self.metadata.image
 
@@ -341,8 +347,8 @@ class Broker:
         """Start: register, enforce retention."""
         self.control.start()
         self.store_copy.start()
-        self._drain_if_wanted()
-        self.manager.watch_disk(self._drain_if_wanted)
+        self._disk_changed()
+        self.manager.watch_disk(self._disk_changed)
         self.slow_disk.start()
         self.upkeep.start()
         self.services.coordinators.start()
@@ -437,13 +443,19 @@ class Broker:
         image, replicas = self.metadata.image, self.manager.replicas.values()
         backlog, is_low = self.engine.write_back.backlog, self.manager.disk_nearly_full
         is_blocked = backlog.is_full or (backlog.is_stuck and backlog.is_behind)
-        serves = self.engine.reachability.serves
         return [
             *outages.of_storage(self.me.node, replicas, is_low=is_low, is_blocked=is_blocked),
-            *outages.of_minimums(replicas, serves, self.partitions.out_of_sync),
+            *outages.of_minimums(replicas, self._isr),
             *(outages.of_coordinators(image, self.live.integer) if self.registered else ()),
             *outages.of_listeners(image),
         ]
+
+    def _disk_changed(self) -> None:
+        disk = self.manager.disk
+        self._statuses.set_disk(
+            hangs=self.slow_disk.hangs, refuses_clients=disk.low, refuses_leaders=disk.full
+        )
+        self._drain_if_wanted()
 
     def _drain_if_wanted(self) -> None:
         """Drain if an operator wants it, if the disk is nearly full or slow, or if clients cannot
@@ -503,6 +515,7 @@ class Broker:
         self.control.reconciler.connected(replica.node)
         self.leader_notices.connected(replica.node)
         self._isr.connected(replica.node)
+        self._statuses.connected(replica.node)
         self.draining.connected(replica.node)
         self.engine.reactor.guard(self.manager.preferred.connected, replica)
 
@@ -510,6 +523,7 @@ class Broker:
         """The connection to another broker is gone."""
         self.engine.peer_disconnected(replica)
         self.leader_notices.disconnected(replica.node)
+        self._statuses.disconnected(replica.node)
         self.draining.disconnected(replica.node)
         self.rpc.disconnected(replica.node)
 

@@ -7,10 +7,9 @@ from collections.abc import Callable, Iterable, Iterator
 from metadata.cluster.image import MetadataImage
 from partitions.health_causes import Cause, HealthWarning, of_partitions
 from partitions.internal_topics import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
-from partitions.replicas.min_insync import above_majority
+from partitions.replicas.min_insync import Isr, above_majority
 from partitions.replicas.replica import PartitionReplica
 from raftlog.addresses import is_loopback, join
-from raftlog.types import ReplicaId
 
 _COORDINATORS = (
     (CONSUMER_OFFSETS, "offsets.topic", "consumer groups", Cause.NO_GROUPS),
@@ -32,19 +31,13 @@ def of_storage(
         yield of_partitions(Cause.WRITES_REFUSED, text, _places(led))
 
 
-def of_minimums(
-    replicas: Iterable[PartitionReplica],
-    serves: Callable[[ReplicaId, int], bool],
-    out_of_sync: Callable[[int], tuple[int, ...]],
-) -> Iterator[HealthWarning]:
+def of_minimums(replicas: Iterable[PartitionReplica], isr: Isr) -> Iterator[HealthWarning]:
     """For the partitions that have a leader here, and too few replicas for acks=all."""
     short = []
     for replica in replicas:
         wanted = replica.config.min_insync_replicas
         if replica.is_leader and above_majority(replica.group_handle, wanted):
-            voters = replica.group_handle.node.configuration.voters
-            serving = {each.node for each in voters if serves(each, replica.group)}
-            if len(serving.difference(out_of_sync(replica.group))) < wanted:
+            if len(isr.members(replica.group_handle)) < wanted:
                 short.append(replica)
     if short:
         text = "writes with acks=all fail below min.insync.replicas"

@@ -8,6 +8,8 @@ is the only control entry, `min_insync` enforces a `min.insync.replicas` above t
 corrupt. `preferred_leaders` returns leaderships after failures, `draining` hands all of them over
 before a shutdown; both in batches, by `transfer_turns`. Periodic work visits all replicas in a
 `sweep`. `admission` says who may append, and `isr` which followers clients are shown as in sync.
+That, `redundancy` and all transfers judge a replica by `reliability`, with the brokers'
+`status_notices`.
 
 Rules: the Raft group alone decides what is committed, not a list of in-sync replicas; nothing is
 served before the leader's no-op is committed; a peer's message never creates a replica.

@@ -6,8 +6,9 @@ from metadata.cluster.reconciling.situation import Disk
 from metadata.quorum.client import ControllerClient
 from metadata.quorum.disk_reports import DISK_REPORT, LISTED_MAX, QUESTION
 from metadata.rpc import UNREACHABLE, Answer, OnAnswer, Rpc
+from partitions.replicas.creation import PARTITIONS_DIRECTORY
 from partitions.replicas.manager import ReplicaManager
-from partitions.replicas.redundancy import is_in_sync
+from partitions.replicas.reliability import find_flaw
 from raftlog.boundary import boundary_of
 from raftlog.engine import Engine
 from raftlog.types import ReplicaId
@@ -41,8 +42,8 @@ def serve_disk_reports(
 
 
 def own_disk(manager: ReplicaManager) -> Disk:
-    """Raises OSError if the file system cannot be read."""
-    space = manager.disk_space()
+    """The file system of the partitions. Raises OSError if it cannot be read."""
+    space = manager.disk.space(PARTITIONS_DIRECTORY)
     return Disk(
         space.total,
         space.free,
@@ -62,7 +63,12 @@ def _replicas(engine: Engine, manager: ReplicaManager) -> list[list[object]]:
         group = replica.group_handle
         if replica.is_leader:
             voters = group.node.configuration.voters
-            in_sync = [each.node for each in voters if is_in_sync(engine, group, each)]
+            # Moves are the cure for a full disk, so its replicas must not hold them up.
+            in_sync = [
+                each.node
+                for each in voters
+                if find_flaw(engine, group, each, needs_space=False) is None
+            ]
             behind = [each.node for each in voters if each.node not in in_sync]
             led.append([group.id, replica.log.size_bytes, in_sync, behind])
         elif group.node.is_learner:

@@ -4,7 +4,7 @@ disk is nearly full.
 A draining broker notifies its peers, and gets no leaderships: neither from another draining broker,
 nor by a rebalance or an administrator. If it is elected anyway, because no other replica could be,
 it hands over as soon as another one can lead. It continues to follow and to vote, so no partition
-loses a replica.
+loses a replica. Only a leader that can take no writes hands over to a draining broker that can.
 
     notice "draining": true or false, at every change, and to new connections while it is true
 
@@ -20,14 +20,17 @@ import structlog
 
 from metadata.rpc import Rpc
 from partitions.replicas.preferred_leaders import clients_away_us, obstacle
+from partitions.replicas.status_notices import StatusNotices
 from partitions.replicas.transfer_turns import TransferTurns
 from raftlog.boundary import Duty
 from raftlog.cbor_schema import BOOL
 from raftlog.engine import Engine, Group
 from raftlog.engine.network.links import MANY_GROUPS
+from raftlog.engine.reachability import WELL
+from raftlog.engine.transfer_backoff import TransferBackoff
 from raftlog.seams import Reactor
 from raftlog.thresholds import threshold
-from raftlog.types import ReplicaId, Role
+from raftlog.types import METADATA_GROUP, ReplicaId, Role
 
 log = structlog.get_logger()
 
@@ -55,10 +58,12 @@ class Draining:
         rpc: Rpc,
         engine: Engine,
         me: ReplicaId,
+        statuses: StatusNotices,
         stalls: Callable[[int], bool] = lambda node: False,
     ) -> None:
         """`stalls(node)` is true for a broker whose disk would not store a vote in time."""
         self._stalls = stalls
+        self._statuses = statuses
         self._reactor = reactor
         self._rpc = rpc
         self._engine = engine
@@ -68,13 +73,10 @@ class Draining:
         self._wanted = False
         self._left: Callable[[], None] | None = None
         """Called when there is nothing left to hand over, during shutdown."""
-        self._turns = TransferTurns(self._successor)
+        self._backoff = TransferBackoff(reactor)
+        self._turns = TransferTurns(self._successor, self._backoff)
         self._loads: dict[ReplicaId, int] = {}
         """`_load` at the last search, with the successors that were chosen since."""
-        self._chosen: dict[Group, ReplicaId] = {}
-        """The last successor of each group that is still led here."""
-        self._failed: list[ReplicaId] = []
-        """The successors that did not take over, the latest one last."""
         self._duty = Duty(reactor, "draining", self._check)
         self._due_us = self._search_us = 0
         rpc.listen(TOPIC, BOOL, self._notified)
@@ -100,6 +102,7 @@ class Draining:
     def connected(self, node: int) -> None:
         """Notify `node`, which assumes that this broker is not draining."""
         self._connected.add(node)
+        self._backoff.forget(node)
         if self.active:
             self._rpc.notify(node, TOPIC, True)
             self._check_soon()
@@ -129,6 +132,7 @@ class Draining:
         over any of the remaining leaderships, now or after catching up. The caller limits the
         wait."""
         before, self._left = self.active, done
+        self._statuses.stop()
         self._changed(before)
         self._duty.run()
 
@@ -136,7 +140,6 @@ class Draining:
         if self.active == before:
             return
         self._turns.forget()
-        self._chosen, self._failed = {}, []
         self._search_us = 0
         for node in sorted(self._connected):
             self._rpc.notify(node, TOPIC, self.active)
@@ -177,9 +180,6 @@ class Draining:
         led = [group for group in groups.values() if group.node.role is Role.LEADER]
         self._abort_lost(led)
         self._loads = self._load() if led else {}
-        self._chosen = {group: self._chosen[group] for group in led if group in self._chosen}
-        if not led:
-            self._failed = []
         return led
 
     def _abort_lost(self, led: list[Group]) -> None:
@@ -222,26 +222,32 @@ class Draining:
         """The replica to hand over to: among those that can lead, the one that clients reconnect to
         first, then the one with the fewest leaderships, then the first in the assignment.
 
-        Those that have failed to take over come last, and in turns: a replica can respond and be
-        up to date although it stores nothing any more.
+        Those that have failed to take over come last, and in turns. They are left alone for a
+        while, unless this leader is about to stop, or takes no writes anyway.
         """
-        if (failed := self._chosen.pop(group, None)) is not None:
-            self._failed = [*(each for each in self._failed if each != failed), failed]
-        able = [
+        status = self._engine.reachability.status
+        own = status(self._me.node)
+        others = [
             voter
             for voter in self._electors(group)
-            if voter != self._me and obstacle(self._engine, group, voter, LAG_ENTRIES_MAX) is None
+            if voter != self._me and (own != WELL or self._backoff.allows(voter))
         ]
+        able = [v for v in others if obstacle(self._engine, group, v, LAG_ENTRIES_MAX) is None]
+        if not able and own.refuses_clients and group.id != METADATA_GROUP:
+            able = [
+                voter
+                for voter in others
+                if status(voter.node) == WELL
+                and obstacle(self._engine, group, voter, LAG_ENTRIES_MAX, may_drain=True) is None
+            ]
         now = self._reactor.now_us()
 
         def cost(voter: ReplicaId) -> tuple[int, int, int]:
-            failure = self._failed.index(voter) if voter in self._failed else -1
             away_s = clients_away_us(self._engine, now, voter) // 1_000_000
-            return failure, away_s, self._loads.get(voter, 0)
+            return self._backoff.failed_us(voter), away_s, self._loads.get(voter, 0)
 
         chosen = min(able, key=cost, default=None)
         if chosen is not None:
-            self._chosen[group] = chosen
             self._loads[chosen] = self._loads.get(chosen, 0) + 1
         return chosen
 

@@ -1,26 +1,30 @@
 """Finds the followers that are outside of Kafka's `isr`, for the partitions that are led here.
 
-A follower leaves when it lacks an entry that was committed `replica.lag.time.max.ms` ago, or lacks
-any while it is away or has just returned. It enters again only when it has caught up, so one that
-is always near the limit does not come and go. The leader table takes the result to all brokers.
-No commit depends on it.
+A follower leaves when it is not reliable (`reliability`). Its limit of lag is an entry that was
+committed `replica.lag.time.max.ms` ago, or any entry if it has just returned. It enters again only
+when it has caught up, so one that is always near the limit does not come and go. The leader is
+always inside. The leader table takes the result to all brokers. No commit depends on it.
 
 Writes do nothing for this. A periodic look visits the groups that are awake: a leader hibernates
-only when its connected followers have everything.
+only when its connected followers have everything. The others are visited once when a broker goes,
+and when it returns.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable
+from functools import partial
 from typing import Final, NamedTuple
 
 from metadata.quorum.leader_notices import LeaderNotices
-from partitions.replicas.redundancy import LAG_MAX_US
+from partitions.replicas.reliability import LAG_MAX_US, Flaw, find_flaw
 from partitions.replicas.replica import PartitionReplica
 from partitions.replicas.sweep import Sweep
 from raftlog.boundary import Duty
 from raftlog.core.progress import Progress
 from raftlog.engine import Engine, Group
+from raftlog.engine.reachability import NodeStatus
+from raftlog.types import ReplicaId
 
 LOOK_US: Final = 250_000
 PAUSE_PER_GROUP_US: Final = 200
@@ -44,19 +48,22 @@ class IsrTracker:
         self,
         *,
         engine: Engine,
-        replicas: Mapping[int, PartitionReplica],
+        replica: Callable[[int], PartitionReplica | None],
         notices: LeaderNotices,
         lag_max_us: int,
     ) -> None:
+        """`replica(group)` is this broker's replica of a partition, if it has one."""
         self._engine, self._reach = engine, engine.reachability
-        self._replicas = replicas
+        self._replica = replica
         self._notices = notices
         self._lag_max_us = lag_max_us
         self._watched: dict[int, dict[int, list[_Deadline]]] = {}
         """The groups with a connected follower that lacks entries, with deadlines by node."""
         self._dormant: set[int] = set()
-        """The groups with a follower that cannot catch up before `Reachability` changes."""
+        """The groups with a follower that cannot enter before `Reachability` changes."""
         self._reach_version = self._reach.version
+        self._heard: set[tuple[ReplicaId, NodeStatus]] = set()
+        """The peers that were heard at the last look, with what they had announced."""
         self._connected_us: dict[int, int] = {}
         self._looked_us = self._looked_before_us = self._pause_us = 0
         self._duty = Duty(engine.reactor, "in-sync replicas", self._look)
@@ -69,6 +76,34 @@ class IsrTracker:
     def connected(self, node: int) -> None:
         """Note that a broker has returned, or is met for the first time."""
         self._connected_us[node] = self._engine.reactor.now_us()
+
+    def look_now(self) -> None:
+        """A broker has gone, or announced a change. Whoever has stopped one may ask at once."""
+        self._pause_us = 0
+        if self._duty.is_due:
+            self._duty.after(0)
+
+    def members(self, group: Group) -> list[ReplicaId]:
+        """The voters in the ISR of a group that is led here, without those that the next look
+        will find gone."""
+        outside = self._notices.table.out_of_sync(group.id)
+        return [
+            voter
+            for voter in group.node.configuration.voters
+            if voter == group.node.me
+            or (voter.node not in outside and not find_flaw(self._engine, group, voter, _any_lag))
+        ]
+
+    def expel_lacking(self, group: Group, index: int) -> None:
+        """A write has waited for the whole lag time. A look would find that a moment later, when
+        the producer may have sent it again."""
+        replica = self._replica(group.id)
+        if replica is not None:
+            deadlines = self._watched.setdefault(group.id, {})
+            for follower, progress in group.node.progress.items():
+                if progress.match < index:
+                    deadlines[follower.node] = [_Deadline(index, -1)]
+            self._visit(replica)
 
     def leadership(self, replica: PartitionReplica) -> None:
         """Judge the followers of a new leadership before it is announced, or forget an old one."""
@@ -88,15 +123,20 @@ class IsrTracker:
         groups = {*self._watched, *[group.id for group in self._engine.awake_groups()]}
         if self._reach_version != self._reach.version:
             self._reach_version = self._reach.version
-            groups |= self._dormant
-        if [peer for peer in self._reach.peers.values() if not peer.up]:
-            # A leader hibernates without a follower that is away, even right after a write.
-            since_us = self._looked_before_us
-            groups.update([g.id for g in self._engine.groups.values() if g.written_us >= since_us])
-        held = [self._replicas[group] for group in sorted(groups) if group in self._replicas]
-        led = [replica for replica in held if replica.is_leader]
+            groups |= self._dormant | self._followed_by_changed_peers()
+        held = [self._replica(group) for group in sorted(groups)]
+        led = [replica for replica in held if replica is not None and replica.is_leader]
         self._pause_us = LOOK_US + PAUSE_PER_GROUP_US * len(led)
         self._sweep.begin(led)
+
+    def _followed_by_changed_peers(self) -> set[int]:
+        """The groups with a follower whose broker has gone, or has announced a change."""
+        reach, before = self._reach, self._heard
+        peers = [peer.replica for peer in reach.peers.values() if reach.hears(peer.replica)]
+        self._heard = {(peer, reach.status(peer.node)) for peer in peers}
+        changed = {peer for peer, _ in before ^ self._heard}
+        groups = self._engine.groups.values() if changed else ()
+        return {group.id for group in groups if not changed.isdisjoint(group.node.progress)}
 
     def _look_later(self) -> None:
         self._duty.after(self._pause_us)
@@ -104,32 +144,42 @@ class IsrTracker:
     def _visit(self, replica: PartitionReplica) -> None:
         if not replica.is_leader:
             return
-        group, now_us = replica.group_handle, self._engine.reactor.now_us()
-        before = self._notices.table.out_of_sync(group.id)
-        deadlines = self._watched.pop(group.id, {})
+        group = replica.group_handle
+        is_close = partial(self._is_close, self._watched.pop(group.id, {}))
         self._dormant.discard(group.id)
         outside = []
-        for follower, progress in group.node.progress.items():
-            if progress.match >= group.node.commit:
-                continue
-            if not self._reach.serves(follower, group.id):
-                self._dormant.add(group.id)
+        for follower in group.node.progress:
+            flaw = find_flaw(self._engine, group, follower, is_close)
+            if flaw is not None:
                 outside.append(follower.node)
-                continue
-            own = deadlines.get(follower.node, [])
-            has_returned = self._connected_us.get(follower.node, 0) > self._looked_before_us
-            is_learner = follower in group.node.configuration.learners
-            if follower.node in before or is_learner or (has_returned and not own):
-                # A new leader's `caught_up_us` may stem from before it knew what is committed.
-                own = [each for each in own[:1] if each.entry > progress.match]
-                is_inside = not own and self._has_caught_up(progress, now_us)
-            else:
-                own = self._unmet(own, group, progress, now_us)
-                is_inside = now_us <= own[0].due_us
-            self._watched.setdefault(group.id, {})[follower.node] = own
-            if not is_inside:
-                outside.append(follower.node)
+                if flaw is not Flaw.BEHIND:
+                    self._dormant.add(group.id)
         self._notices.local_out_of_sync(group.id, replica.leader_epoch, tuple(sorted(outside)))
+
+    def _is_close(
+        self,
+        deadlines: dict[int, list[_Deadline]],
+        engine: Engine,
+        group: Group,
+        progress: Progress,
+    ) -> bool:
+        """The ISR's limit of lag. A follower that lacks entries is watched from now on."""
+        if progress.match >= group.node.commit:
+            return True
+        follower, now_us = progress.replica, engine.reactor.now_us()
+        own = deadlines.get(follower.node, [])
+        was_outside = follower.node in self._notices.table.out_of_sync(group.id)
+        has_returned = self._connected_us.get(follower.node, 0) > self._looked_before_us
+        is_learner = follower in group.node.configuration.learners
+        if was_outside or is_learner or (has_returned and not own):
+            # A new leader's `caught_up_us` may stem from before it knew what is committed.
+            own = [each for each in own[:1] if each.entry > progress.match]
+            is_inside = not own and self._has_caught_up(progress, now_us)
+        else:
+            own = self._unmet(own, group, progress, now_us)
+            is_inside = now_us <= own[0].due_us
+        self._watched.setdefault(group.id, {})[follower.node] = own
+        return is_inside
 
     def _has_caught_up(self, progress: Progress, now_us: int) -> bool:
         """Under load, the slowest follower may never have the very last commit."""
@@ -146,3 +196,7 @@ class IsrTracker:
         if not unmet or due_us - unmet[-1].due_us >= self._lag_max_us // DEADLINES_MAX:
             unmet.append(_Deadline(group.node.commit, due_us))
         return unmet
+
+
+def _any_lag(engine: Engine, group: Group, progress: Progress) -> bool:
+    return True

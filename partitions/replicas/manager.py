@@ -39,7 +39,7 @@ from partitions.replicas.directories import orphans, sync_files
 from partitions.replicas.disk_usage import disk_usage, segments_bytes
 from partitions.replicas.full_disk import REPLICA_BYTES, DiskGuard, DiskSpace
 from partitions.replicas.interface import DiskUsage
-from partitions.replicas.min_insync import LAG_TIME_US, InsyncGate, with_reachable_minimum
+from partitions.replicas.min_insync import LAG_TIME_US, InsyncGate, Isr, with_reachable_minimum
 from partitions.replicas.mount import mark_mounted
 from partitions.replicas.offline import OfflineReplica, report
 from partitions.replicas.preferred_leaders import PreferredLeaders
@@ -100,6 +100,7 @@ class ReplicaManager:
         settings: ReplicaSettings,
         file_limits: FileLimits,
         objects: ObjectStore,
+        isr: Isr,
         image: Callable[[], MetadataImage],
         layers: Callable[[], BrokerLayers],
         is_current: Callable[[], bool],
@@ -129,7 +130,7 @@ class ReplicaManager:
         self._files = FileCache(fs, file_limits, self.readers, remote=self.remote, tables=tables)
         self.remover = self._files.use_background(reactor)
         engine.write_back.limit_bytes = file_limits.unsynced_bytes
-        self._insync = InsyncGate(reactor, engine.reachability.serves, settings.lag_max_us)
+        self._insync = InsyncGate(reactor, engine.reachability.serves, isr, settings.lag_max_us)
         self._settings = settings
         self._guard = DiskGuard(
             fs, reactor, settings.directory, settings.free_bytes_min, _log_replication, fail
@@ -210,8 +211,8 @@ class ReplicaManager:
         return disk_usage(self._fs, self.replicas.values(), self.offline.values())
 
     def disk_space(self) -> DiskSpace:
-        """The file system of the partitions. Raises OSError if it cannot be read."""
-        return self._guard.space(PARTITIONS_DIRECTORY)
+        """The file system with the fewest free bytes. Raises OSError if it cannot be read."""
+        return self._guard.space()
 
     @property
     def offline_version(self) -> int:

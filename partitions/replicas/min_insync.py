@@ -1,8 +1,10 @@
 """`min.insync.replicas` above Raft's majority: acks=all then waits for that many replicas.
 
-A minimum up to the majority is always met: a commit is durable on a majority. Above it, a committed
-entry is acknowledged when enough replicas have stored it durably, or refused with
-NOT_ENOUGH_REPLICAS_AFTER_APPEND when too few of them are connected.
+A minimum up to the majority is always met: a commit is durable on a majority. Above it, a write is
+refused before its append while the ISR is too small. A committed entry is acknowledged when enough
+replicas have stored it durably, or refused with NOT_ENOUGH_REPLICAS_AFTER_APPEND when too few of
+them are connected, or have it in time. The ISR is too small by then, so that a producer's retries
+add no further copies.
 """
 
 from __future__ import annotations
@@ -10,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
+from typing import Protocol
 
 from metadata.cluster.image import Topic
 from metadata.settings import TopicConfig
@@ -35,28 +38,42 @@ def with_reachable_minimum(config: TopicConfig, topic: Topic | None) -> TopicCon
     return replace(config, min_insync_replicas=factor)
 
 
+class Isr(Protocol):
+    """The in-sync replicas of the groups that are led here."""
+
+    def members(self, group: Group) -> list[ReplicaId]:
+        """The voters that are in sync now, the leader among them."""
+
+    def expel_lacking(self, group: Group, index: int) -> None:
+        """Take out the followers that lack this entry, which is overdue."""
+
+
 class InsyncGate:
     """Waits for the in-sync replicas of groups."""
 
-    __slots__ = ("_lag_max_us", "_reactor", "_serves")
+    __slots__ = ("_isr", "_lag_max_us", "_reactor", "_serves")
 
     def __init__(
         self,
         reactor: Reactor,
         serves: Callable[[ReplicaId, int], bool],
+        isr: Isr,
         lag_max_us: int = LAG_TIME_US,
     ) -> None:
         """`serves(replica, group)`: is the replica online, and connected or local?"""
         self._reactor = reactor
         self._serves = serves
+        self._isr = isr
         self._lag_max_us = lag_max_us
 
     def check(self, group: Group, wanted: int) -> None:
-        """Raise NOT_ENOUGH_REPLICAS unless `wanted` voters are connected; called before the
-        append."""
-        live = self._live(group)
-        if live < wanted:
-            text = f"{live} of at least {wanted} replicas (min.insync.replicas) are connected"
+        """Raise NOT_ENOUGH_REPLICAS if `wanted` is above the majority, and the ISR is smaller;
+        called before the append."""
+        if not above_majority(group, wanted):
+            return
+        size = len(self._isr.members(group))
+        if size < wanted:
+            text = f"{size} of at least {wanted} replicas (min.insync.replicas) are in sync"
             raise KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS, text)
 
     def wait(
@@ -81,18 +98,21 @@ class InsyncGate:
             return ErrorCode.NOT_LEADER_OR_FOLLOWER
         if self._holders(group, index) >= wanted:
             return ErrorCode.NONE
-        if self._live(group) < wanted or self._reactor.now_us() >= late_us:
+        if self._live(group) < wanted:
+            return ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND
+        if self._reactor.now_us() >= late_us:
+            self._isr.expel_lacking(group, index)
             return ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND
         return None
 
     def held(self, group: Group) -> list[tuple[int, int]]:
-        """(last durable entry, node) of the other online voters, the highest first."""
+        """(last durable entry, node) of the followers in the ISR, the highest first."""
         node = group.node
         return sorted(
             [
                 (node.progress[voter].match, voter.node)
-                for voter in node.configuration.voters
-                if voter in node.progress and voter != node.me and self._serves(voter, group.id)
+                for voter in self._isr.members(group)
+                if voter != node.me
             ],
             reverse=True,
         )

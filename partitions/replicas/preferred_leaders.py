@@ -2,7 +2,7 @@
 
 A partition's preferred replica is the first of its assignment; placement balances these over the
 brokers, elections after failures do not. Periodically, leaders hand over to the preferred replica
-if it is connected and nearly up to date: the partition accepts no writes during the transfer.
+if it is reliable and nearly up to date: the partition accepts no writes during the transfer.
 
 Starts and restarts do not wait for that interval. When a broker connects, preferred replicas
 campaign first where there is no leader. And until that broker has its partitions back, they are
@@ -19,11 +19,13 @@ from collections.abc import Callable, Iterable
 
 import structlog
 
+from partitions.replicas.reliability import Flaw, find_flaw
 from partitions.replicas.transfer_turns import TransferTurns
 from raftlog.boundary import Duty
-from raftlog.core.progress import ProgressState
+from raftlog.core.progress import Progress, ProgressState
 from raftlog.engine import Engine, Group
 from raftlog.engine.network.links import MANY_GROUPS
+from raftlog.engine.transfer_backoff import TransferBackoff
 from raftlog.seams import Reactor
 from raftlog.thresholds import threshold
 from raftlog.types import ReplicaId, Role
@@ -68,8 +70,9 @@ class PreferredLeaders:
         self._interval_us = interval_us
         self._started = False
         self._periodic = Duty(reactor, "preferred leaders", self._check)
-        self._periodic_turns = TransferTurns(self._successor)
-        self._return_turns = TransferTurns(self._successor)
+        self._backoff = TransferBackoff(reactor)
+        self._periodic_turns = TransferTurns(self._successor, self._backoff)
+        self._return_turns = TransferTurns(self._successor, self._backoff)
         self._receivers: list[ReplicaId] = []
         """The brokers that got their partitions back at the last check."""
         self._returned: dict[ReplicaId, int] = {}
@@ -115,6 +118,8 @@ class PreferredLeaders:
     def connected(self, replica: ReplicaId) -> None:
         """Another broker has connected: one of the two has started, or was cut off."""
         self._returns.step(self.campaign)
+        self._backoff.review()
+        self._backoff.forget(replica.node)
         self._returned[replica] = self._scan_us = self._reactor.now_us()
         if not self._returns.is_due:
             self._returns.after(RETURN_US)
@@ -199,7 +204,7 @@ class PreferredLeaders:
         if not node.confirmed:
             return None
         preferred = self._preferred(group.id)
-        if preferred is None or preferred == node.me:
+        if preferred is None or preferred == node.me or not self._backoff.allows(preferred):
             return None
         if obstacle(self._engine, group, preferred) is not None:
             return None
@@ -228,17 +233,21 @@ def obstacle(
     *,
     may_drain: bool = False,
 ) -> str | None:
-    """The reason why `target` cannot take over the group from this leader; None if it can."""
+    """The reason why `target` cannot take over the group from this leader; None if it can. With
+    `may_drain` it only has to win an election, and may hand over again."""
+
+    def is_close(engine: Engine, group: Group, progress: Progress) -> bool:
+        is_streaming = progress.state is ProgressState.REPLICATE
+        return is_streaming and group.node.last_index - progress.match <= lag_max
+
     if target not in group.node.configuration.voters:
         return "it does not vote"
-    progress = group.node.progress.get(target)
-    if progress is None or not engine.reachability.hears(target):
-        return "it is not connected, or does not respond"
-    if engine.reachability.is_offline(target, group.id):
-        return "it is offline"
+    flaw = find_flaw(engine, group, target, is_close, needs_space=not may_drain)
+    if flaw is not None and flaw is not Flaw.BEHIND:
+        return str(flaw.value)
     if engine.reachability.drains(target.node) and not may_drain:
         return "it is draining: it is stopping, was drained, or its disk is full or slow"
-    behind = group.node.last_index - progress.match
-    if progress.state is not ProgressState.REPLICATE or behind > lag_max:
-        return f"it is {behind} entries behind"
+    if flaw is not None:
+        progress = group.node.progress.get(target)
+        return f"it is {group.node.last_index - (progress.match if progress else 0)} entries behind"
     return None

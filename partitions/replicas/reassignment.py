@@ -35,6 +35,7 @@ from raftlog.cbor_schema import BOOL, Int, Items, tuple_of
 from raftlog.core import members_of
 from raftlog.engine import Engine
 from raftlog.engine.reconfiguration import Reconfiguration
+from raftlog.engine.transfer_backoff import TransferBackoff
 from raftlog.seams import Reactor, Timer
 from raftlog.types import ReplicaId
 
@@ -132,6 +133,7 @@ class _Move:
         self._replica = replica
         self._stopped = False
         self._backoff = Backoff(PAUSE_MIN_US, PAUSE_MAX_US)
+        self._transfers = TransferBackoff(shared.reactor)
         self._timer: Timer | None = None
         self._duty = Duty(shared.reactor, "reassignment", self._check)
         """After a step that has failed, the move begins again."""
@@ -202,10 +204,13 @@ class _Move:
         if not others:
             group.renew_term(shared.reactor.now_us())
             return
+        if group.node.transferring:
+            return
+        self._transfers.review()
         for may_drain in (False, True):
-            for voter in others:
+            for voter in filter(self._transfers.allows, others):
                 if obstacle(shared.engine, group, voter, may_drain=may_drain) is None:
-                    group.try_transfer(voter)
+                    self._transfers.start(group, voter)
                     return
 
     def _ask(self, missing: list[ReplicaId]) -> None:

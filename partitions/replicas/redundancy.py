@@ -1,13 +1,13 @@
 """Which replicas have caught up, and whether the cluster can do without a broker.
 
 Only a group's leader knows how far its followers are. So `Redundancy.lagging` is about the groups
-that this broker leads, and `Redundancy.risks` asks all brokers. Health, the metrics and that
-question share one rule, `is_in_sync`.
+that this broker leads, and `Redundancy.risks` asks all brokers. Both judge the replicas by
+`reliability`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Set
 from enum import Enum
 from functools import partial
 from typing import Final, NamedTuple
@@ -18,13 +18,12 @@ from metadata.quorum.groups import STORE_GROUP
 from metadata.rpc import UNREACHABLE, UNSUPPORTED, Answer, OnAnswer, Rpc
 from partitions.replicas.expected import expected_replicas
 from partitions.replicas.interface import Replica
+from partitions.replicas.reliability import find_flaw
 from raftlog.cbor_schema import Int, Items, tuple_of
-from raftlog.core.progress import ProgressState
 from raftlog.engine import Engine, Group
+from raftlog.engine.reachability import WELL
 from raftlog.types import METADATA_GROUP, ReplicaId, Role
 
-LAG_MAX_US: Final = 2_000_000
-"""A replica that is in sync has every entry that was committed so long ago."""
 ASK_US: Final = 2_000_000
 OPERATION: Final = "redundancy"
 QUORUMS: Final = {METADATA_GROUP: "__cluster_metadata", STORE_GROUP: "__store"}
@@ -63,11 +62,15 @@ class Risk(NamedTuple):
     """Those that answer, and whose replicas are not in sync."""
     stopping: tuple[int, ...] = ()
     """Those that hold the reservation for stopping."""
+    leaving: tuple[int, ...] = ()
+    """Those that are shutting down."""
+    not_storing: tuple[int, ...] = ()
+    """Those whose disks are full, or hang."""
 
     @property
     def brokers(self) -> list[int]:
         """All brokers that are waited for."""
-        return sorted({*self.down, *self.behind, *self.stopping})
+        return sorted({*self.down, *self.behind, *self.stopping, *self.leaving, *self.not_storing})
 
     @property
     def reason(self) -> str:
@@ -75,6 +78,8 @@ class Risk(NamedTuple):
         missed = [f"broker {node} is down" for node in self.down]
         missed += [f"broker {node} has not caught up" for node in self.behind]
         missed += [f"broker {node} has reserved a stop" for node in self.stopping]
+        missed += [f"broker {node} is shutting down" for node in self.leaving]
+        missed += [f"the disk of broker {node} is full or hangs" for node in self.not_storing]
         is_explained = self.cause is Cause.OTHERS_BEHIND and bool(missed)
         return ", and ".join(missed if is_explained else [self.cause.value, *missed])
 
@@ -88,16 +93,8 @@ class Lag(NamedTuple):
 
 
 def is_in_sync(engine: Engine, group: Group, replica: ReplicaId) -> bool:
-    """For a leader: is `replica` connected and online, and has it caught up?"""
-    node = group.node
-    if replica == node.me:
-        return True
-    progress = node.progress.get(replica)
-    if progress is None or progress.state is not ProgressState.REPLICATE:
-        return False
-    is_recent = progress.caught_up_us >= max(0, engine.reactor.now_us() - LAG_MAX_US)
-    has_caught_up = progress.match >= node.commit or (is_recent and progress.match > 0)
-    return has_caught_up and engine.reachability.serves(replica, group.id)
+    """For health and the metrics. As in the ISR, the leader always counts."""
+    return replica == group.node.me or find_flaw(engine, group, replica) is None
 
 
 class Redundancy:
@@ -181,10 +178,17 @@ class Redundancy:
                 continue
             if len(others) < needed:
                 return None
-            behind = [each.node for each in others if not is_in_sync(self._engine, group, each)]
-            if len(others) - len(behind) < needed:
-                return sorted(behind)
+            reliable = [each for each in others if find_flaw(self._engine, group, each) is None]
+            if len(reliable) < needed:
+                return sorted([each.node for each in others if each not in reliable])
+            if not any(self._takes_writes(each.node, group) for each in reliable):
+                return sorted([each.node for each in reliable])
         return []
+
+    def _takes_writes(self, node: int, group: Group) -> bool:
+        """A nearly full disk still stores as a follower, but is of no use as the leader."""
+        status = self._engine.reachability.status(node)
+        return group.id == METADATA_GROUP or not status.refuses_clients
 
     def _risks(self, nodes: Collection[int], answers: dict[int, Answer]) -> list[Risk]:
         """A group of these brokers is at risk unless its leader has said that it is not."""
@@ -197,22 +201,48 @@ class Redundancy:
             for group, holders in self._holders(image)
             if not holders.isdisjoint(nodes)
         }
+        silent = answers.keys() - up - set(nodes)
         given = [answer.value for answer in answers.values() if answer.error is None]
         for safe, _, _ in given:
             for group in safe:
                 found.pop(group, None)
+                if silent and (missed := self._needed_among(silent, image, group, nodes)):
+                    found[group] = Cause.OTHERS_BEHIND, missed
         for _, waiting, too_few in given:
             found |= {group: (Cause.OTHERS_BEHIND, behind) for group, behind in waiting}
             found |= {group: (Cause.TOO_FEW_REPLICAS, []) for group in too_few}
         risks = []
         for group, (cause, missed) in found.items():
             if name := _name(image, group):
-                down = tuple([node for node in missed if node not in up])
-                behind = tuple([node for node in missed if node in up])
-                risks.append(Risk(*name, cause, down, behind))
+                risks.append(self._explained(Risk(*name, cause), missed, up))
         if others := others_stopping(image, nodes):
             risks.append(Risk(QUORUMS[METADATA_GROUP], 0, Cause.OTHERS_BEHIND, stopping=others))
         return sorted(risks, key=lambda risk: risk[:2])
+
+    def _needed_among(
+        self, silent: Set[int], image: MetadataImage, group: int, nodes: Collection[int]
+    ) -> list[int]:
+        """The brokers that have not answered, if the group needs them for its majority. Its leader
+        takes some seconds to notice that a broker has frozen."""
+        voters: Collection[ReplicaId] = ()
+        if (assigned := image.group(group)) is not None:
+            voters = assigned[2].former or assigned[2].replicas
+        elif group in QUORUMS and group in self._engine.groups:
+            voters = self._engine.groups[group].node.configuration.voters
+        staying = {each.node for each in voters if each.node not in nodes}
+        is_needed = len(staying) < len(voters) and 2 * len(staying - silent) <= len(voters)
+        return sorted(staying & silent) if is_needed else []
+
+    def _explained(self, risk: Risk, missed: list[int], up: Set[int]) -> Risk:
+        """Leaders only name the brokers that they miss. Each of these has told all others why."""
+        statuses = {node: self._engine.reachability.status(node) for node in missed if node in up}
+        unwell = {node: status for node, status in statuses.items() if status != WELL}
+        return risk._replace(
+            down=tuple([node for node in missed if node not in up]),
+            behind=tuple([node for node in statuses if node not in unwell]),
+            leaving=tuple([node for node in unwell if unwell[node].is_stopping]),
+            not_storing=tuple([node for node in unwell if not unwell[node].is_stopping]),
+        )
 
     def _holders(self, image: MetadataImage) -> Iterator[tuple[int, set[int]]]:
         """Each group, with the brokers that vote in it or are about to."""

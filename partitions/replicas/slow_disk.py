@@ -101,7 +101,7 @@ class SlowDisk:
         limit_us: Callable[[], int],
         changed: Callable[[], None],
     ) -> None:
-        """`changed` is called when `hands_over` changes."""
+        """`changed` is called when `hands_over` or `hangs` changes."""
         self._reactor = reactor
         self._rpc = rpc
         self._engine = engine
@@ -164,6 +164,8 @@ class SlowDisk:
             event = "disk slow, others should lead" if hands_over else "disk no longer too slow"
             sync_ms = max(watch.average_us, waiting_us) // 1000
             log.warning(event, sync_ms=sync_ms, slow_brokers=others + watch.is_suspect)
+            self._changed()
+        elif watch.hangs is not hung:
             self._changed()
 
     def _waiting_us(self, now_us: int) -> int:

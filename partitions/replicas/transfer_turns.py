@@ -10,15 +10,19 @@ from collections import deque
 from collections.abc import Callable
 
 from raftlog.engine import Group
+from raftlog.engine.transfer_backoff import TransferBackoff, is_moving
 from raftlog.types import ReplicaId, Role
 
 
 class TransferTurns:
     """The transfers under way, and the groups that wait for their turn."""
 
-    def __init__(self, successor: Callable[[Group], ReplicaId | None]) -> None:
+    def __init__(
+        self, successor: Callable[[Group], ReplicaId | None], backoff: TransferBackoff
+    ) -> None:
         """`successor(group)` is asked in the turn of a group that is led here."""
         self._successor = successor
+        self._backoff = backoff
         self._waiting: deque[Group] = deque()
         self.moving: list[Group] = []
 
@@ -29,12 +33,13 @@ class TransferTurns:
     def run(self, search: Callable[[], list[Group]], limit: int) -> int:
         """Start transfers until `limit` are under way. Returns the number of new ones."""
         started = 0
+        self._backoff.review()
         if self._waiting:
-            self.moving = list(filter(_is_moving, self.moving))
+            self.moving = list(filter(is_moving, self.moving))
             started = self._take_turns(limit)
         if not self._waiting:
             self._waiting = deque(search())
-            self.moving = list(filter(_is_moving, self._waiting))
+            self.moving = list(filter(is_moving, self._waiting))
             started += self._take_turns(limit)
         return started
 
@@ -44,10 +49,6 @@ class TransferTurns:
             group = self._waiting.popleft()
             if group.node.role is Role.LEADER and not group.node.transferring:
                 target = self._successor(group)
-                if target is not None and group.try_transfer(target) is None:
+                if target is not None and self._backoff.start(group, target):
                     self.moving.append(group)
         return len(self.moving) - before
-
-
-def _is_moving(group: Group) -> bool:
-    return group.node.transferring and not group.closed and not group.offline

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Final, NamedTuple
 
 from raftlog.core import Timing
 from raftlog.core.quorum import agreed
@@ -14,8 +15,22 @@ SILENCE_ELECTIONS = 2.5
 """A connection is closed after a silence of this many (longest) election time-outs."""
 
 
+class NodeStatus(NamedTuple):
+    """What a node's application has announced about it. The engine does not act on it."""
+
+    is_stopping: bool
+    disk_hangs: bool
+    refuses_clients: bool
+    """Its disk is too full for the writes of clients."""
+    refuses_leaders: bool
+    """Its disk is too full even for the entries of other leaders."""
+
+
+WELL: Final = NodeStatus(False, False, False, False)
+
+
 class Reachability:
-    """The state of all peers. `Links` updates it; other code only reads it."""
+    """The state of all peers. `Links` updates it; other code only reads it, or sets a status."""
 
     def __init__(self, me: ReplicaId, timing: Timing) -> None:
         self.peers: dict[int, Peer] = {}
@@ -23,7 +38,7 @@ class Reachability:
         self.offline: dict[int, str] = {}
         """The groups that are out of service on this node -> the reason."""
         self.version = 0
-        """Changes with every result of `serves` and `hears`, and with every configuration."""
+        """Changes with every result of `serves`, `hears` and `status`, and every configuration."""
         self.drains: Callable[[int], bool] = lambda node: False
         """True for a node that is draining, which means that it must not become leader."""
         self.heard_until_us = 0
@@ -40,6 +55,16 @@ class Reachability:
         self._unanswered_max = max(1, timing.election_min_us // timing.heartbeat_us // 2)
         self._election_beats = timing.election_max_us // timing.heartbeat_us
         self._me = me
+        self._statuses: dict[int, NodeStatus] = {}
+
+    def status(self, node: int) -> NodeStatus:
+        """The last announcement of this node or of a connected one."""
+        return self._statuses.get(node, WELL)
+
+    def set_status(self, node: int, status: NodeStatus) -> None:
+        """Record what a node has announced."""
+        self.version += status != self.status(node)
+        self._statuses[node] = status
 
     def is_up(self, replica: ReplicaId) -> bool:
         """`replica` is connected (this one always is)."""

@@ -72,8 +72,7 @@ class LoneFault:
         cluster.world.note(-1, "lone fault", name, victim.node)
         await getattr(self, f"_{name.replace('-', '_')}")(victim)
         asking = cluster.spawn(complaints(cluster))
-        probes = [cluster.spawn(self._probe(number)) for number in range(PARTITIONS)]
-        failures = [failure for probe in probes if (failure := await probe)]
+        failures = await failed_writes(cluster, self._patience_us)
         self._findings.checked["writes during a fault"] += PARTITIONS
         detail = f"during {name} of broker {victim.node}: {failures[:1]}"
         if failures and self._has_majority:
@@ -88,21 +87,6 @@ class LoneFault:
             await cluster.sleep(US)
         await cluster.sleep(RETURN_US)
         await settle(cluster, TOPIC, PARTITIONS)
-
-    async def _probe(self, partition: int) -> str:
-        """Write a record and read it. Returns what went wrong."""
-        client = self._client()
-        try:
-            offset = await _produce(client, partition, 10)
-            found = await client.fetch(TOPIC, partition, offset)
-        except ClientError as error:
-            return f"{TOPIC}-{partition}: {error}"
-        return "" if found.high_watermark > offset else f"{TOPIC}-{partition} hides a record"
-
-    def _client(self) -> SimClient:
-        client = _RotatingClient(self._cluster.network(), list(self._cluster.brokers))
-        client.patience_us = self._patience_us
-        return client
 
     def _others(self, victim: SimBroker) -> list[int]:
         return [node for node in self._cluster.brokers if node != victim.node]
@@ -188,10 +172,10 @@ class LoneFault:
         """Write so many bytes as fast as they are taken."""
 
         async def write(partition: int) -> None:
-            client = self._client()
+            client = _client(self._cluster, self._patience_us)
             for _ in range(size // LARGE_BYTES // PARTITIONS):
                 try:
-                    await _produce(client, partition, LARGE_BYTES)
+                    await produce(client, partition, LARGE_BYTES)
                 except ClientError as error:
                     raise Violation("unavailable-majority", f"under load: {error}") from error
                 look()
@@ -214,6 +198,29 @@ class LoneFault:
         await cluster.sleep(US // 2)
 
 
-async def _produce(client: SimClient, partition: int, size: int) -> int:
+async def failed_writes(cluster: SimCluster, patience_us: int = FAILOVER_US) -> list[str]:
+    """Write a record to each partition of TOPIC, and read it. Returns what went wrong."""
+    probes = [cluster.spawn(_probe(cluster, number, patience_us)) for number in range(PARTITIONS)]
+    return [failure for probe in probes if (failure := await probe)]
+
+
+async def _probe(cluster: SimCluster, partition: int, patience_us: int) -> str:
+    client = _client(cluster, patience_us)
+    try:
+        offset = await produce(client, partition, 10)
+        found = await client.fetch(TOPIC, partition, offset)
+    except ClientError as error:
+        return f"{TOPIC}-{partition}: {error}"
+    return "" if found.high_watermark > offset else f"{TOPIC}-{partition} hides a record"
+
+
+def _client(cluster: SimCluster, patience_us: int) -> SimClient:
+    client = _RotatingClient(cluster.network(), list(cluster.brokers))
+    client.patience_us = patience_us
+    return client
+
+
+async def produce(client: SimClient, partition: int, size: int) -> int:
+    """Write a record of this size to TOPIC. Returns its offset."""
     batch = build_batch([Record(value=bytes(size))], base_timestamp=client.network.wall_ms())
     return await client.produce(TOPIC, partition, bytes(batch))

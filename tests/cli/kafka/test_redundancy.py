@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
+from functools import partial
 from random import Random
 
 import pytest
@@ -15,7 +16,8 @@ from partitions.ops import collector, endpoints, http, stopping
 from partitions.ops.health import CertificateExpiry
 from partitions.ops.requests import RequestCounters
 from partitions.replicas import redundancy
-from partitions.replicas.redundancy import LAG_MAX_US, Cause, Risk, is_in_sync
+from partitions.replicas.redundancy import Cause, Risk, is_in_sync
+from partitions.replicas.reliability import LAG_MAX_US, find_flaw
 from partitions.testing import SimCluster
 from tests.cli.conftest import send_commands_to
 from tests.partitions.sim.test_identities import restart_on
@@ -73,7 +75,7 @@ def test_a_replica_that_is_behind_is_not_healthy_and_its_peers_may_not_stop(quor
 
 
 def test_a_mutant_that_counts_every_connected_replica_is_caught(quorate, simulated, monkeypatch):
-    monkeypatch.setattr(redundancy, "is_in_sync", lambda e, g, r: e.reachability.serves(r, g.id))
+    monkeypatch.setattr(redundancy, "find_flaw", partial(find_flaw, is_close=lambda *given: True))
     with pytest.raises(AssertionError):
         test_a_replica_that_is_behind_is_not_healthy_and_its_peers_may_not_stop(quorate, simulated)
 
@@ -231,3 +233,27 @@ def test_health_says_that_a_broker_has_come_with_an_old_copy(quorate, simulated)
     (warning,) = status["warnings"]
     assert code == ExitCode.FAILED and f"broker {broker.node} was started on an old copy" in warning
     assert set(counted(simulated)) == {"old_copy"}
+
+
+@pytest.mark.parametrize("is_mutant", [False, True])
+def test_a_broker_that_has_just_frozen_does_not_count(simulated, monkeypatch, is_mutant):
+    if is_mutant:
+        monkeypatch.setattr(redundancy.Redundancy, "_needed_among", lambda *given: [])
+    simulated.run(simulated.all_alive())
+    frozen, other = sorted({1, 2, 3} - {simulated.controller().node})
+    simulated.brokers[frozen].process.pause(simulated.reactor.now_us() + 10 * SECOND_US)
+    found = []
+    simulated.controller().broker.partitions.redundancy.risks([other], found.append)
+    simulated.run(until(simulated, lambda: bool(found), 5 * SECOND_US))
+    assert [each.reason for each in found[0]] == ([] if is_mutant else [f"broker {frozen} is down"])
+
+
+def test_a_full_disk_is_named_as_the_reason_not_to_stop(quorate, simulated):
+    simulated.run(simulated.client().create_topic("t", 1, 3))
+    simulated.run(simulated.client().produce("t", 0, batch(-1, -1)))
+    full = simulated.brokers[3]
+    free = full.broker.manager.disk.minimum() // 4
+    full.disk.capacity_bytes = full.disk.root.used_bytes() + free
+    simulated.run(until(simulated, lambda: False, 2 * SECOND_US))
+    result = quorate("broker", "can-stop", "2")
+    assert (result.code, result.out) == (1, "the disk of broker 3 is full or hangs: t-0\n")

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -25,9 +26,7 @@ def test_only_a_present_voter_gets_the_leadership(
     asked: list[Callable[[Answer], None]] = []
     node = SimpleNamespace(role=Role.LEADER, confirmed=True, me=ME, term=1, transferring=False)
     node.configuration = Configuration((ME, SECOND, THIRD))
-    app: Any = SimpleNamespace(
-        group=SimpleNamespace(node=node, id=0, try_transfer=transfers.append)
-    )
+    app: Any = SimpleNamespace(group=Mock(node=node, id=0, try_transfer=transfers.append))
     rpc: Any = SimpleNamespace(
         serve=lambda *operation: None, call=lambda *request: asked.append(request[3])
     )
@@ -41,3 +40,5 @@ def test_only_a_present_voter_gets_the_leadership(
     node.configuration = Configuration(voters)
     asked[0](Answer([1, 2, 3]))
     assert transfers == to
+    asked[0](Answer([1, 2, 3]))
+    assert transfers == to, "a transfer that has failed is not repeated at once"

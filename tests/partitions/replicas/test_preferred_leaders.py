@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
 from types import SimpleNamespace
 
 import pytest
@@ -12,6 +13,7 @@ from partitions.replicas import preferred_leaders
 from partitions.replicas.manager import ReplicaManager
 from partitions.testing import SimCluster
 from raftlog.engine.campaigns import HOPELESS_MAX
+from raftlog.engine.transfer_backoff import TransferBackoff
 from raftlog.types import Configuration, Role
 from tests.partitions.kit import batch_of
 
@@ -289,3 +291,33 @@ def test_with_more_partitions_they_are_searched_less_often_and_still_come_back(m
     cluster.run(work())
     assert leaders(cluster) == preferred_nodes(cluster)
     assert 2 <= len(scans) <= 3
+
+
+@pytest.mark.parametrize("is_mutant", [False, True])
+def test_a_failed_transfer_is_repeated_after_growing_pauses(is_mutant, monkeypatch) -> None:
+    if is_mutant:
+        monkeypatch.setattr(TransferBackoff, "allows", lambda *given: True)
+    cluster = SimCluster(1, 3, settings={"leader.imbalance.check.interval.seconds": "1"})
+    cluster.start()
+    client, began_s, start = cluster.client(), [], TransferBackoff.start
+
+    def counted(self, group, target):
+        began_s.append(cluster.reactor.now_us() // 1_000_000)
+        return start(self, group, target)
+
+    async def story() -> None:
+        await client.create_topic("t", 1, 3)
+        await client.produce("t", 0, batch_of(b"x"))
+        await cluster.sleep(3_000_000)
+        preferred = cluster.leader("t", 0)
+        other = next(each for each in cluster.running() if each is not preferred)
+        monkeypatch.setattr(TransferBackoff, "start", counted)
+        cluster.replicas("t", 0)[preferred.node].group_handle.transfer(other.replica)
+        await cluster.sleep(50_000)
+        preferred.broker.engine.has_room = lambda *_: False
+        await client.produce("t", 0, batch_of(b"it never gets this"))
+        await cluster.sleep(50_000_000)
+
+    cluster.run(story())
+    pauses_s = [later - earlier for earlier, later in pairwise(began_s)]
+    assert max(pauses_s) < 5 if is_mutant else pauses_s == [15, 30]

@@ -69,6 +69,6 @@ def test_a_follower_that_needs_a_snapshot_is_not_named_until_it_has_it() -> None
     while not (named and named[-1]):
         assert len(named) < 10_000
         cluster.reactor.run_until(cluster.reactor.now_us() + 1_000)
-        if late.node in leading.followers_with(-1):  # it is back, whatever it has
+        if leader.broker.manager.is_connected(late.replica):
             named.append(late.node in leading.followers_with(2 * BATCHES))
     assert named[0] is False

@@ -9,9 +9,10 @@ from typing import Any
 import pytest
 
 from partitions.client import ClientError
-from partitions.errors import ErrorCode
+from partitions.errors import ErrorCode, KafkaError
 from partitions.records import parse_header
 from partitions.replicas.interface import AppendOutcome
+from partitions.replicas.isr import IsrTracker
 from partitions.replicas.min_insync import LAG_TIME_US, InsyncGate
 from partitions.testing import SimBroker, SimClient, SimCluster
 from raftlog.testing.reactor import VirtualReactor
@@ -22,29 +23,76 @@ from tests.partitions.sim.test_full_disk import MIB, SECOND_US, leave, make_room
 TOPIC = "strict"
 
 
-async def one_full(cluster: SimCluster, client: SimClient) -> SimBroker:
-    """A follower of the new topic, which has no room for records."""
+async def one_starved(cluster: SimCluster, client: SimClient) -> SimBroker:
+    """A follower of the new topic, which drops the records that it gets and says nothing."""
     await client.create_topic(TOPIC, 1, 3, {"min.insync.replicas": "3"})
     await client.produce(TOPIC, 0, batch_of(b"before"))
-    full = next(b for b in cluster.running() if b is not cluster.leader(TOPIC, 0))
-    leave(full, MIB)
+    starved = next(b for b in cluster.running() if b is not cluster.leader(TOPIC, 0))
+    starved.broker.engine.has_room = lambda *_: False
     await cluster.sleep(2 * SECOND_US)
-    return full
+    return starved
+
+
+def offer(cluster: SimCluster, on_done: Callable[[AppendOutcome], None]) -> None:
+    """Give the leader one record with acks=all. Raises KafkaError if it is not appended."""
+    replica = cluster.replicas(TOPIC, 0)[cluster.leader(TOPIC, 0).node]
+    batch = memoryview(bytearray(batch_of(b"x")))
+    assert replica.append(batch, parse_header(batch), acks=-1, on_done=on_done) is None
+
+
+@pytest.mark.parametrize("is_mutant", [False, True])
+def test_a_retry_after_the_lag_time_adds_no_copy(is_mutant, monkeypatch) -> None:
+    if is_mutant:
+        monkeypatch.setattr(IsrTracker, "members", lambda _, g: g.node.configuration.voters)
+    cluster, client = started(7)
+    errors: list[ErrorCode] = []
+
+    def retry(outcome: AppendOutcome) -> None:
+        errors.append(outcome.error)
+        try:
+            offer(cluster, lambda outcome: None)
+        except KafkaError as error:
+            errors.append(error.code)
+
+    async def story() -> None:
+        await one_starved(cluster, client)
+        offer(cluster, retry)
+        await cluster.sleep(LAG_TIME_US + 3 * SECOND_US)
+
+    cluster.run(story())
+    refusals = [] if is_mutant else [ErrorCode.NOT_ENOUGH_REPLICAS]
+    assert errors == [ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND, *refusals]
+
+
+def test_beside_a_full_disk_nothing_is_appended_until_it_has_space() -> None:
+    cluster, client = started(7)
+
+    async def story() -> None:
+        await client.create_topic(TOPIC, 1, 3, {"min.insync.replicas": "3"})
+        await client.produce(TOPIC, 0, batch_of(b"before"))
+        leave(cluster.leader(TOPIC, 0), MIB)
+        await cluster.sleep(2 * SECOND_US)
+        with pytest.raises(KafkaError, check=lambda e: e.code is ErrorCode.NOT_ENOUGH_REPLICAS):
+            offer(cluster, pytest.fail)
+        make_room(cluster)
+        assert await client.produce(TOPIC, 0, batch_of(b"after")) == 1
+
+    cluster.run(story())
 
 
 def test_a_batch_sent_again_waits_for_as_many_replicas() -> None:
     cluster, client = started(7)
 
     async def story() -> None:
-        full = await one_full(cluster, client)
+        starved = await one_starved(cluster, client)
         me = await client.init_producer_id()
         facts = {"producer_id": me.producer_id, "producer_epoch": me.epoch}
         batch = batch_of(b"x", base_sequence=0, **facts)
         with pytest.raises(ClientError, check=lambda error: error.retriable):
             await client.produce(TOPIC, 0, batch)
-        make_room(cluster)
+        starved.broker.engine.has_room = None
         assert await client.produce(TOPIC, 0, batch) == 1
-        assert cluster.replicas(TOPIC, 0)[full.node].end_offset == 2
+        assert cluster.replicas(TOPIC, 0)[starved.node].end_offset == 2
 
     cluster.run(story())
 
@@ -73,7 +121,7 @@ def test_waiting_for_a_replica_that_does_not_come_costs_little() -> None:
         return cluster.reactor.events - before
 
     async def story() -> None:
-        await one_full(cluster, client)
+        await one_starved(cluster, client)
         at_rest = await events()
         with pytest.raises(ClientError, check=lambda error: error.retriable):
             await client.produce(TOPIC, 0, batch_of(b"x"))
@@ -87,12 +135,8 @@ def test_a_deleted_topic_answers_who_waits_for_replicas() -> None:
     answers: list[AppendOutcome] = []
 
     async def story() -> None:
-        await one_full(cluster, client)
-        leader = cluster.leader(TOPIC, 0)
-        assert leader is not None
-        replica = next(r for r in leader.broker.manager.replicas.values() if r.topic == TOPIC)
-        batch = memoryview(bytearray(batch_of(b"x")))
-        assert replica.append(batch, parse_header(batch), acks=-1, on_done=answers.append) is None
+        await one_starved(cluster, client)
+        offer(cluster, answers.append)
         await cluster.sleep(SECOND_US)
         assert not answers
         await client.delete_topic(TOPIC)
@@ -112,10 +156,12 @@ def test_waiting_ends() -> None:
     )
     heard: list[Callable[[], None]] = []
     group: Any = SimpleNamespace(id=1, node=node, closed=False, when_heard=heard.append)
-    gate = InsyncGate(reactor.process("broker"), lambda replica, group: True)
+    overdue: list[int] = []
+    isr = SimpleNamespace(expel_lacking=lambda group, index: overdue.append(index))
+    gate = InsyncGate(reactor.process("broker"), lambda replica, group: True, isr)
     gate.wait(group, 5, 2, answers.append)
     for now_us in (LAG_TIME_US - 1, LAG_TIME_US):
         assert not answers
         reactor.run_until(now_us)
         heard.pop()()
-    assert answers == [ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND]
+    assert (answers, overdue) == ([ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND], [5])

@@ -9,6 +9,8 @@ from partitions import wire
 from partitions.client import Node
 from partitions.replicas.isr import FIRST_ANSWER_US, LOOK_US, IsrTracker
 from partitions.replicas.redundancy import is_in_sync
+from partitions.replicas.slow_disk import SLOW_AFTER_US
+from partitions.replicas.status_notices import StatusNotices
 from partitions.testing import SimCluster
 from partitions.testing.network import US
 from raftlog.engine.network import links
@@ -138,3 +140,43 @@ def test_idle_partitions_are_not_visited(monkeypatch):
     before = len(visits)
     scene.wait(10 * US)
     assert len(visits) == before > 0
+
+
+@pytest.mark.parametrize("end", ["begins to stop", "is killed"])
+def test_a_broker_that_goes_leaves_an_idle_partition_at_once_and_returns(end):
+    scene = Scene()
+    if end == "is killed":
+        scene.follower.kill()
+    else:
+        scene.follower.broker.draining.leave(lambda: None)
+    scene.wait(LOOK_US // 5)
+    assert scene.shown() == {scene.others}
+    if scene.follower.running:
+        scene.follower.kill()
+    scene.cluster.start()
+    scene.wait(3 * US)
+    assert scene.shown() == {scene.all}
+
+
+def test_a_full_disk_takes_out_a_follower_but_not_the_leader():
+    scene = Scene()
+    for node in scene.all:
+        broker = scene.cluster.brokers[node]
+        free = broker.broker.manager.disk.minimum() // 4
+        broker.disk.capacity_bytes = broker.disk.root.used_bytes() + free
+    scene.wait(3 * US)
+    assert scene.shown() == {frozenset({scene.cluster.leader("t", 0).node})}
+    for broker in scene.cluster.running():
+        broker.disk.capacity_bytes = None
+    scene.wait(2 * US)
+    assert scene.shown() == {scene.all}
+
+
+@pytest.mark.parametrize("is_mutant", [False, True])
+def test_a_disk_that_hangs_takes_a_follower_out_of_an_idle_partition(is_mutant, monkeypatch):
+    if is_mutant:
+        monkeypatch.setattr(StatusNotices, "set_disk", lambda *given, **named: None)
+    scene = Scene()
+    scene.follower.hang_disk()
+    scene.wait(SLOW_AFTER_US + 2 * US)
+    assert scene.shown() == {scene.all if is_mutant else scene.others}

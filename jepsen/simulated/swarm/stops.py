@@ -1,0 +1,83 @@
+"""Whenever `can-stop` says yes and that broker stops, writes go on.
+
+Up to two of three brokers have a fault. Nothing is written meanwhile, so no lag gives it away.
+"""
+
+from __future__ import annotations
+
+from random import Random
+from typing import Final
+
+from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.swarm.lone_faults import PARTITIONS, TOPIC, failed_writes
+from partitions.replicas.redundancy import Risk
+from partitions.replicas.slow_disk import SLOW_AFTER_US
+from partitions.testing.broker import SimBroker
+from partitions.testing.cluster import SimCluster
+from partitions.testing.copies import settle
+from partitions.testing.network import US
+from partitions.testing.tasks import Promise
+
+FAULTS: Final = ("disk-full", "disk-low", "disk-hang", "drained", "kill", "cut")
+NOTICE_US: Final = 3 * US // 2
+"""Brokers look at their disks once a second."""
+
+
+class Stop:
+    """It has a cluster of its own, in which nothing else holds up a write."""
+
+    def __init__(self, seed: int, random: Random, faults: tuple[str, ...] | None = None) -> None:
+        """Without `faults`, they are drawn."""
+        self._random = random
+        self._cluster = SimCluster(seed, 3, whole_trace=False)
+        names = random.choices(FAULTS, k=random.randrange(3)) if faults is None else faults
+        victims = random.sample(sorted(self._cluster.brokers), len(names))
+        self._faults = dict(zip(victims, names, strict=True))
+
+    def run(self, findings: Findings) -> None:
+        """Adds `unsafe-stop` to the findings if a write fails after a permitted stop."""
+        for node, name in self._faults.items():
+            if name == "drained":
+                self._cluster.brokers[node].settings["broker.drain.enable"] = "true"
+        self._cluster.start()
+        self._cluster.run(self._story(findings))
+
+    async def _story(self, findings: Findings) -> None:
+        cluster = self._cluster
+        await cluster.all_alive()
+        await cluster.client().create_topic(TOPIC, PARTITIONS, 3)
+        await settle(cluster, TOPIC, PARTITIONS)
+        for node, name in self._faults.items():
+            self._begin(name, cluster.brokers[node])
+        await cluster.sleep(NOTICE_US + SLOW_AFTER_US * ("disk-hang" in self._faults.values()))
+        # The healthy brokers come first, since the cluster is likelier to need them.
+        for broker in sorted(cluster.running(), key=lambda each: each.node in self._faults):
+            findings.checked["questions before a stop"] += 1
+            if await self._risks(self._random.choice(cluster.running()), broker.node):
+                continue
+            if self._faults.get(broker.node) == "disk-hang":
+                broker.kill()  # Its last sync would never end.
+            else:
+                await broker.stop()
+            findings.checked["permitted stops"] += 1
+            if failures := await failed_writes(cluster):
+                detail = f"broker {broker.node} could stop beside {self._faults}: {failures[0]}"
+                findings.add("unsafe-stop", detail)
+            return
+
+    def _begin(self, name: str, broker: SimBroker) -> None:
+        if name in ("disk-full", "disk-low"):
+            free = broker.broker.manager.disk.minimum() * (1 if name == "disk-full" else 3) // 4
+            broker.disk.capacity_bytes = broker.disk.root.used_bytes() + free
+        elif name == "disk-hang":
+            broker.hang_disk()
+        elif name == "kill":
+            broker.kill()
+        elif name == "cut":
+            self._cluster.cut_off(broker.node)
+
+    def _risks(self, asked: SimBroker, node: int) -> Promise[list[Risk]]:
+        found: Promise[list[Risk]] = Promise()
+        redundancy = asked.broker.partitions.redundancy
+        asked.broker.engine.reactor.call_soon(lambda: redundancy.risks([node], found.resolve))
+        return found

@@ -1,0 +1,73 @@
+"""Whether a leader can rely on a replica.
+
+The ISR, health, the metrics, `can-stop`, leader transfers and the balancer all ask `find_flaw`.
+They only differ in the lag that they allow. No commit depends on the answer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from enum import Enum
+from typing import Final
+
+from raftlog.core.progress import Progress, ProgressState
+from raftlog.engine import Engine, Group
+from raftlog.types import METADATA_GROUP, ReplicaId
+
+LAG_MAX_US: Final = 2_000_000
+"""For `is_recent`, a replica has every entry that was committed so long ago."""
+
+LagLimit = Callable[[Engine, Group, Progress], bool]
+"""Is a follower close enough to its leader?"""
+
+
+class Flaw(Enum):
+    """Why a replica cannot be relied on. The values are for people."""
+
+    DISCONNECTED = "it is not connected, or does not respond"
+    OFFLINE = "it is offline"
+    STOPPING = "it is shutting down"
+    DISK_HANGS = "its disk hangs"
+    DISK_FULL = "its disk is full"
+    BEHIND = "it has not caught up"
+
+
+def is_recent(engine: Engine, group: Group, progress: Progress) -> bool:
+    """The limit of health, `can-stop` and the balancer; see LAG_MAX_US."""
+    if progress.state is not ProgressState.REPLICATE:
+        return False
+    lately_us = max(0, engine.reactor.now_us() - LAG_MAX_US)
+    was_complete = progress.caught_up_us >= lately_us and progress.match > 0
+    return progress.match >= group.node.commit or was_complete
+
+
+def find_flaw(
+    engine: Engine,
+    group: Group,
+    replica: ReplicaId,
+    is_close: LagLimit = is_recent,
+    *,
+    needs_space: bool = True,
+) -> Flaw | None:
+    """What keeps the group's leader from relying on `replica`, which may be its own; None if
+    nothing does. `is_close` is only asked if there is no other flaw.
+
+    A full disk still stores votes and changes of members, which are all that a caller without
+    `needs_space` wants of it. It also stores the metadata.
+    """
+    reach = engine.reachability
+    if not reach.hears(replica):
+        return Flaw.DISCONNECTED
+    if reach.is_offline(replica, group.id):
+        return Flaw.OFFLINE
+    status = reach.status(replica.node)
+    if status.is_stopping:
+        return Flaw.STOPPING
+    if status.disk_hangs:
+        return Flaw.DISK_HANGS
+    if status.refuses_leaders and needs_space and group.id != METADATA_GROUP:
+        return Flaw.DISK_FULL
+    if replica == group.node.me:
+        return None
+    progress = group.node.progress.get(replica)
+    return None if progress is not None and is_close(engine, group, progress) else Flaw.BEHIND

@@ -1,0 +1,58 @@
+"""The swarm's checks of `can-stop` and of automatic repair pass, and each can fail."""
+
+from __future__ import annotations
+
+from random import Random
+
+import pytest
+
+from jepsen.simulated.swarm.findings import CHECKED, Findings
+from jepsen.simulated.swarm.stops import Stop
+from jepsen.simulated.swarm.tight_repair import TightRepair
+from metadata.cluster.reconciling.repair_space import RepairSpace
+from partitions.replicas import draining
+from partitions.replicas.redundancy import Redundancy
+from partitions.replicas.status_notices import StatusNotices
+
+pytestmark = pytest.mark.sim
+
+MUTANTS = {
+    ("disk-full",): (StatusNotices, "set_disk", lambda *given, **named: None),
+    ("disk-low", "disk-low"): (Redundancy, "_takes_writes", lambda *given: True),
+    ("disk-low", "drained"): (draining, "WELL", None),
+}
+
+
+def verdict_of(check):
+    findings = Findings()
+    check.run(findings)
+    return findings.verdict()
+
+
+@pytest.mark.parametrize(
+    "faults", [(), ("kill",), ("cut",), ("disk-hang",), *MUTANTS], ids="+".join
+)
+def test_writes_go_on_after_a_permitted_stop(faults):
+    verdict = verdict_of(Stop(1, Random(1), faults))
+    assert verdict.valid, verdict.anomalies
+    assert faults in [("kill",), ("cut",)] or verdict.figures[CHECKED]["permitted stops"]
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize("faults", MUTANTS, ids="+".join)
+def test_a_stop_that_should_not_be_permitted_is_caught(faults, monkeypatch):
+    monkeypatch.setattr(*MUTANTS[faults])
+    verdicts = (verdict_of(Stop(seed, Random(seed), faults)) for seed in range(10))
+    assert any("unsafe-stop" in each.anomalies for each in verdicts)
+
+
+def test_a_repair_without_enough_space_leaves_the_cluster_writable():
+    verdict = verdict_of(TightRepair(1, Random(1)))
+    assert verdict.valid, verdict.anomalies
+
+
+@pytest.mark.guard
+def test_a_repair_that_takes_all_space_is_caught(monkeypatch):
+    monkeypatch.setattr(RepairSpace, "room", lambda *given: None)
+    verdicts = (verdict_of(TightRepair(seed, Random(seed))) for seed in range(10))
+    assert any("harmful-repair" in each.anomalies for each in verdicts)
