@@ -30,6 +30,7 @@ class Cause(Enum):
     ROOM_KEEPS = "waiting_room_keeps_records"
     ROOM_SPLITS_KEYS = "waiting_room_splits_keys"
     ROOM = "waiting_room_stuck"
+    SHARE_GROUP_FULL = "share_group_full"
     DISK_FILLING = "disk_filling"
     TWO_REPLICAS = "two_replicas"
 

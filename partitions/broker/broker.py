@@ -62,6 +62,7 @@ from partitions.ops.warnings import (
     of_refusals,
     of_room_contents,
     of_rooms,
+    of_share_groups,
     of_space,
     of_two_replicas,
 )
@@ -427,6 +428,10 @@ class Broker:
             ),
             *of_certificates(node, self.certificates(), now_s),
             *of_addresses(node, self.peers.outdated()),
+            *of_share_groups(
+                *(node, self.metadata.image, self.services.share_leader),
+                self.services.coordinators.share_states,
+            ),
             *of_rooms(self.rooms.problems()),
             *of_room_contents(self.rooms.keeping(), self.rooms.lacking_partitions()),
         ]

@@ -5,11 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import UTC, datetime
 from functools import partial
+from heapq import nsmallest
 
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.reconciling.situation import Disk
 from metadata.cluster.records import WishKind
 from metadata.input.text import shell_word
+from partitions.coordinators.groups.share import bounds
+from partitions.coordinators.groups.share.leader import ShareLeader
+from partitions.coordinators.groups.share.state_coordinators import ShareStateCoordinators
+from partitions.coordinators.runtime.coordinator import State
 from partitions.health_causes import Cause, HealthWarning, two_replicas_text
 from partitions.ops.health import CertificateExpiry
 from raftlog.engine.network.certificates import EXPIRES_SOON
@@ -17,6 +22,7 @@ from raftlog.engine.network.identities import Refusal
 
 ROOMS_MAX = 20
 """Warnings about waiting rooms that a broker tells."""
+SHARE_GROUPS_MAX = 20
 
 
 def of_idle_delays(topics: Iterable[str]) -> Iterator[HealthWarning]:
@@ -122,6 +128,18 @@ def of_room_contents(keeping: Iterable[str], narrow: Iterable[str]) -> Iterator[
             f"another partition than its others; add partitions to {topic}",
             [topic],
         )
+
+
+def of_share_groups(
+    node: int, image: MetadataImage, leader: ShareLeader, states: ShareStateCoordinators
+) -> Iterator[HealthWarning]:
+    """For the share groups and queues whose workers a limit keeps from further records."""
+    for key, reason in nsmallest(SHARE_GROUPS_MAX, bounds.reached(leader)):
+        if (topic := image.topics.get(key.topic_id)) is not None:
+            text = f"share group {key.group_id} gets no new records of {topic.name}-{key.partition}"
+            yield HealthWarning(Cause.SHARE_GROUP_FULL, f"{text}: {reason}", [topic.name])
+    if any(each.is_full for each in states.by_state()[State.ACTIVE]):
+        yield HealthWarning(Cause.SHARE_GROUP_FULL, f"broker {node}: {bounds.STORED_STATE}")
 
 
 def of_moves(stuck: Mapping[str, str], incomplete: Mapping[str, str]) -> Iterator[HealthWarning]:

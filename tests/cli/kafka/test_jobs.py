@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from contextlib import suppress
 from random import Random
 
@@ -182,17 +183,18 @@ def test_a_full_queue_says_so(shop):
         return member
 
     def told():
-        said = [shop.quorate("queue", "list").err]
+        health = json.loads(shop.quorate("cluster", "health", "-o", "json").out)
+        said = [shop.quorate("queue", "list").err, *health["warnings"]]
         return shop.listed("full"), sum("100 in backoff" in each for each in said)
 
     own = {"share.partition.max.record.locks": "100", "share.redelivery.backoff.ms": "600000"}
     shop.set("workers", own, GROUP)
     write(shop, ORDERS, *[b"job"] * 101)
     member = shop.run(fail_all())
-    assert told() == ([(True,)], 1)
+    assert told() == ([(True,)], 2)
     shop.run(member.close())
     shop.run(shop.client.network.sleep(1))
-    assert told() == ([(True,)], 1)
+    assert told() == ([(True,)], 2)
     shop.set("workers", {"share.partition.max.record.locks": "200"}, GROUP)
     assert told() == ([(False,)], 0)
 
