@@ -168,6 +168,8 @@ class Identities:
 
     def close(self) -> None:
         """Save what the peers have reported last. It blocks, so call it after the loop."""
+        if self._timelines is not None:
+            self._timelines.refresh()
         if self._remembers and (rounds := self._rounds()) != self._saved:
             self._write(rounds)
 
@@ -186,9 +188,7 @@ class Identities:
     def _save(self) -> None:
         assert self._engine is not None
         if self._timelines is not None:
-            self._timelines.refresh(False)
-            self._timelines.send()
-            self._timelines.check_caught_up()
+            self._timelines.tick()
         if (rounds := self._rounds()) == self._saved:
             self._save_later()
         else:

@@ -1,14 +1,16 @@
 """Keeps a node's view of all `timelines`: it follows the peers, stores the view, and passes it on.
 
 The view has to be in every snapshot of the disk that has its consequences. So it is stored as notes
-of the write-ahead log, and is refreshed before each round with a vote, a new leader's first entry
-or a change of the metadata. Under other load it is refreshed once in a heartbeat interval. Only a
-start writes a round for it.
+of the write-ahead log, one for each node, which are refreshed before each round of an election.
+Under load only the peers' latest rounds change. These have one small note of their own, which is
+refreshed before each change of the metadata, and otherwise once in a heartbeat interval. Only a
+start writes a round just for notes.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from struct import Struct
 from typing import Final
 
 from raftlog.disk.known_peers import ENTRIES_MAX
@@ -18,7 +20,13 @@ from raftlog.engine.network.timelines import Run, Timeline
 from raftlog.types import ReplicaId
 from raftlog.wal.wal import Wal
 
+SEND_US: Final = 10_000_000
+"""Apart from elections and new connections, changes are passed on so often."""
 _NO_NOTE: Final = b""
+_HEARD_KEY: Final = 1 << 32
+"""The keys of the other notes are node ids."""
+_HEARD: Final = Struct(">iqQ")
+"""A node id, the incarnation of its process, and the last round that it has reported."""
 
 
 def forget_timelines(wal: Wal, me: ReplicaId) -> None:
@@ -38,22 +46,40 @@ class KnownTimelines:
         a copy."""
         self._engine, self._me, self._on_old_copy = engine, engine.me, on_old_copy
         self.all: dict[ReplicaId, Timeline] = {}
-        for note in engine.wal.notes.values():
-            self.all |= timelines.decode(note)
+        self._load(engine.wal.notes)
         first = engine.wal.first_round
         run = Run(max(0, engine.reactor.wall_ms()), incarnation, recovery, first, first)
         self.all[self._me] = timelines.continued(self.all.get(self._me, ()), run)
         self._peers: dict[int, tuple[ReplicaId, int]] = {}
         """By node id, the directory and the incarnation of each peer that knows timelines."""
         self._unsent: dict[ReplicaId, Timeline] = {}
+        self._has_event = False
+        """A start or a first vote is among the unsent changes, and must not wait."""
+        self._sent_us = engine.reactor.now_us()
         self._run = self.all[self._me][-1]
         self._store(self._me)
         # With a round of its own, this run overlaps every other one that begins on the same state.
         engine.wal.stage_empty_round()
-        engine.before_round = self.refresh
+        engine.before_round = self._before_round
         engine.links.on_timelines = self._receive
         if self._run.is_catching_up:
             engine.catch_up_before_voting()
+
+    def _load(self, notes: Mapping[int, bytes]) -> None:
+        for key, note in notes.items():
+            if key != _HEARD_KEY:
+                self.all |= timelines.decode(note)
+        rows = _HEARD.iter_unpack(notes.get(_HEARD_KEY, _NO_NOTE))
+        heard = {(node, incarnation): number for node, incarnation, number in rows}
+        for replica, timeline in self.all.items():
+            news = [
+                run._replace(last_round=heard[replica.node, run.incarnation])
+                for run in timeline
+                if (replica.node, run.incarnation) in heard
+            ]
+            if (after := timelines.merged(timeline, news)) != timeline:
+                self.all[replica] = after
+                self._store(replica)  # The small note is about to be replaced.
 
     @property
     def own(self) -> Timeline:
@@ -63,7 +89,7 @@ class KnownTimelines:
     def for_hello(self, size_max: int, first: int | None) -> dict[ReplicaId, Timeline]:
         """This node's whole timeline, and the latest run of as many others as fit into `size_max`
         bytes. The node `first`, which gets the hello, is the first of these."""
-        self.refresh(False)
+        self.refresh()
         chosen = {self._me: self.own}
         size = timelines.encoded_bytes(self.own)
         if size > size_max:
@@ -85,9 +111,21 @@ class KnownTimelines:
             self.send()
             self._send_all(replica.node)
 
-    def refresh(self, is_election: bool) -> None:
-        """Take in the rounds that were reported since the last call. In an election, the peers get
-        them at once: ahead of this node's vote, and of its requests for votes."""
+    def _before_round(self, is_election: bool) -> None:
+        """In an election, the peers get the changes at once: ahead of this node's vote, and of its
+        requests for votes."""
+        if is_election:
+            self.refresh()
+            self.send()
+        else:
+            heard, peers = self._engine.links.heard_rounds, self._peers.items()
+            rows = [
+                _HEARD.pack(node, peer[1], heard[node]) for node, peer in peers if node in heard
+            ]
+            self._engine.wal.set_note(_HEARD_KEY, b"".join(rows))
+
+    def refresh(self) -> None:
+        """Take in the rounds that were reported since the last call."""
         engine = self._engine
         for node, (replica, _) in self._peers.items():
             heard, run = engine.links.heard_rounds.get(node, 0), self._run_of(node)
@@ -95,14 +133,12 @@ class KnownTimelines:
                 self._learn(replica, (run._replace(last_round=heard),))
         own = self._run._replace(last_round=engine.wal.durable_round, has_voted=engine.has_voted)
         self._learn(self._me, (own,))
-        if is_election:
-            self.send()
 
     def send(self) -> None:
         """Tell the peers what has changed, so that they also know the nodes that they have no
         connection to."""
         if self._unsent:
-            body, self._unsent = timelines.encode(self._unsent), {}
+            body, self._unsent, self._has_event = timelines.encode(self._unsent), {}, False
             for node in self._peers:
                 self._engine.links.send_frame(node, frames.TIMELINES, [body])
 
@@ -114,8 +150,13 @@ class KnownTimelines:
         runs = reversed(self.all.get(replica, ()))
         return next((run for run in runs if run.incarnation == incarnation), None)
 
-    def check_caught_up(self) -> None:
-        """Record when all groups may vote again, so that the next run need not catch up."""
+    def tick(self) -> None:
+        """Pass on changes if that is due. Record when all groups may vote again, so that the next
+        run need not catch up."""
+        if (now_us := self._engine.reactor.now_us()) - self._sent_us >= SEND_US:
+            self._sent_us = now_us
+            self.refresh()
+            self.send()
         if self._run.is_catching_up and self._engine.has_caught_up():
             self._set_catching_up(False)
 
@@ -127,13 +168,15 @@ class KnownTimelines:
                 self._learn_of_itself(sender.node, news)
             else:
                 self._learn(replica, news)
+        if self._has_event:
+            self.send()
         if was_unknown and self._run_of(sender.node) is not None:
             self._send_all(sender.node)  # It has only now begun to keep timelines.
 
     def _learn_of_itself(self, sender: int, news: Timeline) -> None:
         """Of two processes on copies of this directory, the one that has started first stays. The
         other may have voted and acknowledged in its name, so it must catch up before it votes."""
-        self.refresh(False)
+        self.refresh()
         own = {run.key for run in self.own}
         later = [run for run in news if run.key > self._run.key and run.key not in own]
         copies = [*timelines.revealed(self.own, news), *later]
@@ -165,6 +208,8 @@ class KnownTimelines:
             self.all[replica] = after
             changed = [run for run in after if run not in (before or ())]
             self._unsent[replica] = timelines.merged(self._unsent.get(replica, ()), changed)
+            known = {(run.key, run.has_voted) for run in before or ()}
+            self._has_event |= any((run.key, run.has_voted) not in known for run in changed)
             self._store(replica)
 
     def _make_room(self, replica: ReplicaId, news: Timeline) -> bool:

@@ -360,9 +360,10 @@ def test_the_original_stays_and_votes_only_when_it_has_what_its_clone_has_acknow
     assert node.is_catching_up, "it votes"
     original.kill()
     original.start()
-    assert cluster.replicas("t", 0) and within(cluster, 1, lambda: second.mesh.connected() == [1])
+    assert within(cluster, 1, lambda: second.mesh.connected() == [1])
     wait(cluster, 5)
-    assert cluster.leader("t", 0) is None, "it votes"
+    groups = [group for each in (original, second) for group in each.broker.engine.groups.values()]
+    assert len(groups) == 4 and not any(group.node.confirmed for group in groups), "it votes"
     cluster.heal()
     start(cluster, 3, seconds=10)
     assert read(cluster) == [b"first", b"acknowledged"]
