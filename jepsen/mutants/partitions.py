@@ -10,6 +10,7 @@ from partitions.api.framework.leadership import Leadership
 from partitions.errors import ErrorCode
 from partitions.replicas.interface import AppendOutcome
 from partitions.replicas.replica import PartitionReplica
+from partitions.storage import retention
 from partitions.storage.states.controls import PendingControls
 from partitions.storage.states.producers import ACCEPTED, ProducerTable
 from raftlog.engine.reachability import Reachability
@@ -73,6 +74,36 @@ def forget_producers_on_failover(patch: Patch) -> None:
             appended(self, *batch)
 
     patch.setattr(ProducerTable, "appended", leaders_only)
+
+
+@mutant(fault=10)
+def remember_a_truncated_batch(patch: Patch) -> None:
+    """The first batch that a truncation removes stays in the table of producers."""
+    truncate = ProducerTable.truncate
+
+    def after(self: ProducerTable, offset: int) -> bool:
+        self._ahead = [each for each in self._ahead if each[0] < offset]
+        return self.can_revert(offset) and truncate(self, offset + 1)
+
+    patch.setattr(ProducerTable, "truncate", after)
+
+
+@mutant()
+def forget_what_retention_has_freed(patch: Patch) -> None:
+    """Each segment is compared with the bytes that the log had too many before any deletion."""
+    target = retention.retention_target
+
+    def greedy(segments: Any, config: Any, start: int, now_ms: int, end: int, **how: Any) -> Any:
+        excess = sum(segment.size for segment in segments) - config.retention_bytes
+        found = target(segments, config, start, now_ms, end, **how)
+        for segment in segments if config.retention_bytes >= 0 else ():
+            if segment.size > excess or segment.end_offset > end:
+                break
+            if segment.end_offset > (found or start):
+                found = segment.end_offset
+        return found
+
+    patch.setattr(retention, "retention_target", greedy)
 
 
 @mutant()

@@ -20,6 +20,7 @@ _STEPS: Final = {
     "nonmonotonic-poll": "a consumer went back to an earlier offset",
     "nonmonotonic-send": "a producer's later record has an earlier offset",
     "poll-skip": "a consumer skipped records",
+    "realtime-send": "a record is stored before one that was acknowledged before it was sent",
     "send-skip": "other records are between those of a producer",
 }
 
@@ -136,6 +137,7 @@ MEANINGS: Final = {
     "refused-command": "an operator's valid request was refused",
     "skipped-by-time": "a search by time skipped a record of that time",
     "slow-recovery": "the cluster did not serve soon after a partition had healed",
+    "early-deletion": "records were deleted although retention.ms and retention.bytes keep them",
     "shrunken-log": "a log ended before an offset that a consumer had reached",
     "skipped-offsets": "a fetch left out records that were not deleted",
     "stale-leader": "a replica was elected although it lacks a committed record",

@@ -130,6 +130,8 @@ class Draw(NamedTuple):
     """Producers wait for the disk after UNSYNCED_BYTES."""
     letter_topic: str = ""
     """With one of LETTER_TOPICS, a queue with a backoff and dead letters runs."""
+    has_late_retry: bool = False
+    """A producer retries at a replica that has truncated its batch."""
 
 
 def draw(seed: int) -> Draw:
@@ -176,6 +178,7 @@ def draw(seed: int) -> Draw:
         letter_topic=random.choice(list(LETTER_TOPICS))
         if some({"queue": levels.SHARE_BACKOFF}, 0.4)
         else "",
+        has_late_retry=Random(f"late retry/{seed}").random() < 0.4,
     )
 
 

@@ -9,5 +9,5 @@ and then rest. Start reading at `jepsen.simulated.draw`, then `run`.
 `ledgers` are topics with drawn features. `copying`, `commands` and `recovering` run what operators
 run. `watches` has the checks that look into the brokers, and `findings` what they found.
 `staging` starts a clone of the cluster beside it. `histories` restores a cluster from snapshots,
-and clones a broker.
+and clones a broker. `retries` repeats a batch at a replica that has truncated it.
 """

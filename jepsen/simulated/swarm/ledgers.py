@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from random import Random
 from typing import Final
 
+from jepsen.faults.clocks import JUMP_S
 from jepsen.histories.operation import FAIL, INFO, OK
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.draw import FEATURES
@@ -20,7 +21,7 @@ from jepsen.simulated.swarm.rooms import SIZE_LIMIT, RoomKeeper, waiting_in
 from metadata.settings.delays import DELAY_TARGET
 from partitions.client import ClientError, delays
 from partitions.errors import ErrorCode
-from partitions.records import Codec, Record, build_batch
+from partitions.records import Codec, Record, build_batch, split_batches
 from partitions.registry import records as registry_records
 from partitions.registry import topic as registry_topic
 from partitions.testing.client import ProducerIdentity, SimClient
@@ -56,6 +57,7 @@ class _Sent:
     is_valid: bool
     fate: str = INFO
     offset: int = -1
+    sent_us: int = 0
 
 
 class Ledger:
@@ -149,7 +151,7 @@ class Ledger:
                 else (b"{" if broken == "validation" else _FRAME) + padding,
                 headers=(("number", b"%d" % number),),
             )
-            self._sent.append(_Sent(record, is_valid=not broken))
+            self._sent.append(_Sent(record, is_valid=not broken, sent_us=self._context.now_us()))
         return self._sent[first:]
 
     async def _send(self, client: SimClient, sent: list[_Sent]) -> None:
@@ -192,7 +194,7 @@ class Ledger:
         client = self._cluster.client()
         excused = await self._check_room(client, self.keeper, findings) if self.keeper else ()
         found = await read_whole(client, self.name)
-        start = (await bounds(client, self.name))[0] if "retention" in self.features else 0
+        start = await self._check_start(client, findings) if "retention" in self.features else 0
         numbers = Counter(_number(record) for record in found)
         for record in found:
             sent, where = self._sent[_number(record)], f"{self.name} at offset {record.offset}"
@@ -214,6 +216,25 @@ class Ledger:
                     "lost-write", f"{self._entrance} has acknowledged offset {sent.offset}"
                 )
         await self._check_times(client, found, findings)
+
+    async def _check_start(self, client: SimClient, findings: Findings) -> int:
+        """Return the log start, which retention has to explain: nobody trims this topic."""
+        configs, start = FEATURES["retention"].configs, (await bounds(client, self.name))[0]
+        kept_us = int(configs["retention.ms"]) * 1000
+        if self._has_wrong_clocks:  # that of the deleting broker, and that of the stamping one
+            kept_us -= int(JUMP_S * US) * (1 + ("append-time" in self.features))
+        since_us = self._context.now_us() - kept_us
+        gone = [each for each in self._sent if each.fate == OK and each.offset < start]
+        if young := [each for each in gone if each.sent_us > since_us]:
+            findings.checked["deletions by size"] += 1
+            left = await _bytes_from(client, self.name, start)
+            if self._context.has_planned("disk-full"):
+                # On a full disk a replica trims by itself, and counts what it may truncate later.
+                left += 2 * 3 * self._value_bytes_max
+            if left < int(configs["retention.bytes"]):
+                detail = f"{len(young)} recent records are gone, and only {left} bytes remain"
+                findings.add("early-deletion", f"{self.name} begins at offset {start}: {detail}")
+        return start
 
     def _may_be_compacted(self, number: int, present: Collection[int]) -> bool:
         """A record whose fate is unknown may arrive late. Wrong clocks and retries reorder."""
@@ -254,7 +275,9 @@ class Ledger:
         findings.checked["rooms"] += 1
         findings.checked["cancelled or dropped records"] += len(keeper.removed)
         findings.checked["retried records"] += len(keeper.retried - keeper.removed)
-        return waiting.keys() | keeper.doubtful
+        # The broker's word is not enough: a record that waits can be read from the room.
+        stored = {record.offset for record in await read_whole(client, room)} if waiting else set()
+        return (waiting.keys() & stored) | keeper.doubtful
 
 
 async def read_whole(client: SimClient, topic: str, partition: int = 0) -> list[Record]:
@@ -263,6 +286,15 @@ async def read_whole(client: SimClient, topic: str, partition: int = 0) -> list[
         with suppress(ClientError):
             return await visible(client, topic, partition)
     return await visible(client, topic, partition)
+
+
+async def _bytes_from(client: SimClient, topic: str, offset: int) -> int:
+    """The size of the batches from this offset on, with markers and aborted ones."""
+    size, end = 0, await client.list_offsets(topic, 0)
+    while offset < end:
+        for header, batch in split_batches((await client.fetch(topic, 0, offset)).records):
+            size, offset = size + len(batch), header.next_offset
+    return size
 
 
 def _decide(sent: list[_Sent], fate: str) -> None:

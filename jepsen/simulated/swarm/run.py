@@ -15,7 +15,7 @@ from jepsen.simulated.context import CLIENT_POOLS, ClientPool, SimulatedContext
 from jepsen.simulated.draw import FEATURES, STORM_S, UNSYNCED_BYTES, Draw
 from jepsen.simulated.plan import Plan
 from jepsen.simulated.run import LIMIT_US, REPLICAS, Run
-from jepsen.simulated.swarm import commands, lone_faults, recovering, staging, stop_hooks
+from jepsen.simulated.swarm import commands, lone_faults, recovering, retries, staging, stop_hooks
 from jepsen.simulated.swarm.backups import Backups
 from jepsen.simulated.swarm.copying import Copying, Mirroring
 from jepsen.simulated.swarm.findings import Findings
@@ -175,6 +175,8 @@ class SwarmRun(Run):
         for name in draw.lone_faults:
             fault = lone_faults.LoneFault(self.context, self._plan.random(name), findings)
             await fault.run(name)
+        if draw.has_late_retry:
+            await retries.retry_after_truncation(cluster, self._plan.random("retry"), findings)
         if "refill" in draw.activities:
             await commands.refill(cluster, lone_faults.TOPIC, self._plan.random("refill"), findings)
         if "staging" in draw.activities:

@@ -70,6 +70,7 @@ def test_every_workload_fault_and_pair_of_features_is_drawn():
         *tables.ACTIVITIES,
         *tables.HISTORIES,
     }
+    assert sum(each.has_late_retry for each in draws) > len(draws) / 3
     pairs = {(a, b) for each in draws for own in each.ledgers for a in own for b in own}
     for one, feature in tables.FEATURES.items():
         for other, theirs in tables.FEATURES.items():
@@ -259,6 +260,15 @@ CAUGHT_BY = {
         "unavailable-majority",
     ),
     "check-followers-once-a-second": (Draw(lone_faults=("disk-small",)), "ended"),
+    "remember-a-truncated-batch": (Draw(has_late_retry=True), "lost-write"),
+    "forget-what-retention-has-freed": (
+        Draw(
+            ledgers=(("retention",),) * 3,
+            settings=(("log.retention.check.interval.ms", "500"),),
+            steps=(Step(3, "kill:one leader", 0.2),),
+        ),
+        "early-deletion",
+    ),
     "let-the-wal-grow": (Draw(lone_faults=("flood",)), "unbounded-wal"),
     "believe-any-accuser": (Draw(lone_faults=("drill",)), "ended"),
     "drop-voters-for-silent-successors": (
