@@ -18,7 +18,7 @@ from jepsen.checkers.coverage import CUT, READ_BACK, TIERING, UPLOADED, doubt_ti
 from jepsen.checkers.transactions.isolation import MODELS
 from jepsen.checkers.verdict import Verdict
 from jepsen.clients.client import Unsuitable
-from jepsen.faults import evidence, kind_of, prepare
+from jepsen.faults import doubts, evidence, kind_of, prepare
 from jepsen.faults.clients import CLIENT_FAULTS, NOT_SEPARATE
 from jepsen.histories import files
 from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
@@ -34,7 +34,7 @@ from jepsen.systems.processes import Processes
 from jepsen.systems.quorate import Quorate
 from jepsen.systems.quorate_nodes import QuorateNodes
 from jepsen.systems.system import NODES, System
-from jepsen.user_errors import check_system, explained, new_workload
+from jepsen.user_errors import check_system, explained, failover_of, new_workload
 from jepsen.workloads import WORKLOADS, judging
 from jepsen.workloads.workload import Workload
 from metadata.input.files import REPORT as REPORT_KIND
@@ -46,15 +46,17 @@ NEEDED: Final = {"workload", "system", "faults", "seed", "ended", "verdict"}
 RESULTS: Final = "results.json"
 REPORT: Final = "report.html"
 LATEST: Final = "latest"
-NO_FAULT: Final = "none of the requested faults is supported"
-NO_EFFECT: Final = "no fault had an effect"
-NO_EFFECT_SEEN: Final = "neither the system nor its clients showed an effect of any fault"
+NO_FAULT: Final = doubts.NO_FAULT
+NO_EFFECT: Final = doubts.NO_EFFECT
+NO_EFFECT_SEEN: Final = doubts.NO_EFFECT_SEEN
 ADMINISTRATION: Final = "administration"
 """Counts, by kind, what the simulation's operators did that was accepted and had work to do."""
 LEFT_BEHIND: Final = "left behind"
 OF_THE_RUN: Final = (
     LEFT_BEHIND,
-    "not injectable",
+    doubts.NOT_INJECTABLE,
+    doubts.UNTESTED,
+    doubts.LEADERS,
     "faults",
     "effects",
     "no effect",
@@ -165,22 +167,22 @@ def make(options: RunOptions, directory: Path, watch: Watch) -> Verdict:
     try:
         with explained(users, directory), _links(options) as links:
             options = options._replace(links=links.kind)
-            left_out, seen = _run(options, directory, links, watch)
+            left_out, seen, client_nodes = _run(options, directory, links, watch)
     except BaseException as error:
         write_results(directory, options, None, str(error) or type(error).__name__)
         raise
     with explained(users, directory):
         verdict = judge(history_of(directory), options.workload, options.consistency_model)
     if left_out:
-        verdict.figures["not injectable"] = left_out
+        verdict.figures[doubts.NOT_INJECTABLE] = left_out
     verdict.figures |= seen
     doubt_tiering(verdict)
     _doubt_faults(verdict, options.plan.faults)
     if options.plan.faults and not verdict.figures["availability"]:
-        verdict.figures["faults"] = "none was injected: extend the run, or select supported faults"
+        verdict.figures["faults"] = "none was injected"
     if options.mutants:
         verdict.figures["broken on purpose"] = ", ".join(options.mutants)
-    write_results(directory, options, verdict)
+    write_results(directory, options, verdict, client_nodes=client_nodes)
     write_report(directory)
     if verdict.valid:
         _forget_disks(directory)
@@ -206,12 +208,17 @@ def _refusal(adapter: type[System], fault: str) -> str:
 
 
 def _doubt_faults(verdict: Verdict, faults: Sequence[str]) -> None:
-    """A live run has not tested what it should if all its faults came to nothing."""
-    if len(verdict.figures.get("not injectable", ())) == len(faults) > 0:
+    """Make the verdict of a run with these faults unknown, if its figures give a reason."""
+    figures = verdict.figures
+    effects = {row["had_effect"] for row in figures.get(evidence.EFFECTS, ())}
+    if faults and set(faults) <= set(figures.get(doubts.NOT_INJECTABLE, ())):
         verdict.doubt(NO_FAULT)
-    effects = {row["had_effect"] for row in verdict.figures.get(evidence.EFFECTS, ())}
-    if effects and True not in effects:
+    elif faults and not effects and not figures.get("availability"):
+        verdict.doubt(doubts.NONE_INJECTED)
+    elif effects and True not in effects:
         verdict.doubt(NO_EFFECT_SEEN if None in effects else NO_EFFECT)
+    for reason in figures.get(doubts.UNTESTED, ()):
+        verdict.doubt(reason)
 
 
 def _forget_disks(directory: Path) -> None:
@@ -249,9 +256,9 @@ def injectable(plan: Plan, system: System, workload: Workload) -> tuple[Plan, di
 
 def _run(
     options: RunOptions, directory: Path, links: Links, watch: Watch
-) -> tuple[dict[str, str], dict[str, Any]]:
-    """Run the workload. Returns the faults that could not be injected, with the reasons, and the
-    figures of the others' effects, and of tiering."""
+) -> tuple[dict[str, str], dict[str, Any], list[int]]:
+    """Run the workload. Returns the faults that could not be injected, with the reasons; the
+    figures of the others' effects, and of tiering; and the node of each process."""
     workload = WORKLOADS[options.workload]()
     adapter = adapter_of(options.system, options.system_options)
     system = adapter(directory, links, range(1, options.nodes + 1))
@@ -261,6 +268,7 @@ def _run(
         system.login = options.login
     if isinstance(system, Processes) and options.plan.start_timeout_s is not None:
         system.start_timeout_s = options.plan.start_timeout_s
+    failover_of(system)  # a wrong value is refused before the start
     try:
         plan, left_out = injectable(options.plan, system, workload)
         system.start()
@@ -269,7 +277,7 @@ def _run(
             history.append(Op(INFO, NEMESIS, RUN))
             run.go(watch)
             run.record(INFO, NEMESIS, (RUN, "done"))
-            seen = evidence.figures(run.effects)
+            seen = run.figures()
             if isinstance(system, Quorate) and system.tiered:
                 seen[TIERING] = dict(zip((UPLOADED, READ_BACK), system.tiering(), strict=True))
             if run.stuck:
@@ -280,7 +288,7 @@ def _run(
             log.warning("left behind: %s", "; ".join(left_behind))
     if left_behind:
         seen[LEFT_BEHIND] = left_behind
-    return left_out, seen
+    return left_out, seen, run.client_nodes
 
 
 def history_of(path: Path) -> Iterable[Op]:
@@ -312,7 +320,11 @@ def add_stored(verdict: Verdict, results: dict[str, Any]) -> None:
 
 
 def write_results(
-    directory: Path, options: RunOptions, verdict: Verdict | None, reason: str | None = None
+    directory: Path,
+    options: RunOptions,
+    verdict: Verdict | None,
+    reason: str | None = None,
+    client_nodes: Sequence[int] = (),
 ) -> None:
     """Write the results; without a verdict, the run is unfinished, or failed for this `reason`."""
     found = None if verdict is None else asdict(verdict)
@@ -330,6 +342,7 @@ def write_results(
         "verdict": found,
         "reason": reason,
         "began": (directory / HISTORY).exists(),
+        "client_nodes": client_nodes,
     }
     (directory / RESULTS).write_text(json.dumps(document, indent=1) + "\n")
 

@@ -34,6 +34,17 @@ def check_system(name: str, system: type) -> None:
         raise Unsuitable(f"{name} is a system, and its `expects` belongs to the workload")
 
 
+def failover_of(system: object) -> float | None:
+    """The failover time that an adapter states. Raises Unsuitable."""
+    seconds = getattr(system, "failover_s", None)
+    if seconds is None:
+        return None
+    if isinstance(seconds, bool) or not isinstance(seconds, int | float) or not 0 < seconds <= 3600:
+        said = "not a number of seconds above 0 and up to 3600"
+        raise Unsuitable(f"the adapter's failover_s is {seconds!r:.80}, {said}")
+    return seconds
+
+
 def new_workload(name: str, create: Callable[[], Workload]) -> Workload:
     """Create a workload. Raise Unsuitable unless it has all that a run needs."""
     try:

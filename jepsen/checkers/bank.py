@@ -3,6 +3,9 @@
 Clients `read` the balances of all accounts at once. All other operations only move money, so a read
 with another total has seen part of a transfer. The total is that of `open`, which has the first
 balances. Jepsen's histories have no such operation: there, it is the total of most reads.
+
+A system that ignores transfers keeps the total too. Reads may be stale, so that is no anomaly, but
+it has tested nothing.
 """
 
 from __future__ import annotations
@@ -18,9 +21,14 @@ from jepsen.histories.operation import INVOKE, OK, Op, named
 def judge(history: Iterable[Op], total: int | None = None, *, overdrafts: bool = False) -> Verdict:
     """Balances may only be negative with `overdrafts`."""
     reads, opened = list[Op](), dict[Any, int]()
+    transfers = shown = 0  # all that succeeded, and those before the last change of the balances
     for op in history:
         if op.f == "read" and op.type == OK:
+            if op.value != (reads[-1].value if reads else opened):
+                shown = transfers
             reads.append(op)
+        elif op.f == "transfer" and op.type == OK:
+            transfers += 1
         elif op.f == "open" and op.type == INVOKE:
             opened |= op.value
     if total is None and opened:
@@ -33,7 +41,10 @@ def judge(history: Iterable[Op], total: int | None = None, *, overdrafts: bool =
         if (name := _fault(read.value, opened.keys(), total, overdrafts))
     )
     valid = not anomalies if reads else None
-    return Verdict(valid, anomalies, {"reads": len(reads), "total": total, "anomalies": counts})
+    verdict = Verdict(valid, anomalies, {"reads": len(reads), "total": total, "anomalies": counts})
+    if valid and 2 * shown < transfers:
+        verdict.doubt(f"no read shows the last {transfers - shown} of {transfers} transfers")
+    return verdict
 
 
 def _sum(balances: Mapping[Any, Any]) -> int:

@@ -18,8 +18,8 @@ from itertools import chain, pairwise
 from typing import Any, Final
 
 from jepsen.checkers.logs import SEND, polled
-from jepsen.checkers.verdict import Found, Verdict, collected
-from jepsen.histories.operation import FAIL, OK, POLL, REBALANCE, Op, named, spans
+from jepsen.checkers.verdict import Found, Loss, Verdict, collected
+from jepsen.histories.operation import FAIL, OK, POLL, REBALANCE, Mention, Op, mention, named, spans
 
 COPY: Final = "copy"
 
@@ -38,6 +38,7 @@ def judge(history: Iterable[Op], shift: int, *, once: bool = False) -> Verdict:
     }
     done = bool(copied) and seen.complete() and not left
     verdict = Verdict(not anomalies, anomalies, figures)
+    verdict.lose(loss for pair in pairs for loss in pair.losses)
     if verdict.valid and not done:
         verdict.doubt("no final read has all records and their copies")
     return verdict
@@ -63,6 +64,7 @@ class _Seen:
         """The values of all successful sends and polls, by offset."""
         self.found: list[Found] = []
         """The anomalies of single operations."""
+        self.last_poll: Mention | None = None
         self._next: defaultdict[int | str, dict[int, int]] = defaultdict(dict)
         """The next offset of each process, by key."""
         self._taken: set[tuple[int, int]] = set()
@@ -88,6 +90,7 @@ class _Seen:
                 self.sent[key][sent] = invoke
         if f == POLL:
             self._idle[invoke.process] = done is not None
+            self.last_poll = mention(invoke) if done else self.last_poll
             for key, records in polled(done.value) if done else ():
                 self._idle[invoke.process] = False
                 self._poll(invoke, done or invoke, int(key), records)
@@ -162,12 +165,15 @@ class _Pair:
         self.left = sum(self.place.get(value, -1) > self._reached for value in seen.told[key])
         """Acknowledged records after the last copied one. The run may have ended too early."""
         self._shift = shift
+        self.losses: list[Loss] = []
 
     def __iter__(self) -> Iterator[Found]:
         sent, early = self._seen.sent[self._key], self._seen.early
         for name, said, value in chain(self._source(), self._order(), self._target()):
             if value in sent:
                 said += f"; it is from {named(sent[value])}"
+                if name == "lost-write":
+                    self.losses.append((mention(sent[value]), self._seen.last_poll))
             for key in self._key, self._key + self._shift:
                 if (key, value) in early:
                     said += f"; {named(early[key, value])} first had it in log {key}"

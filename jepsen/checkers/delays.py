@@ -25,7 +25,7 @@ from typing import Any, Final, NamedTuple
 
 from jepsen.checkers.verdict import Found, Verdict, collected
 from jepsen.checkers.wall_clocks import MS, WallClocks
-from jepsen.histories.operation import FAIL, INFO, NEMESIS, OK, Op, named, spans
+from jepsen.histories.operation import FAIL, INFO, NEMESIS, OK, Mention, Op, mention, named, spans
 
 AT, AFTER, DEFAULT = "at", "after", "default"
 """Timings: the header `deliver-at`, the header `deliver-after`, or none."""
@@ -106,6 +106,7 @@ def judge(history: Iterable[Op]) -> Verdict:
         "anomalies": counts,
     }
     verdict = Verdict(not anomalies, anomalies, figures)
+    verdict.lose((mention(each.invoke), seen.last_reads.get(each.key)) for each in lost)
     if len(missing) > len(lost):
         verdict.doubt(f"the reads end while {len(missing) - len(lost)} records may still arrive")
     if not any(each.ms > 0 for each in arrived):
@@ -128,6 +129,8 @@ class _Seen:
         """When the first one of each key began."""
         self.found: list[Found] = []
         """The anomalies of single operations."""
+        self.last_reads: dict[int, Mention] = {}
+        """By key."""
         self._maybe_cancelled: set[tuple[int, int]] = set()
         self._too_late: dict[tuple[int, int], int] = {}
         """When a cancel was told that the record does not wait any more."""
@@ -135,6 +138,8 @@ class _Seen:
         self._idle: dict[int, tuple[int, int, int]] = {}
         """The beginning, `now` and the offset of each key's last read that found nothing."""
         for _, _, _, invoke, end in spans(self._noting_faults(history)):
+            if invoke.f == "read" and end is not None and end.type == OK:
+                self.last_reads[invoke.value[0]] = mention(invoke)
             if invoke.f == "write":
                 self._write(invoke, end)
             elif invoke.f == "cancel":

@@ -17,7 +17,19 @@ from operator import attrgetter
 from typing import Any
 
 from jepsen.checkers.verdict import Verdict, collected
-from jepsen.histories.operation import HEAL, NEMESIS, OK, RUN, Op, Span, named, new
+from jepsen.histories.operation import (
+    FAIL,
+    HEAL,
+    INFO,
+    INVOKE,
+    NEMESIS,
+    OK,
+    RUN,
+    Op,
+    Span,
+    named,
+    new,
+)
 from jepsen.histories.subhistories import Success, indexed, successes
 
 
@@ -46,6 +58,21 @@ def judge(history: Iterable[Op], *, expires: bool = False, lease_s: float = 0) -
     wrong = anomalies.keys() - ({"overlapping-holds"} if expires else set())
     figures = {"acquired": len(acquired), "used": len(uses), "anomalies": counts}
     return Verdict(not wrong if acquired else None, anomalies, figures)
+
+
+def is_contended(history: Iterable[Op]) -> bool:
+    """Whether any process asked for the lock while another one held it."""
+    holders, asking = set[int | str](), set[int | str]()
+    for op in history:
+        if op.f == "acquire":
+            (asking.add if op.type == INVOKE else asking.discard)(op.process)
+        if op.f == "acquire" and op.type == OK:
+            holders.add(op.process)
+        elif op.f in ("acquire", "release") or op.type in (FAIL, INFO):
+            holders.discard(op.process)
+        if holders and asking:
+            return True
+    return False
 
 
 def _lower(found: list[Success], ops: list[Op]) -> Iterator[str]:

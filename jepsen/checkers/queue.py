@@ -23,7 +23,7 @@ that was sent later. Otherwise it has to wait for them.
 
 from __future__ import annotations
 
-from bisect import bisect
+from bisect import bisect, bisect_left
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from itertools import chain
@@ -31,7 +31,7 @@ from operator import itemgetter
 from typing import Any, Final
 
 from jepsen.checkers.logs import ASSIGN, SEND, Log, VersionOrders, polled
-from jepsen.checkers.verdict import Found, Verdict, collected
+from jepsen.checkers.verdict import Found, Loss, Verdict, collected
 from jepsen.garbage_collection import gc_disabled
 from jepsen.histories.operation import OK, POLL, Call, Op, mentioned
 
@@ -70,6 +70,7 @@ def judge_orders(orders: VersionOrders) -> Verdict:
     if orders.doubtful:
         figures["unknown but committed"] = len(orders.doubtful.keys() & orders.committed)
     verdict = Verdict(not counts.keys() - ALLOWED, anomalies, figures)
+    verdict.lose(loss for log in logs for loss in log.losses.values())
     if verdict.valid and (not final.complete or any(log.unread for log in logs)):
         verdict.doubt("no final read has all records")
     verdict.allow(ALLOWED)
@@ -89,6 +90,8 @@ class _Judged:
             value for value in left if log.writer[value] in doubtful and value not in log.offset_of
         )
         """Records without a known offset, of transactions of which others were read."""
+        self.losses: dict[Any, Loss] = {}
+        """By value, once the anomalies have been found."""
 
     def __iter__(self) -> Iterator[Found]:
         yield from self._places()
@@ -140,7 +143,7 @@ class _Judged:
                 committed = log.writer.get(value) in self._orders.committed
                 if committed and log.start <= log.offset_of[value] <= reached:
                     said = f"was never read, although offset {reached} was"
-                    yield "lost-write", f"{self._sent(value)} {said}"
+                    yield "lost-write", f"{self._lose(value)} {said}"
 
     def _torn(self) -> Iterator[Found]:
         if not self.unread:
@@ -161,7 +164,7 @@ class _Judged:
             trimmed = log.offset_of.get(value, log.start) < log.start
             if log.writer.get(value) in self._orders.acknowledged and not trimmed:
                 said = "was read, and is missing now" if value in log.read else "was never read"
-                yield "unseen", f"{self._sent(value)} {said}"
+                yield "unseen", f"{self._lose(value)} {said}"
 
     def _poll_order(self) -> Iterator[Found]:
         bounds = self._log.bounds()
@@ -195,6 +198,15 @@ class _Judged:
         """Sort values by offset, so that the result does not depend on hashes."""
         return sorted(values, key=lambda value: (self._log.offset_of.get(value, -1), str(value)))
 
+    def _lose(self, value: Any) -> str:
+        """Record the loss of a value, and return its name."""
+        log, orders = self._log, self._orders
+        if log.writer.get(value) in orders.acknowledged:
+            poll = self._final.passing(log.key, log.offset_of.get(value, 0))
+            read = None if poll is None else orders.invoked[poll]
+            self.losses[value] = orders.invoked[log.writer[value]], read
+        return self._sent(value)
+
     def _sent(self, value: Any) -> str:
         log = self._log
         if value in log.writer:
@@ -226,13 +238,18 @@ class _FinalReader:
         """The same for the last record."""
         self.idle_polls = 0
         """The number of consecutive empty polls."""
+        self.polls: defaultdict[str, list[tuple[int, int]]] = defaultdict(list)
+        """The last offset and the invocation number of the polls that had records of each log."""
+        self.last_poll: int | None = None
 
-    def poll(self, value: Any) -> None:
-        """Add the value of a successful poll."""
+    def poll(self, number: int, value: Any) -> None:
+        """Add a successful poll."""
+        self.last_poll = number
         self.idle_polls += 1
         for key, records in polled(value):
             self.began.setdefault(str(key), records[0][0])
             self.reached[str(key)] = records[-1][0]
+            self.polls[str(key)].append((records[-1][0], number))
             self.idle_polls = 0
 
 
@@ -270,6 +287,15 @@ class _FinalRead:
         ]
         return min(gave_up or [max(reader.reached.get(key, -1) for reader in readers)])
 
+    def passing(self, key: str, offset: int) -> int | None:
+        """The poll of a final read that went past this offset, or else its last one."""
+        readers = self._readers.values()
+        if (reader := max(readers, key=lambda r: r.reached.get(key, -1), default=None)) is None:
+            return None
+        polls = reader.polls[key]
+        place = bisect_left(polls, offset, key=itemgetter(0))
+        return polls[place][1] if place < len(polls) else reader.last_poll
+
     def late_starts(self, key: str) -> Iterator[tuple[int, int, int]]:
         """New processes that missed the start of a log which another reader got: the number of
         the assignment, the log's first offset, and theirs."""
@@ -284,7 +310,7 @@ class _FinalRead:
         if end is None or end.type != OK:
             self._readers.pop(invoke.process, None)
         elif invoke.f == POLL and invoke.process in self._readers:
-            self._readers[invoke.process].poll(end.value)
+            self._readers[invoke.process].poll(number, end.value)
         elif invoke.f == ASSIGN and self._bounds.keys() <= set(map(str, invoke.value)):
             self._readers[invoke.process] = _FinalReader(number)
 

@@ -15,6 +15,7 @@ A set may fulfil all this and still not be `linearizable`. Then the first imposs
 
 from __future__ import annotations
 
+from bisect import bisect
 from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Sized
 from itertools import filterfalse
@@ -23,7 +24,7 @@ from operator import attrgetter
 from typing import Any
 
 from jepsen.checkers.verdict import Verdict, collected
-from jepsen.histories.operation import FAIL, Op, named
+from jepsen.histories.operation import FAIL, Op, mention, named
 from jepsen.histories.subhistories import Success, indexed, successes
 
 
@@ -31,7 +32,8 @@ def judge(history: Iterable[Op], *, linearizable: bool = False) -> Verdict:
     """Check a history. Stale elements are always reported, but only wrong if `linearizable`."""
     history = list(history)
     calls = indexed(history)
-    reads = successes(calls, "read")
+    # As in Jepsen, a read that returns nothing has found no element.
+    reads = [read._replace(value=read.value or ()) for read in successes(calls, "read")]
     added = {
         invoke.value: begun
         for _, begun, _, invoke, end in calls
@@ -50,15 +52,26 @@ def judge(history: Iterable[Op], *, linearizable: bool = False) -> Verdict:
         fate = _fate(known.get(element, inf), there.get(element, -1), missing.get(element, -1))
         fates[fate].append(element)
     twice = dict(_duplicated(reads))
+    starts = [read.begun for read in reads]
+    lost = {  # with the first of the reads that all lack it
+        x: (history[added[x]], history[starts[bisect(starts, max(known[x], there.get(x, -1)))]])
+        for x in fates["lost"]
+    }
     found = {
-        "lost": [f"{x!r} is missing in {named(history[missing[x]])}" for x in fates["lost"]],
+        "lost": [
+            f"{x!r} of {named(add)} is missing in {named(read)}, and in all later reads"
+            for x, (add, read) in lost.items()
+        ],
         "stale": [f"{x!r} is missing in {named(history[missing[x]])}" for x in fates["stale"]],
         "duplicated": [f"{x!r} is repeated in {named(history[at])}" for x, at in twice.items()],
         "unexpected": [f"{x!r} is in {named(history[known[x]])}" for x in known if x not in added],
     }
     if misplaced and not any(found.values()):
         found["misplaced"] = [misplaced]
-    return _verdict(added, fates["never-read"], found, linearizable=linearizable)
+    verdict = _verdict(added, fates["never-read"], found, linearizable=linearizable)
+    acknowledged = {add.value for add in adds}
+    verdict.lose((mention(lost[x][0]), mention(lost[x][1])) for x in lost if x in acknowledged)
+    return verdict
 
 
 def _verdict(

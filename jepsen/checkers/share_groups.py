@@ -31,7 +31,8 @@ from jepsen.checkers.deliveries import (
     Log,
     Record,
 )
-from jepsen.checkers.verdict import Found, Verdict, collected
+from jepsen.checkers.logs import SEND
+from jepsen.checkers.verdict import Found, Loss, Verdict, collected
 from jepsen.garbage_collection import gc_disabled
 from jepsen.histories.operation import FAIL, Op
 
@@ -48,6 +49,7 @@ def judge(history: Iterable[Op], limit: int) -> Verdict:
     group = _Group(Deliveries(history), limit)
     anomalies, counts = collected(group.anomalies())
     verdict = Verdict(not anomalies, anomalies, {**group.figures(), "anomalies": counts})
+    verdict.lose(group.losses)
     if verdict.valid and not group.is_complete():
         verdict.doubt("it is not known what became of every record")
     return verdict
@@ -58,6 +60,7 @@ class _Group:
         self._deliveries = deliveries
         self._logs = deliveries.logs.values()
         self._limit = limit
+        self.losses: list[Loss] = []
 
     def figures(self) -> dict[str, int]:
         """How many records were sent, delivered, and acknowledged in each way."""
@@ -128,7 +131,10 @@ class _Group:
 
     def _lost(self, log: Log, offset: int) -> str:
         record = log.records[offset]
-        seen, sent = record.deliveries, self._deliveries.named(min(record.values.values()))
+        first = min(record.values.values())
+        if self._deliveries.lines[first][1] == SEND:
+            self.losses.append((self._deliveries.lines[first], None))
+        seen, sent = record.deliveries, self._deliveries.named(first)
         last = f"the last delivery was {self._told(seen[-1])}" if seen else "it never was"
         where = f"offset {offset} of key {log.key}, known from {sent},"
         return f"{where} was not accepted, has no dead letter, and is not delivered: {last}"

@@ -14,8 +14,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
-from jepsen.checkers.verdict import Found, Verdict, collected
-from jepsen.histories.operation import FAIL, INVOKE, OK, Op, named
+from jepsen.checkers.verdict import Found, Loss, Verdict, collected
+from jepsen.histories.operation import FAIL, INVOKE, OK, Op, mention, named
 
 PARTITIONS: Final = 2
 
@@ -29,6 +29,9 @@ class Table:
         self.reads = 0
         self.records = 0
         """The number of records in all reads."""
+        self.losses: dict[tuple[int, int], Loss] = {}
+        """By key and offset."""
+        self._acknowledged: dict[tuple[int, int], Op] = {}
         self._written: dict[tuple[int, Any], int] = {}
         """Writes by key and value, except those that failed."""
         self._found: dict[tuple[int, Any], list[Op]] = {}
@@ -54,6 +57,7 @@ class Table:
                 elif op.type == OK:
                     if value[0] <= (end := before.pop(op.process)):
                         yield "nonmonotonic-send", f"{named(op)} got offset {value[0]} after {end}"
+                    self._acknowledged[key, value[0]] = op
                     yield from self._place(op, value[0], key, value[1])
             elif op.f == "read" and op.type == INVOKE:
                 before[op.process] = self.latest.copy()
@@ -102,6 +106,8 @@ class Table:
             reached[partition], last[key] = offset, [offset, value]
         for key, (offset, value) in expected.items():
             if key not in last or last[key][0] < offset:
+                if write := self._acknowledged.get((key, offset)):
+                    self.losses.setdefault((key, offset), (mention(write), mention(op)))
                 name = "lost-deletion" if value is None else "lost-value"
                 found = f"{named(op)}: the last record of key {key} is {last.get(key)}"
                 yield name, f"{found}, but {value!r} was written at offset {offset}"
@@ -117,4 +123,6 @@ def judge(history: Iterable[Op]) -> Verdict:
         "records read": table.records,
         "anomalies": count,
     }
-    return Verdict(False if anomalies else bool(table.records) or None, anomalies, figures)
+    verdict = Verdict(False if anomalies else bool(table.records) or None, anomalies, figures)
+    verdict.lose(table.losses.values())
+    return verdict

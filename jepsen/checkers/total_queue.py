@@ -16,7 +16,7 @@ from collections.abc import Iterable
 from typing import Any, Final
 
 from jepsen.checkers.verdict import Found, Verdict, collected
-from jepsen.histories.operation import FAIL, INFO, OK, Op, named, spans
+from jepsen.histories.operation import FAIL, INFO, OK, Op, mention, named, spans
 
 IDLE_DEQUEUES: Final = 20
 """The queue is empty once a process has got nothing so many times, and no other has got more."""
@@ -34,6 +34,7 @@ class _Messages:
         self.unnamed = 0
         """Dequeues with an unknown outcome that do not name their message."""
         self.is_drained = False
+        self.last_read: Op | None = None
         self._idle = Counter[int | str]()
         for _, _, _, invoke, end in spans(history):
             if invoke.f == "enqueue":
@@ -52,6 +53,7 @@ class _Messages:
 
     def _dequeue(self, end: Op) -> None:
         is_drain = end.f == "drain"
+        self.last_read = end if end.type == OK else self.last_read
         found = (end.value or []) if is_drain else [end.value] * (end.value is not None)
         for message in found:
             self.dequeued.setdefault(message, []).append(end)
@@ -102,6 +104,8 @@ def judge(history: Iterable[Op]) -> Verdict:
         "anomalies": counts,
     }
     verdict = Verdict(not counts.keys() - ALLOWED, anomalies, figures)
+    if is_lost and messages.last_read is not None:
+        verdict.lose((mention(op), mention(messages.last_read)) for op in missing)
     if missing and not messages.is_drained:
         verdict.doubt("the queue was not read to its end")
     elif missing and not is_lost:

@@ -5,7 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field
+from math import ceil
 from typing import Any, Final
+
+from jepsen.histories.operation import Mention
 
 DOUBTS: Final = "incomplete"
 """The figure that says why a verdict cannot be valid."""
@@ -13,6 +16,9 @@ EXAMPLES_MAX: Final = 10
 """Of each anomaly. Further ones are only counted."""
 Found = tuple[str, str]
 """The name of an anomaly, and a description that names an operation (`operation.named`)."""
+Loss = tuple[Mention, Mention | None]
+"""An acknowledged write that is lost, and a read that lacks it, if one can be named."""
+LOSSES_MAX: Final = 2000
 
 
 @dataclass(slots=True)
@@ -24,6 +30,13 @@ class Verdict:
     """Examples by Jepsen's names: descriptions, or the operations involved, as JSON values."""
     figures: dict[str, Any] = field(default_factory=dict)
     """Counts and measurements, for people."""
+    losses: list[Loss] = field(default_factory=list)
+    """The writes behind the anomalies of loss, which the report explains and marks in its plots."""
+
+    def lose(self, losses: Iterable[Loss]) -> None:
+        """Set `losses`. Of very many, an even sample is kept."""
+        found = list(losses)
+        self.losses = found[:: ceil(len(found) / LOSSES_MAX) or 1]
 
     def allow(self, names: Iterable[str]) -> None:
         """Only count these anomalies, as `allowed`: the system does not promise to avoid them."""
@@ -75,4 +88,5 @@ def merged(verdicts: Iterable[Verdict]) -> Verdict:
     for verdict in verdicts:
         whole.anomalies |= verdict.anomalies
         whole.figures |= verdict.figures
+        whole.losses += verdict.losses
     return whole

@@ -3,7 +3,8 @@
 `schedule` draws faults from the seed. `processes` has faults of nodes, `network` those of links;
 `disks`, `clocks`, `transfers`, `reassignments`, `replacements` and `commands` are named after their
 faults. `targets` selects the affected nodes. `end` and `System.heal` end a fault. Each fault
-checks its effect, and returns it as `evidence`.
+checks its effect, and returns it as `evidence`. `doubts` has the reasons why that is too little
+for a valid run, and `words` describes a fault to people.
 """
 
 from __future__ import annotations
@@ -57,6 +58,11 @@ FAULTS: Final[dict[str, type[Fault]]] = {
 def kind_of(name: str) -> type[Fault]:
     """The class of a fault, given its name with or without a variant, like `partition:ring`."""
     return FAULTS[name.partition(":")[0]]
+
+
+def is_between_nodes(name: str) -> bool:
+    """Whether a fault is meant to disturb links between nodes."""
+    return kind_of(name).effect not in (None, "reorder") and name.partition(":")[2] != "clients"
 
 
 def prepare(name: str, system: System) -> str:

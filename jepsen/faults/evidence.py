@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
+from jepsen.faults.words import described
 from jepsen.hosts.process_tree import State
 from jepsen.systems.system import System
 
@@ -42,7 +43,7 @@ def figures(rows: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
     if None in found:
         summary += f", {found.count(None)} could not be checked"
     missed = [
-        f"{each['fault']} {each['targets']} at {each['at_s']:g} s: {each['seen']}"
+        f"{described(each['fault'], each['targets'])} at {each['at_s']:g} s: {each['seen']}"
         for each in rows
         if each["had_effect"] is False
     ]

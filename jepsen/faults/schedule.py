@@ -19,6 +19,12 @@ SHARE_MAX: Final = 0.6
 AT_A_TIME: Final = 2.4
 """Average number of simultaneous faults, independent of the number of selected ones."""
 RECOVERY_S: Final = 6.0
+ALONE_S: Final = 4.0
+"""The duration of a fault that was named, and that the random schedule has left out."""
+LEADER_CUT_OFF: Final = "partition:one"
+FAILOVERS: Final = 3
+"""The leader is cut off for this many failover times: the others have to elect, and then to take
+writes that conflict with those of the former leader."""
 
 
 class Fault:
@@ -84,6 +90,16 @@ def at_pace(drawn: Iterable[FaultSet], pace: float) -> Iterator[FaultSet]:
     """Scale the schedule: with a pace of 2, faults are twice as frequent and last half as long."""
     for fault_set in drawn:
         yield fault_set._replace(after_s=fault_set.after_s / pace, lasts_s=fault_set.lasts_s / pace)
+
+
+def failover(failover_s: float) -> FaultSet:
+    """Cut the leader off from its peers, but not from clients, until another one has taken over."""
+    return FaultSet(CALM_S[0], [LEADER_CUT_OFF], FAILOVERS * failover_s)
+
+
+def each_alone(names: Sequence[str]) -> Iterator[FaultSet]:
+    """The faults that the random schedule has left out."""
+    return (FaultSet(CALM_S[0], [name], ALONE_S) for name in names)
 
 
 def in_turn(names: Sequence[str], lasts_s: float) -> Iterator[FaultSet]:

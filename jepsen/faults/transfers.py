@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Mapping
-from contextlib import suppress
+from collections.abc import Hashable
 from typing import Any
 
 from jepsen.clients.client import Failed, Unknown
 from jepsen.faults.evidence import UNCHECKED, Evidence
 from jepsen.faults.schedule import Fault
-from jepsen.faults.targets import shuffled
+from jepsen.faults.targets import leaders, shuffled
 from jepsen.systems.system import System
 
 
@@ -35,7 +34,7 @@ class Transfer(Fault):
 
     def _transfer(self, system: System) -> list[Any]:
         node = shuffled(system, self.random, leader_first=True)[0]
-        before = {} if self._evidence.had_effect else _leaders(system)
+        before = {} if self._evidence.had_effect else leaders(system)
         refused = self._ask(system, node)
         if refused and self._evidence.had_effect is None:
             self._evidence = Evidence(False, f"the request failed: {refused[0]}")
@@ -46,7 +45,7 @@ class Transfer(Fault):
 
     def observe(self, system: System) -> None:
         if self._asked and not self._evidence.had_effect:
-            now = _leaders(system)
+            now = leaders(system)
             if moved := sum(now.get(key) not in (None, node) for key, node in self._asked.items()):
                 self._evidence = Evidence(True, f"leaderships that moved: at least {moved}")
 
@@ -59,10 +58,3 @@ class Transfer(Fault):
         except (Failed, Unknown) as error:  # other nodes may be partitioned or down
             return [str(error)]
         return []
-
-
-def _leaders(system: System) -> Mapping[Hashable, int | None]:
-    with suppress(Failed, Unknown):
-        if hasattr(system, "current_leaders"):
-            return system.current_leaders()
-    return {None: system.leader()}

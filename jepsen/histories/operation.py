@@ -47,9 +47,14 @@ Mention = tuple[int | str, str, int]
 """What a sentence needs of a line: its process, name and time."""
 
 
+def mention(op: Op) -> Mention:
+    """What identifies a line in a verdict."""
+    return op.process, op.f, op.time
+
+
 def named(op: Op) -> str:
     """An operation in a sentence. Reports link such words to the timeline."""
-    return mentioned((op.process, op.f, op.time))
+    return mentioned(mention(op))
 
 
 def mentioned(line: Mention) -> str:

@@ -88,6 +88,10 @@ class Links:
         """How many packets the effect has hit on these links so far; None if that is unknown."""
         return None
 
+    def is_bypassed(self) -> bool:
+        """True if it is known that no node has reached another one through the links so far."""
+        return False
+
     def _all(self, effect: Effect) -> frozenset[Link]:
         met = [links for (each, _), links in self._disturbed.items() if each == effect]
         return frozenset().union(*met)

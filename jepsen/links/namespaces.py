@@ -28,6 +28,8 @@ ACTIONS: Final[dict[Effect, str]] = {
 NETEM_DELAY = "{0:g}ms {0:g}ms".format(sum(SLOW_S) / 2 * 1000)
 """Average and variation."""
 _SUBNETS = 256
+_PEERS = "peers"
+"""Counts all packets between nodes."""
 _TABLE = """
 table bridge faults {
   chain forward {
@@ -95,6 +97,7 @@ class Switch(Links):
             name = self._interface(host)
             up = [f"address add {self.address(host)}/24 dev {name}", f"link set {name} up"]
             self._ip(pid, up if host == CLIENT else ["link set lo up", *up])
+        self._apply()
 
     def address(self, node: int) -> str:
         return f"198.18.{self._subnet}.{node}"
@@ -103,7 +106,12 @@ class Switch(Links):
         return _enter(self._namespaces[node])
 
     def hits(self, effect: Effect, links: Iterable[Link]) -> int:
-        names = {_counter(effect, link) for link in links}
+        return self._packets({_counter(effect, link) for link in links})
+
+    def is_bypassed(self) -> bool:
+        return not self._packets({_PEERS})
+
+    def _packets(self, names: set[str]) -> int:
         listed = json.loads(_run([*_enter(self._inside), "nft", "-j", "list", "counters"], ""))
         counters = [each["counter"] for each in listed["nftables"] if "counter" in each]
         return sum(each["packets"] for each in counters if each["name"] in names)
@@ -114,7 +122,9 @@ class Switch(Links):
             for effect in ACTIONS
             for link in self._all(effect)
         ]
-        _run([*_enter(self._inside), "nft", "-f", "-"], "".join([_TABLE, *rules]))
+        nodes = "{" + ", ".join(map(self.address, self.hosts)) + "}"
+        count = _counted(_PEERS, nodes, nodes, "{count}")
+        _run([*_enter(self._inside), "nft", "-f", "-"], "".join([_TABLE, count, *rules]))
         slow = self._all("slow")
         if slow != self._slow:
             lines = [line for host in [*self.hosts, CLIENT] for line in self._delays(host, slow)]
@@ -167,9 +177,12 @@ def _counter(effect: Effect, link: Link) -> str:
 
 
 def _rule(effect: Effect, link: Link, source: str, destination: str) -> str:
+    return _counted(_counter(effect, link), source, destination, ACTIONS[effect])
+
+
+def _counted(name: str, source: str, destination: str, action: str) -> str:
     """Commands for nftables. The counter outlasts the rule."""
-    name = _counter(effect, link)
-    action = ACTIONS[effect].format(count=f"counter name {name}")
+    action = action.format(count=f"counter name {name}")
     return (
         f"add counter bridge faults {name}\n"
         f"add rule bridge faults forward ip saddr {source} ip daddr {destination} {action}\n"

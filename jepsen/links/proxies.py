@@ -49,6 +49,7 @@ class Proxies(Links):
         hosts = [*range(1, nodes + 1), CLIENT]
         self._thread = thread
         self._pids: dict[int, int] = {}
+        self._is_bypassed = True
         self._aliases = _has_aliases()
         self._directions: dict[Link, Direction] = {
             link: Direction() for link in product(hosts, hosts)
@@ -69,6 +70,8 @@ class Proxies(Links):
         nodes = {pid: each for each, pid in list(self._pids.items())}
         pid = system.owner_of(client, address, nodes)
         other = CLIENT if pid is None else nodes[pid]
+        if other not in (CLIENT, node):
+            self._is_bypassed = False
         return Directions(self._directions[other, node], self._directions[node, other])
 
     def started(self, node: int, pid: int) -> None:
@@ -77,6 +80,9 @@ class Proxies(Links):
     def hits(self, effect: Effect, links: Iterable[Link]) -> int:
         """A packet is what a proxy has read at once, or a new connection."""
         return sum(self._directions[link].hits[effect] for link in links)
+
+    def is_bypassed(self) -> bool:
+        return self._is_bypassed
 
     def _apply(self) -> None:
         cut, slow, reorder = self._all("cut"), self._all("slow"), self._all("reorder")

@@ -11,7 +11,9 @@ import trio
 from jepsen.faults import new_fault
 from jepsen.faults.evidence import Evidence, despite_writes
 from jepsen.faults.schedule import Fault, FaultSet
+from jepsen.faults.words import described
 from jepsen.histories.operation import HEAL
+from jepsen.live.leaders import LeaderWatch
 from jepsen.systems.system import System
 
 
@@ -25,7 +27,7 @@ class Witness(Protocol):
         """Returns a function that tells how many writes have begun and succeeded from now on."""
 
     def saw(self, fault: str, whom: Any, began_ns: int, evidence: Evidence, /) -> None:
-        """Called for each fault after its heal."""
+        """Called for each fault after its heal, with its variant if one was selected."""
 
 
 class Nemesis:
@@ -39,6 +41,7 @@ class Nemesis:
         note: Callable[[str, Any, Any], None],
         recovered: Callable[[], Awaitable[object]] = trio.lowlevel.checkpoint,
         witness: Witness | None = None,
+        leaders: LeaderWatch | None = None,
     ) -> None:
         """`note` is called for each fault and each heal, once before and once after it.
 
@@ -52,6 +55,7 @@ class Nemesis:
         self._note = note
         self._recovered = recovered
         self._witness = witness
+        self._leaders = leaders
         self._begun: dict[str, tuple[Any, int]] = {}
         """The targets and the times of the current faults."""
         self._writes: Callable[[], int] = int
@@ -61,7 +65,7 @@ class Nemesis:
         """Run the schedule, until it ends or until cancelled."""
         try:
             for fault_set in fault_sets:
-                await trio.sleep(fault_set.after_s)
+                await self._rest(fault_set.after_s)
                 await self._make(fault_set)
                 if self.in_force:
                     await self._heal()
@@ -71,6 +75,12 @@ class Nemesis:
         finally:
             await self._heal()
 
+    async def _rest(self, seconds: float) -> None:
+        until = trio.current_time() + seconds
+        if self._leaders is not None:
+            await self._leaders.look()
+        await trio.sleep_until(until)
+
     async def _make(self, fault_set: FaultSet) -> None:
         for name in fault_set.faults:
             with trio.CancelScope(shield=True):  # so that each fault is recorded and healed
@@ -79,7 +89,7 @@ class Nemesis:
                 self._note(kind, None, None)
                 whom = await trio.to_thread.run_sync(self._faults[name].begin, self._system)
                 self._note(kind, whom, None)
-                self.in_force[-1] = f"{kind} {whom}"
+                self.in_force[-1] = described(kind, whom)
                 if self._witness is not None:
                     self._begun[name] = whom, self._witness.now_ns()
         if self._witness is not None and self._halts_all():
@@ -88,6 +98,8 @@ class Nemesis:
             async with trio.open_nursery() as nursery:
                 for name in fault_set.faults:
                     nursery.start_soon(self._go_on, self._faults[name])
+                if self._leaders is not None and fault_set.faults:
+                    nursery.start_soon(self._leaders.keep_looking)
                 await trio.sleep_forever()
 
     def _halts_all(self) -> bool:
@@ -117,7 +129,7 @@ class Nemesis:
                 fault = self._faults[name]
                 evidence = await trio.to_thread.run_sync(fault.evidence, self._system)
                 evidence = despite_writes(evidence, writes if fault.halted() else 0)
-                self._witness.saw(name.partition(":")[0], whom, began_ns, evidence)
+                self._witness.saw(name, whom, began_ns, evidence)
 
     async def _end_faults(self) -> None:
         self._note(HEAL, None, await self._ended())

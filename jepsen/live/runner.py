@@ -18,14 +18,23 @@ from typing import Any, Final
 import trio
 
 from jepsen.clients.client import AsyncClient, Client, Unknown, Unsuitable
-from jepsen.faults import evidence
-from jepsen.faults.schedule import at_pace, fault_sets, in_turn
+from jepsen.faults import doubts, evidence, is_between_nodes
+from jepsen.faults.schedule import (
+    LEADER_CUT_OFF,
+    at_pace,
+    each_alone,
+    failover,
+    fault_sets,
+    in_turn,
+)
 from jepsen.histories.operation import FAIL, HEAL, INFO, INVOKE, NEMESIS, OK, Op
+from jepsen.live.leaders import LeaderWatch
 from jepsen.live.nemesis import Nemesis
 from jepsen.live.periodic_check import check_periodically
 from jepsen.systems.kafka_compatible import KafkaCompatible
+from jepsen.systems.processes import Processes
 from jepsen.systems.system import System
-from jepsen.user_errors import check_client, check_result
+from jepsen.user_errors import check_client, check_result, failover_of
 from jepsen.workers import RunContext, Worker
 from jepsen.workloads.results import Result, results_of
 from jepsen.workloads.workload import Invocation, Workload
@@ -39,6 +48,7 @@ BACK_S: Final = 8.0
 NOTICED_NS: Final = 250_000_000
 """A write that takes this long during a fault shows its effect, if the system does not tell."""
 WATCH_S: Final = 2.0
+POLL_S: Final = 0.2
 BEFORE_HEAL: Final = "no fault now"
 
 
@@ -60,6 +70,8 @@ class Plan:
     """See `at_pace`."""
     start_timeout_s: float | None = None
     """How long a node may take to serve after a start, if not as long as the system says."""
+    are_named: bool = True
+    """The user has named the faults, so each one has to be injected."""
 
 
 @dataclass(slots=True)
@@ -98,6 +110,15 @@ class Run(RunContext):
         """A client could not write after the heal."""
         self.effects: list[dict[str, Any]] = []
         """See `evidence.EFFECTS`."""
+        self.client_nodes: list[int] = []
+        """The node of each process, by its number."""
+        self._missing = dict.fromkeys(plan.faults if plan.are_named else ())
+        """The named faults that have not had their turn."""
+        self._random_until_ns = inf
+        """The time limit, while the random faults run."""
+        self._leaders = LeaderWatch(system)
+        self._has_failed_over = True
+        """False if a failover was due, and there was no leader to cut off."""
         self._recent: set[int | str] = set()
         """The processes that have invoked an operation since `count_writes`."""
         self._writes = 0
@@ -160,15 +181,15 @@ class Run(RunContext):
         async with trio.open_nursery() as nursery:
             for number in numbers:
                 nursery.start_soon(self._use, number, Random(self._random.random()))
-            limit_s = self._plan.time_limit_s if self._plan.each_s is None else inf
-            with trio.move_on_after(limit_s):
-                await self._disturb()
+            await self._disturb()
             self.progress.phase = "healed"
             self.healed = True
         self.progress.phase = "healed, last reads"
         async with trio.open_nursery() as nursery:
             for number in numbers:
                 nursery.start_soon(self._read_all, number)
+        if self.effects:
+            await self._leaders.look()
         ended = await trio.to_thread.run_sync(self._system.ended)
         if ended:
             self._done_to_nodes(HEAL, None, ended)
@@ -195,6 +216,7 @@ class Run(RunContext):
         nodes, ended = self._system.nodes, self._ended()
         nodes = [node for node in nodes if node not in ended] or nodes
         node = self._nodes[number] = nodes[number % len(nodes)]
+        self.client_nodes.append(node)
         open_ = partial(self._system.client, self.workload.client, node)
         return _InThreads(open_, results_of(self.workload))
 
@@ -226,13 +248,57 @@ class Run(RunContext):
     async def _disturb(self) -> None:
         random = Random(self._random.random())
         plan = self._plan
-        each_s = plan.each_s
-        drawn = fault_sets(plan.faults, random) if each_s is None else in_turn(plan.faults, each_s)
+        leaders = self._leaders if plan.faults and len(self._system.nodes) > 1 else None
+        names = [*plan.faults, LEADER_CUT_OFF] if "partition" in plan.faults else plan.faults
         nemesis = Nemesis(
-            self._system, plan.faults, random, self._done_to_nodes, self._takes_writes, self
+            self._system, names, random, self._done_to_nodes, self._takes_writes, self, leaders
         )
         self.progress.faults = nemesis.in_force
-        await nemesis.run(at_pace(drawn, plan.pace))
+        if plan.each_s is not None:
+            await nemesis.run(at_pace(in_turn(plan.faults, plan.each_s), plan.pace))
+            return
+        # The time limit only ends the random faults. Those that are missing come after it, so that
+        # they change nothing of what the seed has drawn.
+        until = trio.current_time() + plan.time_limit_s
+        if LEADER_CUT_OFF in names and (failover_s := failover_of(self._system)):
+            self._has_failed_over = await self._has_leader(failover_s)
+            await nemesis.run([failover(failover_s)])
+            self._missing.pop("partition", None)
+        self._random_until_ns = plan.time_limit_s * 1e9
+        with trio.move_on_at(until):
+            await nemesis.run(at_pace(fault_sets(plan.faults, random), plan.pace))
+        self._random_until_ns = inf
+        if self._missing:
+            await self._takes_writes()
+            await nemesis.run(at_pace(each_alone(list(self._missing)), plan.pace))
+
+    async def _has_leader(self, failover_s: float) -> bool:
+        """Nodes that serve may still be in their first election."""
+        with trio.move_on_after(failover_s):
+            while await trio.to_thread.run_sync(self._system.leader) is None:  # noqa: ASYNC110
+                await trio.sleep(POLL_S)
+            return True
+        return False
+
+    def figures(self) -> dict[str, Any]:
+        """What the run has seen of its faults, and its history does not show."""
+        figures, untested = evidence.figures(self.effects), []
+        has_peers = len(self._system.nodes) > 1
+        if self._missing:
+            untested.append(doubts.never_ran(list(self._missing)))
+        if not self._has_failed_over:
+            untested.append(doubts.NO_LEADER)
+        needs_links = has_peers and any(map(is_between_nodes, self._plan.faults))
+        # A system that starts no processes may have no network, and the user has not named one.
+        needs_links &= self._plan.are_named or isinstance(self._system, Processes)
+        if needs_links and self._system.links.is_bypassed():
+            untested.append(doubts.BYPASSED)
+        if untested:
+            figures[doubts.UNTESTED] = untested
+        if self.effects and has_peers and not self._leaders.has_changed:
+            is_known = self._leaders.knows_any
+            figures[doubts.LEADERS] = doubts.SAME_LEADERS if is_known else doubts.UNKNOWN_LEADERS
+        return figures
 
     def count_writes(self) -> Callable[[], int]:
         """See `Witness`."""
@@ -244,7 +310,10 @@ class Run(RunContext):
         is_waiting = any(self.now_ns() - each >= NOTICED_NS for each in self._writing.values())
         if found.had_effect is None and (is_waiting or self._noticed_ns >= began_ns):
             found = evidence.Evidence(True, "operations of clients failed or waited")
-        self.effects.append(evidence.row(fault, whom, began_ns, found))
+        self.effects.append(evidence.row(fault.partition(":")[0], whom, began_ns, found))
+        is_cut_short = self.now_ns() >= self._random_until_ns
+        if found.had_effect is not False or not is_cut_short:
+            self._missing.pop(fault, None)
 
     async def _takes_writes(self) -> None:
         self._wrote = trio.Event()

@@ -7,6 +7,7 @@ from math import floor, log10
 from typing import Final, NamedTuple
 from xml.etree.ElementTree import Element
 
+from jepsen.faults.words import described
 from jepsen.reports.fault_windows import Window
 from jepsen.reports.markup import brief, element
 
@@ -53,6 +54,12 @@ def dots(points: Iterable[tuple[float, float]], colour: str) -> Element:
     )
 
 
+def crosses(points: Iterable[tuple[float, float]], colour: str) -> Element:
+    """Draw marks that stand out from the dots, also without their colour."""
+    places = dict.fromkeys((round(x), round(y)) for x, y in points)
+    return outline("".join(f"M{x - 4} {y - 4}l8 8m0 -8l-8 8" for x, y in places), colour)
+
+
 def outline(path: str, colour: str) -> Element:
     """Draw a thin line along a path."""
     return element("path", d=path, stroke=colour, stroke_width="1.5", fill="none")
@@ -94,7 +101,7 @@ class TimeChart:
             colour = FAULT_COLOURS[number % len(FAULT_COLOURS)]
             x = self.across(window.begun)
             width = max(self.across(window.ended) - x, 1.0)
-            said = f"{window.fault} {brief(window.whom, 60)}"
+            said = brief(described(window.fault, window.whom), 100)
             seconds = f"{window.begun / 1e9:.3f} s to {window.ended / 1e9:.3f} s"
             shade = {"x": x, "width": width, "fill": colour}
             yield element(

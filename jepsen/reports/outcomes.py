@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 from xml.etree.ElementTree import Element
 
+from jepsen.faults.words import of_row
 from jepsen.histories.operation import FAIL, INFO, OK
 from jepsen.reports.markup import element
 
@@ -34,9 +35,13 @@ def badge(results: Mapping[str, Any]) -> Element:
 
 
 def availability(row: Mapping[str, Any]) -> dict[str, Any]:
-    """A row of the figure `availability`, with a text if some key accepted no writes."""
+    """A row of the figure `availability`, with its targets and an endless outage in words."""
     longest = row["without_writes_s"]
-    return {**row, "without_writes_s": "until the heal" if longest is None else longest}
+    return {
+        **row,
+        "whom": of_row(row["fault"], row["whom"]),
+        "without_writes_s": "until the heal" if longest is None else longest,
+    }
 
 
 def legend(colours: Iterable[tuple[str, str]]) -> Element:

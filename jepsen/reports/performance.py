@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from xml.etree.ElementTree import Element
 
 from jepsen.histories.operation import FAIL, INFO, OK, Op, ended
-from jepsen.reports.charts import Scale, TimeChart, dots, outline, ticks
+from jepsen.reports.charts import Scale, TimeChart, crosses, dots, outline, ticks
 from jepsen.reports.fault_windows import Window
 from jepsen.reports.markup import brief, table
 from jepsen.reports.outcomes import COLOURS
@@ -22,6 +22,7 @@ HEIGHT: Final = 220
 BINS: Final = 60
 """The number of time intervals for counts."""
 LINE: Final = "#24292f"
+LOST: Final = "#cf222e"
 LEAST_NS: Final = 1000
 ROWS_MAX: Final = 20
 
@@ -36,8 +37,11 @@ class Times(NamedTuple):
 class Performance:
     """The times of all operations in a history, by name and outcome."""
 
-    def __init__(self, history: Iterable[Op], windows: Sequence[Window]) -> None:
-        self._windows = windows
+    def __init__(
+        self, history: Iterable[Op], windows: Sequence[Window], lost: Sequence[tuple[int, int]] = ()
+    ) -> None:
+        """`lost` has the times of the invocation and the acknowledgement of lost writes."""
+        self._windows, self._lost = windows, lost
         self._times: defaultdict[tuple[str, str], Times] = defaultdict(
             lambda: Times(array("q"), array("q"))
         )
@@ -79,7 +83,11 @@ class Performance:
             for outcome in OUTCOMES
         )
         lines = (self._quantile(chart, up, part) for part in (0.5, 0.99))
-        return chart.draw(levels, *marks, *lines)
+        lost = (
+            (chart.across(begun), up(log10(max(end - begun, LEAST_NS))))
+            for begun, end in self._lost
+        )
+        return chart.draw(levels, *marks, *lines, crosses(lost, LOST))
 
     def _quantile(self, chart: TimeChart, up: Scale, part: float) -> Element:
         """Draw a quantile as a line, because points overlap in long histories. It may have gaps."""
@@ -110,6 +118,7 @@ class Performance:
                 y, x = up(count[number] / width * 1e9), chart.across((number + 1) * width)
                 path += f"V{y:.1f}H{x:.1f}"
             marks.append(outline(path, COLOURS[outcome]))
+        marks.append(crosses(((chart.across(end), up.start) for _, end in self._lost), LOST))
         return chart.draw(((up(level), f"{level:g}/s") for level in ticks(up.last, 4)), *marks)
 
     def _bin(self, time: int) -> int:

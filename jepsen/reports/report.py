@@ -9,17 +9,19 @@ from itertools import starmap
 from typing import Any, Final
 from xml.etree.ElementTree import Element
 
+from jepsen.faults.words import described
 from jepsen.garbage_collection import gc_disabled
 from jepsen.histories.operation import INVOKE, NEMESIS, Op
-from jepsen.reports import anomalies, moments, offsets, timeline
-from jepsen.reports.fault_windows import windows
+from jepsen.reports import anomalies, losses, moments, offsets, timeline
+from jepsen.reports.fault_windows import Window, windows
 from jepsen.reports.markup import brief, element, page, table
 from jepsen.reports.moments import Line, Moment
 from jepsen.reports.outcomes import COLOURS, availability, badge, legend
-from jepsen.reports.performance import LINE, Performance
+from jepsen.reports.performance import LINE, LOST, Performance
+from jepsen.workloads import odd_values
 
-TABLES: Final = ("availability", "effects", "no effect")
-"""Figures that have sections of their own."""
+TABLES: Final = ("availability", "effects", "no effect", "untested")
+"""Figures that have sections of their own, or are a part of another figure."""
 _KEY: Final = re.compile(r"key (.*?): ")
 """The beginning of an explanation about one key."""
 EFFECTS: Final = {True: "yes", False: "no effect", None: "not checked"}
@@ -32,16 +34,18 @@ def report(results: Mapping[str, Any], history: Iterable[Op]) -> bytes:
     verdict = results["verdict"] if results["ended"] else {"anomalies": {}, "figures": {}}
     found, counts = verdict["anomalies"], verdict["figures"].get("anomalies", {})
     lines = moments.located(history, anomalies.mentioned(found))
+    lost, faults = losses.located(history, verdict.get("losses", ())), windows(history)
     return page(
         name if "file" in results else f"{name}, seed {results['seed']}",
         element("h1", f"{name} ", badge(results)),
         *_head(results),
+        *losses.section(lost, faults, results),
         *anomalies.section(found, counts, lines),
         *_availability(results),
         *_effects(verdict["figures"].get("effects", ())),
-        *(_performance(history) if results.get("has_times", True) else ()),
+        *(_performance(history, faults, lost) if results.get("has_times", True) else ()),
         *(_offsets(history) if results["workload"] in ("queue", "subscribe") else ()),
-        *_timeline(history, found, lines),
+        *_timeline(history, found, lines, losses.places(lost)),
     )
 
 
@@ -124,7 +128,8 @@ def _effect_cells(row: Mapping[str, Any]) -> list[Element | str]:
     word = EFFECTS[row["had_effect"]]
     marked = word if row["had_effect"] else element("span", word, class_="word unknown")
     seen = element("span", row["seen"])
-    return [f"{row['at_s']:.3f}", row["fault"], str(row["targets"]), marked, seen]
+    targets = element("span", described(row["fault"], row["targets"]))
+    return [f"{row['at_s']:.3f}", row["fault"], targets, marked, seen]
 
 
 def _figure(value: Any) -> str:
@@ -132,13 +137,19 @@ def _figure(value: Any) -> str:
         return ", ".join(f"{name} {_figure(each)}" for name, each in value.items()) or "none"
     if isinstance(value, list) and all(isinstance(each, str) for each in value):
         return brief(", ".join(value) or "none", 200)
+    if isinstance(value, str):
+        return brief(value, 1000)
     return f"{value:,}" if isinstance(value, int) else brief(value, 200)
 
 
-def _performance(history: Iterable[Op]) -> Iterator[Element]:
-    performance = Performance(history, windows(history))
+def _performance(
+    history: Iterable[Op], faults: Sequence[Window], lost: Sequence[losses.LostWrite]
+) -> Iterator[Element]:
+    times = [(each.invoke.time, each.end.op.time) for each in lost]
+    performance = Performance(history, faults, times)
     yield element("h2", "Latency")
-    yield legend([*COLOURS.items(), ("median and 99 % of ok", LINE)])
+    of_lost = [("acknowledged, and lost", LOST)] if lost else []
+    yield legend([*COLOURS.items(), *of_lost, ("median and 99 % of ok", LINE)])
     yield performance.latency()
     yield element("h2", "Rate")
     yield performance.rate()
@@ -147,13 +158,20 @@ def _performance(history: Iterable[Op]) -> Iterator[Element]:
 
 
 def _offsets(history: Iterable[Op]) -> Iterator[Element]:
+    try:
+        panels = offsets.draw(history)
+    except odd_values.ERRORS:  # The verdict says what is wrong with the history.
+        return
     yield element("h2", "Offsets by the order of sending")
     yield legend(offsets.COLOURS.items())
-    yield element("div", *offsets.draw(history), class_="panels")
+    yield element("div", *panels, class_="panels")
 
 
 def _timeline(
-    history: Iterable[Op], found: anomalies.Anomalies, lines: Mapping[Moment, Line]
+    history: Iterable[Op],
+    found: anomalies.Anomalies,
+    lines: Mapping[Moment, Line],
+    linked: set[int],
 ) -> Iterator[Element]:
     yield element("h2", "Timeline")
     yield element("p", "Each line is one of the history, each column a client.")
@@ -164,7 +182,7 @@ def _timeline(
             around = [n for n, line in enumerate(of_key) if line.place in places]
             for excerpt in filter(None, timeline.excerpts(of_key, around, 0)):
                 yield from _excerpt(excerpt, places, f"key {match[1]}, ")
-    places = {line.place for line in lines.values()}
+    places = linked | {line.place for line in lines.values()}
     numbered = starmap(Line, enumerate(history))
     for excerpt in filter(None, timeline.excerpts(numbered, places, timeline.FIRST)):
         yield from _excerpt(excerpt, places, "")

@@ -48,6 +48,9 @@ class Processes:
     """Shuts a node down."""
     start_timeout_s = READY_S
     """How long nodes may take to serve after their start; `--start-timeout` sets it."""
+    failover_s: float | None = None
+    """How long the nodes take to replace a leader that is cut off. A run with partitions then
+    begins with one that isolates the `leader` for three times as long."""
 
     @classmethod
     def node_count(cls, asked: int | None) -> int:

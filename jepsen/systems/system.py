@@ -20,6 +20,8 @@ NODES: Final = 3
 class System(Protocol):
     """A system whose nodes have numbers. Methods block; only `client` is called by several threads.
 
+    A call of `leader` or `current_leaders` may overlap with the steps and the end of a fault.
+
     Faults may overlap, so each method may be called for a node that is already down or paused.
     `heal` ends both states.
 
@@ -28,7 +30,7 @@ class System(Protocol):
 
     It may also have the class method `refuses(fault)`, which returns why a fault must not be
     injected, or ""; `own_fault(nodes, begins=...)`, which begins and ends the fault `command`; and
-    `left_behind`, sentences on what `stop` could not remove.
+    `left_behind`, sentences on what `stop` could not remove. `failover_s` is that of `Processes`.
     """
 
     kinds: ClassVar[frozenset[str]]

@@ -11,10 +11,12 @@ from jepsen.checkers import answers, availability, crashes
 from jepsen.checkers.coverage import Coverage
 from jepsen.checkers.expectations import expects_of
 from jepsen.checkers.refusals import Refusals
+from jepsen.checkers.send_order import SendOrder
 from jepsen.checkers.verdict import Verdict, merged
 from jepsen.clients.client import Unsuitable
 from jepsen.garbage_collection import gc_disabled
 from jepsen.histories.operation import Op
+from jepsen.workloads import odd_values
 from jepsen.workloads.results import results_of
 
 UNDECIDED: Final = "the workload's checker cannot decide: see its figures"
@@ -36,7 +38,21 @@ def judge(
 
     `model` replaces the workload's `consistency_model`. Not `recovers`: the history may end during
     a fault, as those of other programs do.
+
+    If a built-in checker cannot read some values, the verdict is unknown.
     """
+    try:
+        return _judge(history, workload, model, recovers=recovers)
+    except odd_values.ERRORS as error:
+        reason = odd_values.explanation(history, results_of(workload), error)
+        if reason is None:
+            raise
+    verdict = Verdict(None)
+    verdict.doubt(reason)
+    return verdict
+
+
+def _judge(history: Iterable[Op], workload: Judge, model: str | None, *, recovers: bool) -> Verdict:
     if model is not None and hasattr(workload, "consistency_model"):
         workload.consistency_model = model
     expects = expects_of(workload)
@@ -48,7 +64,9 @@ def judge(
     results = results_of(workload).items()
     requests = answers.Requests({f: each.answers for f, each in results if each.answers})
     of_recovery = [recovery.read, refusals.read] * recovers
-    shared = _Shared(history, [coverage.read, requests.read, *of_recovery])
+    sends = SendOrder()
+    of_sends = [sends.read] * ("send" in results_of(workload))
+    shared = _Shared(history, [coverage.read, requests.read, *of_recovery, *of_sends])
     try:
         promises = workload.judge(history if isinstance(history, Sequence) else shared)
     except ValueError:  # a checker may take a wrong answer for a history of another workload
@@ -61,6 +79,7 @@ def judge(
     shared.finish()
     verdict = merged([promises, recovery.verdict(), crashes.judge(coverage.faults)])
     requests.add_to(verdict)
+    sends.add_to(verdict)
     refusals.add_to(verdict)
     if recovers and (stuck := list(coverage.stuck())):
         verdict.valid = False

@@ -43,4 +43,10 @@ class Lock:
             self._holders.discard(op.process)
 
     def judge(self, history: Iterable[Op]) -> Verdict:
-        return locks.judge(history, expires=True, lease_s=LEASE_S_MIN)
+        history = list(history)
+        verdict = locks.judge(history, expires=True, lease_s=LEASE_S_MIN)
+        if verdict.valid and not locks.is_contended(history):
+            verdict.doubt("no client asked for the lock while another held it: raise --clients")
+        elif verdict.valid and verdict.figures["acquired"] == 1:
+            verdict.doubt("the lock was granted only once")
+        return verdict

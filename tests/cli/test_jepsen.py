@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import signal
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -178,7 +179,7 @@ def test_the_table_shows_when_writes_were_taken(run: Run) -> None:
     result = run(MemorySystem, "--nemesis", "kill")
     titles, row, *_ = result.out.splitlines()
     assert titles.startswith("FAULT  TARGETS")
-    assert row.startswith("kill   [")
+    assert re.match(r"kill   nodes? \d.* killed ", row)
 
 
 class UnstoppableSystem(MemorySystem):
@@ -205,7 +206,7 @@ def test_a_fault_without_an_effect_is_reported_everywhere(
     monkeypatch.setattr(Nemesis, "_make", until_a_write)
     result = run(UnstoppableSystem, "--nemesis", "pause:all", "--junit", "ci/run.xml")
     assert (result.code, "no fault had an effect" in result.out) == (2, True)
-    assert "no effect: pause [1, 2, 3] at " in result.err
+    assert "no effect: nodes 1, 2 and 3 paused at " in result.err
     again = quorate("jepsen", "analyze", "store/latest", "-o", "json", "--junit", "ci/again.xml")
     (row,) = json.loads(again.out)["effects"]
     assert (again.code, row["had_effect"]) == (2, False)
@@ -287,7 +288,7 @@ def test_a_history_goes_to_jepsen_and_comes_back(run: Run, quorate: Runner) -> N
     alone = quorate("jepsen", "analyze", "history.edn")
     assert (alone.code, "add --workload" in alone.err) == (254, True)
     again = quorate("jepsen", "analyze", "history.edn", "--workload", "register", "-o", "json")
-    del made["directory"], made["faults"], made["effects"]  # no history shows these
+    del made["directory"], made["faults"], made["effects"], made["leaders"]  # not in a history
     said = json.loads(again.out)
     assert "nonlinearizable" in Path(said.pop("report")).read_text(encoding="ascii")
     assert said == made | {"file": "history.edn"}

@@ -8,6 +8,7 @@ import pytest
 
 from jepsen import runs, workers
 from jepsen.clients.client import Client, Unsuitable
+from jepsen.faults import doubts
 from jepsen.histories.files import Recorder
 from jepsen.histories.operation import INVOKE, OK, Op
 from jepsen.links.kinds import KINDS
@@ -18,7 +19,7 @@ from jepsen.systems import SYSTEMS
 from jepsen.workloads.register import Register
 from tests.jepsen.memory import MemorySystem, RefusingClient
 
-OPTIONS = runs.RunOptions("memory", "register", Plan(["kill"], 0.2, seed=1))
+OPTIONS = runs.RunOptions("memory", "register", Plan(["kill"], 0.2, seed=1, are_named=False))
 
 
 @pytest.fixture(autouse=True)
@@ -31,14 +32,16 @@ def test_a_run_leaves_its_results(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
     shown: list[Progress] = []
     directory = runs.new_directory(tmp_path, OPTIONS)
     verdict = runs.make(OPTIONS, directory, shown.append)
-    assert verdict.valid
+    assert (verdict.valid, verdict.doubts()) == (None, [doubts.NONE_INJECTED])
     assert verdict.figures.keys() >= {"operations", "availability"}
     assert shown[0].ended[OK]
     results = runs.read_results(directory)
     assert (results["seed"], results["faults"], results["ended"]) == (1, ["kill"], True)
-    assert results["verdict"]["valid"]
-    assert "none was injected" in verdict.figures.pop("faults"), "there was no time for any"
-    assert runs.judge(runs.history_of(directory), "register") == verdict
+    assert results["verdict"]["valid"] is None
+    assert sorted(results["client_nodes"]) == sorted([1, 2, 3, 1, 2] * 2)
+    again = runs.judge(runs.history_of(directory), "register")
+    runs.add_stored(again, results)
+    assert again == verdict
 
 
 def test_what_cannot_be_done_to_links_is_left_out_and_named() -> None:

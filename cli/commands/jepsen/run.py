@@ -136,8 +136,9 @@ def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> Non
     "nemeses",
     default="kill,pause,partition,slow,loss",
     show_default=True,
-    help="Faults to inject, separated by commas; a random selection each time. `none`: no "
-    "faults. `partition:ring` is always this kind of partition.",
+    help="Faults to inject, separated by commas; a random selection each time, and each one "
+    "that you name at least once. `none`: no faults. "
+    "`partition:ring` is always this kind of partition.",
 )
 @click.option(
     "--links",
@@ -148,7 +149,7 @@ def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> Non
 @machine_options
 @client_config_option
 @start_timeout_option
-@time_limit_option(help="Seconds of random faults.")
+@time_limit_option(help="Seconds of random faults. Named faults that are missing follow.")
 @click.option(
     "--each",
     "each_s",
@@ -215,6 +216,8 @@ def run(
     plan = Plan(
         _faults(nemeses), time_limit, seed, clients, rate, each_s, fail_fast, pace, start_timeout_s
     )
+    source = click.get_current_context().get_parameter_source("nemeses")
+    plan = replace(plan, are_named=source is not click.core.ParameterSource.DEFAULT)
     options = _options(system, system_options, workload, plan, nodes)
     if model is None and (reason := _too_strict(options)):
         raise click.UsageError(f"{reason}. To run it anyway, add --consistency-model serializable.")
@@ -376,7 +379,7 @@ def _all_runs(
     for system in systems:
         own = {name: text for name, text in given.items() if name in {*known[system], *unknown}}
         for workload in runs.workloads_of(system):
-            plan = Plan(list(FAULTS), time_limit, seed + len(found))
+            plan = Plan(list(FAULTS), time_limit, seed + len(found), are_named=False)
             options = _options(system, own, workload, plan, nodes)
             if reason := _too_strict(options):
                 note(f"left out: {reason}")

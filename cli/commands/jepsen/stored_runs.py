@@ -74,6 +74,7 @@ def analyze(
     of a file, or of a run under another consistency model, is stored like that of a run.
     """
     from jepsen import analysis
+    from jepsen.workloads import odd_values
 
     if junit is not None and junit.exists() and junit.samefile(path):
         raise click.BadParameter("that is the history", param_hint="'--junit'")
@@ -89,7 +90,7 @@ def analyze(
         _progress("writing the report", path)
         try:
             report = analysis.save(store, path, found, options, verdict)
-        except (OSError, TypeError, LookupError, OverflowError, ValueError) as error:
+        except (OSError, *odd_values.ERRORS) as error:
             note(f"the report was not written: {error}")
     emit_verdict(output, path, verdict, report)
 
@@ -114,7 +115,7 @@ def _judge(
         verdict = analysis.judge(found, options)
     except (ValueError, OSError) as error:
         raise Unsuitable(str(error)) from error
-    except (TypeError, LookupError, AttributeError, RecursionError) as error:
+    except (TypeError, LookupError, AttributeError, ArithmeticError, RecursionError) as error:
         cause = (
             f"{path} has no history of the workload {options.workload}: its operations have values "
             f"of another shape ({error}). Check --workload"

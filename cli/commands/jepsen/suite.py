@@ -138,7 +138,8 @@ def emit_verdict(output: str, path: Path, verdict: Verdict, report: Path | None 
         emit_rows(output, [availability(row) for row in rows], AVAILABILITY)
     if output != "json":
         tell_no_effect(verdict)
-        figures = {name: it for name, it in figures.items() if name not in ("effects", "no effect")}
+        shown_elsewhere = "effects", "no effect", "untested"
+        figures = {name: it for name, it in figures.items() if name not in shown_elsewhere}
     record = {
         "verdict": WORDS[verdict.valid],
         **figures,

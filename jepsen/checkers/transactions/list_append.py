@@ -22,7 +22,7 @@ from jepsen.checkers.transactions.explanations import Finding, examples
 from jepsen.checkers.transactions.isolation import STRICT, broken, verdict_of
 from jepsen.checkers.verdict import Verdict
 from jepsen.garbage_collection import gc_disabled
-from jepsen.histories.operation import FAIL, OK, Op
+from jepsen.histories.operation import FAIL, OK, Op, mention
 
 APPEND: Final = "append"
 SHORT: Final = 16
@@ -50,15 +50,21 @@ def judge(
     def edges() -> Edges:
         return chain.from_iterable(each.edges() for each in lists)
 
+    lost = [finding for each in lists if realtime for finding in each.lost(txns.first)]
     found: Iterator[Finding | Cycle] = chain(
         contradictions,
         chain.from_iterable(each.findings() for each in lists),
-        chain.from_iterable(each.lost(txns.first) for each in lists if realtime),
+        lost,
         cycles.find(txns, edges, realtime=realtime, process=process),
     )
     anomalies, count = examples(found, txns)
     figures = {"transactions": len(txns), "anomalies": count, "broken": broken(count)}
-    return verdict_of(model, anomalies, figures, has_reads=any(x.reader != NONE for x in lists))
+    verdict = verdict_of(model, anomalies, figures, has_reads=any(x.reader != NONE for x in lists))
+    if "lost-append" in verdict.anomalies:
+        pairs = [each.transactions for each in lost]
+        calls = txns.calls(set(chain.from_iterable(pairs)))
+        verdict.lose((mention(calls[w].invoke), mention(calls[r].invoke)) for w, r in pairs)
+    return verdict
 
 
 def _lists(txns: Transactions) -> tuple[list[List], list[Finding]]:

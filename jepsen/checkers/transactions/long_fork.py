@@ -47,7 +47,23 @@ def judge(history: Iterable[Op], *, model: str = STRICT) -> Verdict:
     )
     anomalies, count = examples(found, txns)
     figures = {"transactions": len(txns), "groups": len(groups), "anomalies": count}
-    return verdict_of(model, anomalies, figures, has_reads=bool(groups))
+    verdict = verdict_of(model, anomalies, figures, has_reads=bool(groups))
+    if verdict.valid:
+        _doubt_unseen(verdict, groups.values(), writes)
+    return verdict
+
+
+def _doubt_unseen(
+    verdict: Verdict, groups: Iterable[_Reads], writes: Mapping[Any, tuple[Any, int, str]]
+) -> None:
+    """Reads may be stale, but those of a state that never changes cannot disagree."""
+    seen = (
+        writes[key][1] for reads in groups for found in reads for key, _ in found if key in writes
+    )
+    last = max(seen, default=-1)
+    done = [number for _, number, type_ in writes.values() if type_ == OK]
+    if 2 * (unseen := sum(number > last for number in done)) > len(done):
+        verdict.doubt(f"no read shows the last {unseen} of {len(done)} writes")
 
 
 def _forks(reads: _Reads) -> Iterator[Finding]:

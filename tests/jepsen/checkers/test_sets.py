@@ -16,6 +16,7 @@ from tests.jepsen.checkers.histories import history
         ("0 info add 1; 0 ok add 2; 1 ok read [2]", True, {}),
         ("0 info add 1; 1 ok read []; 1 ok read [1]", True, {}),
         ("0 ok add 1; 0 ok add 2; 1 ok read [2]", False, {"lost": [1]}),
+        ("0 ok add 1; 1 ok read [1]; 1 ok read null", False, {"lost": [1]}),
         ("0 info add 1; 1 ok read [1]; 1 ok read []", False, {"lost": [1]}),
         ("0 ok add 1; 1 invoke read; 2 ok read []; 1 ok read [1]", False, {"lost": [1]}),
         ("0 ok add 1; 1 ok read []; 1 ok read [1]", True, {"stale": [1]}),

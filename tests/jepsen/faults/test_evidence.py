@@ -124,4 +124,4 @@ def test_the_figures_name_each_fault_without_an_effect():
     found = Evidence(True, "a"), Evidence(False, "b"), evidence.UNCHECKED
     figures = evidence.figures([evidence.row("kill", [1], 1_500_000_000, each) for each in found])
     assert figures["faults"] == "1 of 3 had an effect, 1 could not be checked"
-    assert figures["no effect"] == ["kill [1] at 1.5 s: b"]
+    assert figures["no effect"] == ["node 1 killed at 1.5 s: b"]

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from jepsen.checkers import linearizability, queue
+from jepsen.checkers import linearizability, queue, sets
 from jepsen.checkers.models import REGISTER
 from jepsen.checkers.transactions import list_append
 from jepsen.checkers.verdict import Verdict
@@ -144,3 +144,20 @@ def test_a_terminal_gets_sentences() -> None:
         "    T2 of process @1 at 0.000000 s failed: append 1 to 'x'.",
         "    T1 read the 1 that T2 appended to 'x', but T2 failed.",
     ]
+
+
+def test_a_loss_is_explained() -> None:
+    cut = [Op(INFO, NEMESIS, "partition"), Op(INFO, NEMESIS, "partition", ["one", 1, 2, 3])]
+    heal = [Op(INFO, NEMESIS, "heal"), Op(INFO, NEMESIS, "heal", "done")]
+    reads = history("2 ok read [5]; 2 ok read [5]")
+    ops = [*history("0 ok add 4; 0 ok add 5"), *cut, *history("1 ok add 6"), *heal, *reads]
+    ops = [op._replace(time=place * 10**9) for place, op in enumerate(ops)]
+    shown = page("set", ops, sets.judge(ops), client_nodes=[3, 1, 2])
+    read = "process 2's read at 10.000000 s"
+    for cells in (
+        ["0's add 4", "1.000000 s", "node 3", "none; 3.000 s later node 1 cut off from 2 and 3"],
+        ["1's add 6", "7.000000 s", "node 1", "node 1 cut off from 2 and 3"],
+    ):
+        assert "".join([*cells, read]) in shown.text
+    assert "acknowledged, and lost" in shown.text
+    assert {"line-1", "line-7", "line-10"} <= set(shown.links) <= set(shown.targets)

@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from contextlib import suppress
+from copy import deepcopy
 from random import Random
 
 import pytest
 
 from jepsen.checkers.deliveries import REJECT
+from jepsen.checkers.expectations import expects_of
 from jepsen.clients.client import Client, Failed
 from jepsen.histories.operation import FAIL, INFO, INVOKE, OK, Op
+from jepsen.reports import losses
 from jepsen.user_errors import check_result
-from jepsen.workloads import WORKLOADS
+from jepsen.workloads import WORKLOADS, judging
 from jepsen.workloads.queue import KEYS, Queue, Subscribe
 from jepsen.workloads.results import results_of
 from jepsen.workloads.share import Share
 from jepsen.workloads.workload import Invocation, Workload
+from tests.jepsen.checkers.histories import history as parsed
 from tests.jepsen.memory import (
     Forgetful,
     Forgotten,
@@ -71,22 +76,30 @@ STATES: dict[str, Callable[[], State]] = {
 """By kind of client."""
 CLIENTS = 4
 CALLS = 500
+LOSSES = "lost", "lost-write", "lost-value", "lost-append"
+
+
+def clients_of(state):
+    return opener(state) if isinstance(state, Memory | Logs) else lambda kind: state.client()
+
+
+class EndlessReads(Exception):
+    pass
 
 
 class Loop:
     """Runs clients of a system in memory, one operation at a time."""
 
-    def __init__(self, workload: Workload, state: State) -> None:
+    def __init__(self, workload: Workload, state: State, calls: int = CALLS) -> None:
         self.history: list[Op] = []
+        self._calls = calls
         self._workload = workload
         self._line_ns = getattr(state, "line_ns", 1000)
-        self._open = (
-            opener(state) if isinstance(state, Memory | Logs) else lambda kind: state.client()
-        )
+        self._open = clients_of(state)
         self._clients: dict[int, Client] = {}
 
     def run(self, random: Random) -> list[Op]:
-        for _ in range(CALLS):
+        for _ in range(self._calls):
             process = random.randrange(CLIENTS)
             self._do(process, self._workload.next(process, random))
         for process in range(CLIENTS, 2 * CLIENTS):
@@ -100,7 +113,7 @@ class Loop:
             if wanted is None:
                 return
             yield wanted
-        raise AssertionError(f"process {process} never comes to an end")
+        raise EndlessReads(f"process {process} never comes to an end")
 
     def _do(self, process: int, wanted: Invocation) -> None:
         self._note(INVOKE, process, wanted)
@@ -130,6 +143,10 @@ def ran(name: str, state: State) -> tuple[bool | None, set[str]]:
     history = Loop(WORKLOADS[name](), state).run(Random(1))
     verdict = WORKLOADS[name]().judge(history)
     assert_linked(verdict, history)
+    lost = losses.located(history, verdict.losses)
+    assert all(each.end.op.type == OK for each in lost)
+    assert all(each.read.op.time > each.end.op.time for each in lost if each.read)
+    assert lost or verdict.anomalies.keys().isdisjoint(LOSSES)
     return verdict.valid, set(verdict.anomalies)
 
 
@@ -179,6 +196,120 @@ def test_a_system_that_breaks_them(name: str, state: Callable[[], State], anomal
     valid, found = ran(name, state())
     assert valid is False
     assert anomaly in found
+
+
+class FirstState:
+    """Made of any sound system: after the first write, each operation finds the same state."""
+
+    def __init__(self, name):
+        self.workload, self.state, self.first = WORKLOADS[name](), sound(name), None
+        self.line_ns = getattr(self.state, "line_ns", 1000)
+        self.expects = expects_of(self.workload)
+
+    def client(self):
+        return CheatingClient(self, clients_of(self.state)(self.workload.client))
+
+    def answer(self, client, f, value):
+        if self.first is not None:
+            vars(self.state).update(deepcopy(self.first))
+        result = client.invoke(f, value)
+        if self.expects.written(f, value):
+            self.freeze(f)
+        return result
+
+    def freeze(self, f):
+        if self.first is None and f not in self.expects.setup:
+            running_on = "_lock", "_now", "names", "_given"
+            kept = {name: it for name, it in vars(self.state).items() if name not in running_on}
+            self.first = deepcopy(kept)
+
+
+class DoingNothing(FirstState):
+    """Writes get the acknowledgements of a second system, which nobody reads."""
+
+    def __init__(self, name):
+        super().__init__(name)
+        self.unread = clients_of(sound(name))(self.workload.client)
+
+    def answer(self, client, f, value):
+        self.freeze(f)
+        names = set(self.expects.names(f, value))
+        if self.expects.reads and names <= set(self.expects.writes) - set(self.expects.conditional):
+            return self.unread.invoke(f, value)
+        return super().answer(client, f, value)
+
+
+class CheatingClient:
+    def __init__(self, cheat, client):
+        self.cheat, self.client = cheat, client
+
+    def invoke(self, f, value):
+        try:
+            return self.cheat.answer(self.client, f, value)
+        except LookupError as error:
+            raise Failed("it is not there") from error
+
+
+@pytest.mark.parametrize("cheat", [DoingNothing, FirstState])
+@pytest.mark.parametrize("name", WORKLOADS)
+def test_a_system_that_cheats_is_not_valid(name, cheat):
+    loop = Loop(WORKLOADS[name](), cheat(name))
+    with suppress(EndlessReads):  # A run gives up too.
+        loop.run(Random(1))
+    verdict = judging.judge(loop.history, WORKLOADS[name]())
+    assert verdict.figures["succeeded"]["writes"]
+    assert verdict.valid is not True
+
+
+ODD = None, "x", -1, 1.5, True, 10**30, [], {}, [None], [[]], [1, "x"], {"x": None}, [[None] * 3]
+
+
+@pytest.mark.parametrize("name", WORKLOADS)
+def test_odd_values_crash_no_checker(name):
+    """Each kind of operation gets each value, as its result or somewhere inside of it."""
+    random = Random(1)
+    history = Loop(WORKLOADS[name](), sound(name), calls=40).run(random)
+    last = {op.f: place for place, op in enumerate(history) if op.type == OK}
+    for place in last.values():
+        for odd in ODD:
+            op = history[place]
+            for value in odd, with_part(op.value, odd, random):
+                changed = [*history[:place], op._replace(value=value), *history[place + 1 :]]
+                verdict = judging.judge(changed, WORKLOADS[name]())
+                assert verdict.valid is not None or verdict.doubts()
+
+
+def with_part(value, odd, random):
+    if not value or not isinstance(value, list | tuple | dict):
+        return odd
+    copy = dict(value) if isinstance(value, dict) else list(value)
+    key = random.choice(list(copy) if isinstance(copy, dict) else range(len(copy)))
+    copy[key] = odd if random.random() < 0.3 else with_part(copy[key], odd, random)
+    return copy
+
+
+def test_an_odd_value_is_named():
+    ops = parsed("0 ok add 1; 1 invoke read; 1 ok read 7")
+    assert judging.judge(ops, WORKLOADS["set"]()).doubts() == [
+        "the checker cannot read the history: process 1's read at 0.000000 s returned 7, "
+        "not a value like [3, 7]"
+    ]
+
+
+def test_a_lock_that_nobody_competes_for_is_not_tested():
+    alone = "0 ok acquire 1; 0 ok use 1; 0 ok release 1; 1 ok acquire 2; 1 ok use 2"
+    assert "--clients" in WORKLOADS["lock"]().judge(parsed(alone)).doubts()[0]
+    assert WORKLOADS["lock"]().judge(parsed(f"{alone}; 0 fail acquire; 1 ok use 2")).valid
+
+
+@pytest.mark.parametrize("name", ["queue", "subscribe", "txn"])
+def test_a_send_is_stored_after_those_that_were_acknowledged_before_it(name):
+    first, second = '0 ok send [["send", 0, [1, 7]]]', '1 ok send [["send", 0, [0, 8]]]'
+    begin = '1 invoke send [["send", 0, 8]]'
+    read = '2 ok assign [0]; 2 ok poll [["poll", {"0": [[0, 8], [1, 7]]}]]'
+    for steps, found in ((first, begin), ["realtime-send"]), ((begin, first), []):
+        ops = parsed("; ".join([*steps, second, read]))
+        assert list(judging.judge(ops, WORKLOADS[name]()).anomalies) == found
 
 
 @pytest.mark.parametrize("name", WORKLOADS)

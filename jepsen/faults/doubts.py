@@ -1,0 +1,35 @@
+"""What a verdict says if the faults of a live run have tested too little, and what to change."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+NOT_INJECTABLE: Final = "not injectable"
+UNTESTED: Final = "untested"
+"""The figure with sentences on what kept faults from testing the system. No history shows it."""
+LEADERS: Final = "leaders"
+"""The figure of a run in which no leader was seen to change."""
+
+_LONGER: Final = "raise --time-limit, or inject each fault in turn with --each 15"
+NO_FAULT: Final = "none of the requested faults is supported"
+NONE_INJECTED: Final = f"no fault was injected: {_LONGER}"
+NO_EFFECT: Final = f"no fault had an effect: {_LONGER}"
+NO_EFFECT_SEEN: Final = (
+    f"neither the system nor its clients showed an effect of any fault: {_LONGER}"
+)
+BYPASSED: Final = (
+    "no node reached another one through the links, so faults between nodes did nothing: give "
+    "nodes the addresses of for_peers() or for_clients(), or select --nemesis partition:clients"
+)
+NO_LEADER: Final = (
+    "the adapter has a failover_s, but its leader() named no node to isolate: let it return one"
+)
+_EACH: Final = "try --nemesis partition:one --each SECONDS, with three times the failover time"
+SAME_LEADERS: Final = f"no leader changed, so no failover was tested: {_EACH}"
+UNKNOWN_LEADERS: Final = f"the adapter names no leader, so no failover was seen: {_EACH}"
+
+
+def never_ran(faults: Sequence[str]) -> str:
+    """Only `--fail-fast` ends a run before the faults that were named."""
+    return f"{', '.join(faults)} never ran: run again without --fail-fast"

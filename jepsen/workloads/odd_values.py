@@ -1,0 +1,59 @@
+"""Explains why a checker cannot read a history: values are odd, or it is another workload's."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any, Final
+
+from jepsen.checkers.answers import shown
+from jepsen.histories.operation import INVOKE, NEMESIS, OK, Op, named
+from jepsen.workloads.results import Result
+
+ERRORS: Final = (
+    TypeError,
+    LookupError,
+    AttributeError,
+    ArithmeticError,
+    RecursionError,
+    ValueError,
+)
+"""What Python raises when a value is not what a checker expects."""
+UNREADABLE: Final = "the checker cannot read the history"
+
+
+def explanation(
+    history: Iterable[Op], results: Mapping[str, Result], error: Exception
+) -> str | None:
+    """A sentence on the first odd value. None if most operations are not those of the workload, or
+    if no value is odd and the checker has said itself what is wrong, with a ValueError."""
+    fitting, odd = 0, None
+    for op in history:
+        result = results.get(str(op.f))
+        if op.type == INVOKE and op.process != NEMESIS:
+            fits = result is not None and isinstance(op.value, type(result.request))
+            fitting += 1 if fits else -1
+            if result is not None and not fits:
+                odd = odd or f"{named(op)} asks for {shown(op.value)}, not like {result.request!r}"
+        elif op.type == OK and result is not None and odd is None and not _has_shape(result, op):
+            odd = f"{named(op)} returned {shown(op.value)}, not a value like {result.example!r}"
+    if fitting < 0 or not results or (odd is None and isinstance(error, ValueError)):
+        return None
+    said = odd or f"a value has an unexpected shape ({type(error).__name__}: {error})"
+    return f"{UNREADABLE}: {said}".replace("; ", ", ")
+
+
+def _has_shape(result: Result, op: Op) -> bool:
+    is_left_out = op.value is None and result.request == result.example
+    try:
+        return is_left_out or result.has_shape(op.value) or result.has_shape(_numbered(op.value))
+    except RecursionError:
+        return False
+
+
+def _numbered(value: Any) -> Any:
+    """JSON has made texts of the keys that were numbers."""
+    if isinstance(value, list):
+        return [_numbered(each) for each in value]
+    if isinstance(value, dict):
+        return {0 if str(key).isdecimal() else key: each for key, each in value.items()}
+    return value

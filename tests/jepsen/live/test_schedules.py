@@ -1,0 +1,180 @@
+"""Which faults a live run injects, and what it says of those that tested too little."""
+
+from __future__ import annotations
+
+import sys
+from contextlib import ExitStack
+from subprocess import PIPE, Popen
+
+import pytest
+import trio
+import trio.testing
+
+from jepsen import runs
+from jepsen.checkers.verdict import Verdict
+from jepsen.clients.client import Unsuitable
+from jepsen.faults import doubts
+from jepsen.faults.network import between
+from jepsen.histories.operation import NEMESIS
+from jepsen.links.kinds import KINDS
+from jepsen.links.links import Links
+from jepsen.live.runner import Plan, Run
+from jepsen.reports.fault_windows import windows
+from jepsen.user_errors import failover_of
+from jepsen.workloads.register import Register
+from raftlog import free_ports
+from tests.jepsen.memory import LEADER, MemorySystem
+
+
+class BusyLinks(Links):
+    def __init__(self):
+        super().__init__()
+        self._lacks, self.cuts, self._hits = {}, [], 0
+
+    def _apply(self):
+        self.cuts.append(self._all("cut"))
+
+    def hits(self, effect, links):
+        self._hits += 1
+        return self._hits
+
+
+class VirtualRun(Run):
+    """The nemesis alone, on trio's virtual clock."""
+
+    def now_ns(self):
+        return round(trio.current_time() * 1e9)
+
+    async def _takes_writes(self):
+        await trio.lowlevel.checkpoint()
+
+
+@pytest.fixture(autouse=True)
+def without_threads(monkeypatch):
+    async def call(function, *arguments, **how):
+        await trio.lowlevel.checkpoint()
+        return function(*arguments)
+
+    monkeypatch.setattr(trio.to_thread, "run_sync", call)
+
+
+def ran(faults, limit_s=20, seed=1, system=None, **options):
+    """Returns the faults of a run, and its figures."""
+    system, history = system or MemorySystem(links=BusyLinks()), []
+    run = VirtualRun(Plan(faults, limit_s, seed, **options), system, Register(), history.append)
+    trio.run(run._disturb, clock=trio.testing.MockClock(autojump_threshold=0))
+    assert {op.process for op in history} <= {NEMESIS}
+    return windows(history), run.figures()
+
+
+def test_named_faults_all_run_and_change_nothing_of_what_the_seed_draws():
+    names, extended = ["kill", "pause", "partition"], 0
+    for seed in range(40):
+        drawn, _ = ran(names, 10, seed, are_named=False)
+        named, figures = ran(names, 10, seed)
+        assert named[: len(drawn)] == drawn
+        missing = [name for name in names if name not in {each.fault for each in drawn}]
+        assert [each.fault for each in named[len(drawn) :]] == missing
+        assert doubts.UNTESTED not in figures
+        extended += bool(missing)
+    assert 0 < extended < 40
+
+
+def test_a_fault_that_the_time_limit_has_left_no_effect_is_repeated():
+    class Idle(BusyLinks):
+        def hits(self, effect, links):
+            return int(trio.current_time())
+
+    (first, *_), _ = ran(["partition"])
+    limit_s = first.begun / 1e9 + 1e-6
+    _, figures = ran(["partition"], limit_s, system=MemorySystem(links=Idle()))
+    assert [row["had_effect"] for row in figures["effects"]] == [False, True]
+
+
+def test_a_named_fault_that_never_ran_is_doubted():
+    run = Run(Plan(["kill"], 1, 1), MemorySystem(), Register(), [].append)
+    verdict = Verdict(True, figures=run.figures())
+    runs._doubt_faults(verdict, ["kill"])
+    assert verdict.valid is None
+    assert "kill never ran: run again without --fail-fast" in verdict.doubts()
+
+
+class Electing(MemorySystem):
+    """Another node leads while the leader has been cut off for ten seconds."""
+
+    failover_s = 10
+
+    def leader(self):
+        if not self.links.cuts or set(self.links.cuts[-1]) != set(between([LEADER], [1, 3])):
+            self.whole_s = trio.current_time()
+        return LEADER if trio.current_time() - self.whole_s < 10 else 1
+
+
+def test_a_stated_failover_time_isolates_the_leader_for_three_times_as_long():
+    system = Electing(links=BusyLinks())
+    (only,), figures = ran(["partition"], limit_s=5, system=system, pace=4)
+    assert (only.ended - only.begun) / 1e9 == pytest.approx(30)
+    assert system.links.cuts[0] == set(between([LEADER], [1, 3]))
+    assert figures.keys().isdisjoint([doubts.LEADERS, doubts.UNTESTED])
+
+
+def test_a_run_without_another_leader_names_each():
+    system = Electing(links=BusyLinks())
+    system.failover_s = None
+    _, figures = ran(["partition:one"], system=system)
+    assert figures[doubts.LEADERS] == doubts.SAME_LEADERS
+    assert "--each" in doubts.SAME_LEADERS
+
+
+def test_a_failover_time_needs_a_leader():
+    system = Electing(links=BusyLinks())
+    system.leader = lambda: None
+    _, figures = ran(["partition"], system=system)
+    assert figures[doubts.UNTESTED] == [doubts.NO_LEADER]
+    assert figures[doubts.LEADERS] == doubts.UNKNOWN_LEADERS
+
+
+@pytest.mark.parametrize("seconds", ["10", 0, float("nan"), True, 10_000])
+def test_a_failover_time_is_seconds(seconds):
+    system = MemorySystem()
+    system.failover_s = seconds
+    with pytest.raises(Unsuitable, match="failover_s"):
+        failover_of(system)
+
+
+SERVER = """
+server = socket.create_server(ADDRESS)
+print(flush=True)
+for _ in range(2):
+    server.accept()[0].close()
+"""
+CLIENT = "input(); socket.create_connection(ADDRESS).recv(1)"
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_nodes_that_bypass_the_links_are_noticed(kind):
+    if why := KINDS[kind].missing():
+        pytest.skip(why)
+    with KINDS[kind].between(3) as links, ExitStack() as processes:
+        system, (port,) = MemorySystem(links=links), free_ports.pick(1)
+
+        def start(node, program, host):
+            program = f"import socket; ADDRESS = {host, port}\n{program}"
+            command = [*(links.enter(node) if node else ()), sys.executable, "-S", "-c", program]
+            process = processes.enter_context(Popen(command, stdin=PIPE, stdout=PIPE))
+            processes.callback(process.kill)
+            if node:
+                links.started(node, process.pid)
+            return process
+
+        def is_noticed(*faults):
+            run = Run(Plan(faults, 1, 1), system, Register(), [].append)
+            return doubts.BYPASSED in run.figures()[doubts.UNTESTED]
+
+        start(2, SERVER, links.listens(2)).stdout.readline()
+        links.publish(2, port)
+        start(None, CLIENT, links.address(2)).communicate(b"\n", timeout=60)
+        assert is_noticed("kill", "partition")
+        assert not is_noticed("kill", "partition:clients")
+        start(1, CLIENT, links.address(2)).communicate(b"\n", timeout=60)
+        assert not is_noticed("kill", "partition")
