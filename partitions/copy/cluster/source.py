@@ -55,6 +55,7 @@ PARTITION_BYTES = threshold(4 * 1024 * 1024, tiny=(2000,))
 WAIT_MS: Final = 250
 CHECKS_AT_ONCE: Final = 16
 CHECK_BYTES: Final = 1024 * 1024
+_RECONNECTED: Final = "the connection was replaced during the read"
 _FETCH_VERSIONS: Final = range(4, 14)
 Fetched = wire.fetch.PartitionData
 
@@ -115,7 +116,7 @@ class ClusterSource:
             connection = await self._client.connect(leader)
             fetched = await self._fetch(leader, asked, max(1, bytes_max * len(own) // len(places)))
             if connection is not await self._client.connect(leader):
-                raise ClientError.of(ErrorCode.NETWORK_EXCEPTION, address=leader)
+                raise ClientError(_RECONNECTED, address=leader)
             connections.update(dict.fromkeys(own, connection))
             return fetched
 
@@ -295,7 +296,7 @@ class ClusterSource:
             connection = await self._client.connect(leader)
             result = await self._compared(leader, place, at, read_back)
             if connection is not await self._client.connect(leader):
-                raise ClientError.of(ErrorCode.NETWORK_EXCEPTION, address=leader)
+                raise ClientError(_RECONNECTED, address=leader)
             if isinstance(result, Position):
                 self._checked[place] = connection, at.generation, at.offset
             return {partition: result}

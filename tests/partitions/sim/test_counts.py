@@ -13,7 +13,7 @@ from bench.counts.loads import LOADS
 from bench.counts.tally import COPY_BYTES_MIN
 
 MARGIN = 1.1
-TURNS = {"record": 24, "read": 24, "batches": 8, "mib": 6}
+TURNS = {"record": 24, "read": 24, "batches": 8, "mib": 12}
 FIGURES = ("calls", "passes", "messages", "sends", "writes", "syncs")
 MEASURED = {
     "record": (710, 8, 4, 4, 9, 3),
