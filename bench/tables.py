@@ -246,15 +246,11 @@ def _wide_record(number: int) -> bytes:
 
 
 def _cpu_s(*words: str) -> float:
-    """The median processor time of Python with these arguments."""
-
-    def once() -> float:
-        before = resource.getrusage(resource.RUSAGE_CHILDREN)
-        subprocess.run([sys.executable, *words], check=True, capture_output=True)
-        after = resource.getrusage(resource.RUSAGE_CHILDREN)
-        return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
-
-    return median(once() for _ in range(ROUNDS))
+    """The processor time of Python with these arguments."""
+    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+    subprocess.run([sys.executable, *words], check=True, capture_output=True)
+    after = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
 
 def _compare_commands(bootstrap: str) -> None:
@@ -262,17 +258,26 @@ def _compare_commands(bootstrap: str) -> None:
         return _cpu_s("-m", "cli.main", *words, "-b", bootstrap, "--profile=none")
 
     _fill(bootstrap, "wide", [_wide_record(number) for number in range(DISTINCT)], RECORDS)
-    one = command_s("sql", "select count(field0) from wide")
-    every = command_s("sql", "select count(columns(*)) from wide")
+    queries = [f"select count({each}) from wide" for each in ("field0", "columns(*)")]
+    rounds = [[command_s("sql", each) for each in queries] for _ in range(ROUNDS)]
+    one, every = map(median, zip(*rounds, strict=True))
     say(
         f"tables, one of {WIDE_FIELDS} fields",
         one_cpu_ms=1000 * one,
         all_cpu_ms=1000 * every,
         percent=100 * one / every,
+        rounds=[round(100 * part / whole) for part, whole in rounds],
     )
     _fill(bootstrap, "two", [_order(0)], 2)
-    query, consume = command_s("sql", "from two"), command_s("consume", "two", "--until-end")
-    imports = _cpu_s("-c", "import duckdb, numpy, pyarrow.compute, pyarrow.json") - _cpu_s("-c", "")
+    rounds = [
+        [
+            command_s("sql", "from two"),
+            command_s("consume", "two", "--until-end"),
+            _cpu_s("-c", "import duckdb, numpy, pyarrow.compute, pyarrow.json") - _cpu_s("-c", ""),
+        ]
+        for _ in range(ROUNDS)
+    ]
+    query, consume, imports = map(median, zip(*rounds, strict=True))
     say(
         "tables, two records",
         sql_cpu_ms=1000 * query,

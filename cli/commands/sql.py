@@ -25,7 +25,7 @@ from cli.shared_options import (
     target_options,
 )
 from cli.tables.options import FORMATS, ON_ERRORS, SAMPLE, Options
-from cli.tables.startup import leave_out_pandas
+from cli.tables.startup import import_libraries
 
 _OF_FILES = ("json", "csv", "parquet")
 _OFFSET = click.IntRange(0, 2**63 - 1)
@@ -119,7 +119,7 @@ def sql(
         raise Invalid("--spreadsheet needs --output csv, or a --file with the suffix .csv")
     extras.require("quorate sql", "tables", extras.TABLES)
     if query in sys.argv:  # Otherwise, a program has called `cli.main.main`.
-        leave_out_pandas()
+        import_libraries()
     from cli.tables import results
     from cli.tables.query import run_query
 

@@ -119,6 +119,8 @@ class Column:
         for schema, group in by_schema(values, headers, self._field).items():
             if schema is not None:
                 found += self._versions(schema, group)
+            elif not pc.starts_with(group.values, "{").false_count:
+                found.append((_PLAIN_JSON, group))
             else:
                 is_blank = pc.match_substring_regex(group.values, _BLANK)
                 found.append((_PLAIN_JSON, group.where(pc.invert(is_blank))))

@@ -146,17 +146,17 @@ class _Fetcher:
             offsets += map(Message.offset, messages)
             timestamps += map(itemgetter(1), map(Message.timestamp, messages))
             keys += map(Message.key, messages)
-            values += map(Message.value, messages)
+            values.append(pa.array(list(map(Message.value, messages)), pa.binary()))
             headers += self._headers(messages)
             new = slice(-len(messages), None)
-            size += sum(map(len, messages)) + sum(map(len, filter(None, keys[new])))
+            size += values[-1].total_values_length + sum(map(len, filter(None, keys[new])))
             size += sum(len(x or b"") for some in filter(None, headers[new]) for _, x in some)
         records = Records(
             np.fromiter(partitions, np.int32),
             np.fromiter(offsets, np.int64),
             np.fromiter(timestamps, np.int64),
             pa.array(keys, pa.binary()),
-            pa.array(values, pa.binary()),
+            pa.concat_arrays(values or [pa.array([], pa.binary())]),
             headers,
         )
         return records, events
@@ -169,7 +169,7 @@ class _Fetcher:
                 found.extend(map(ask_headers, messages[len(found) :]))
             except (UnicodeDecodeError, SystemError):  # The list keeps what came before.
                 found.append(self._stored_headers.of(messages[len(found)]))
-        return [each or () for each in found]
+        return [each or () for each in found] if any(found) else [()] * len(found)
 
     def _on_event(self, event: Any) -> Iterator[Gap]:
         error, partition = event.error(), event.partition()

@@ -1,8 +1,14 @@
-"""Spares the process of `quorate sql` the import of pandas, which it never uses."""
+"""Spares the process of `quorate sql` work of its libraries that a query never needs."""
 
 from __future__ import annotations
 
+import gc
+import os
 import sys
+from typing import Final
+
+_NEW_OBJECTS_MAX: Final = 100_000
+"""Imports and batches make many objects and few cycles, so garbage is collected less often."""
 
 
 class _WithoutPandas:
@@ -12,11 +18,14 @@ class _WithoutPandas:
             raise ModuleNotFoundError(name=name)
 
 
-def leave_out_pandas() -> None:
-    """pyarrow imports pandas for its first array if it can, which takes longer than a small query.
+def import_libraries() -> None:
+    """The effects last, so this is not for a process that goes on with other work.
 
-    It tries only once, so this is not for a process that goes on with other work.
+    numpy starts a thread for each core, and pyarrow imports pandas for its first array if it can.
+    That takes longer than a small query.
     """
+    gc.set_threshold(_NEW_OBJECTS_MAX)
+    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     import pyarrow
 
     sys.meta_path.insert(0, _WithoutPandas)

@@ -41,6 +41,7 @@ SCALARS: Final = {
 _UNUSED_NAMES_MAX: Final = 200
 """So many fields that a query does not use are noted in a batch, for messages about wrong names."""
 _decode: Final = msgspec.json.Decoder(float_hook=Decimal).decode
+_decode_names: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 
 def load(data: bytes) -> Any:
@@ -54,6 +55,18 @@ def load(data: bytes) -> Any:
     return json.loads(data.decode(), parse_float=Decimal, parse_constant=NotFinite)
 
 
+def load_lazily(data: bytes) -> Any:
+    """Like `load`, but an object's fields may remain text, which `inferred` parses if needed."""
+    try:
+        return _decode_names(data)
+    except msgspec.DecodeError:
+        return load(data)
+
+
+def _loaded(value: Any) -> Any:
+    return load(bytes(value)) if type(value) is msgspec.Raw else value
+
+
 def inferred(
     values: list[Any], declared: pa.DataType, selection: Selection = None, depth: int = 0
 ) -> pa.DataType:
@@ -65,7 +78,7 @@ def inferred(
         items = [item for each in values if type(each) is list for item in each]
         return pa.list_(inferred(items, declared.value_type, None, depth + 1))
     if types.is_map(declared):
-        items = [item for each in values if type(each) is dict for item in each.values()]
+        items = [_loaded(x) for each in values if type(each) is dict for x in each.values()]
         return with_item(declared, inferred(items, item_of(declared), None, depth + 1))
     if declared == pa.timestamp("us", "UTC"):
         return _of_times([each for each in values if type(each) is str], declared)
@@ -100,7 +113,7 @@ def _of_objects(
         names = _noted(list(dict.fromkeys(chain.from_iterable(objects))), selection)
         for name in names:
             if is_selected(selection, name):
-                fields[name] = [each[name] for each in objects if name in each]
+                fields[name] = [_loaded(each[name]) for each in objects if name in each]
     # Arrow's interface to other libraries ends a name at a zero byte.
     if len(names) > FIELDS_MAX or any("\0" in name for name in names):
         return JSON_TEXT

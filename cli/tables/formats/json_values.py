@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 from base64 import b64decode
 from collections.abc import Callable
-from contextlib import suppress
 from decimal import Decimal
 from functools import lru_cache, partial
 from struct import Struct
@@ -32,7 +31,7 @@ from cli.tables.formats.arrow_types import (
     with_leaves,
 )
 from cli.tables.formats.conversion import converted, encode_json, json_text, no_column, place_of
-from cli.tables.formats.json_types import SCALARS, NotFinite, inferred, load
+from cli.tables.formats.json_types import SCALARS, NotFinite, inferred, load, load_lazily
 from cli.tables.formats.numbers import EXACT_MAX, is_number
 from cli.tables.formats.resolution import Shape
 from cli.tables.formats.selection import Selection, is_selected, within
@@ -41,6 +40,8 @@ from partitions.registry.formats import InvalidData
 
 _NATIVE: Final = (*SCALARS.values(), pa.int32(), pa.int64())
 _REALS: Final = {16: Struct("<e"), 32: Struct("<f"), 64: Struct("<d")}
+_PICKED_AT_ONCE: Final = 128
+"""So few values stay in the processor's cache between their copy and their parsing."""
 _CONNECT_TIMESTAMP: Final = pa.timestamp("ms", "UTC")
 
 
@@ -52,7 +53,8 @@ class JsonDecoder:
         self.shape = Shape("by name", declared, (title,) if title else ())
 
     def type_of(self, values: pa.BinaryArray, selection: Selection = None) -> pa.DataType:
-        return inferred(list(map(load, values.to_pylist())), self._declared, selection)
+        way = load if selection is None else load_lazily
+        return inferred(list(map(way, values.to_pylist())), self._declared, selection)
 
     def decode(
         self,
@@ -61,14 +63,19 @@ class JsonDecoder:
         selection: Selection = None,
         step: Step = SAME,
     ) -> pa.Array:
-        if selection is not None and types.is_struct(wanted):
-            values = _shortened(values, wanted, selection)
         read = _as_declared(wanted, self._declared)
         written = with_leaves(read, _as_written)
-        array = read_at_once(values, written)
+        if selection is not None and types.is_struct(wanted):
+            # Each value has been parsed on its own, so now they can be one list.
+            text = encode_json(_picked(values, wanted, selection))
+            whole = read_at_once(pa.array([text]), pa.list_(written))
+            array = None if whole is None else whole.values
+            rows = load(text) if array is None else ()
+        else:
+            array = read_at_once(values, written)
+            rows = map(load, values.to_pylist()) if array is None else ()
         if array is None:
-            check = _checker(read, ())
-            array = pa.array([check(load(each)) for each in values.to_pylist()], written)
+            array = pa.array(list(map(_checker(read, ()), rows)), written)
         return converted(array, wanted)
 
 
@@ -93,22 +100,27 @@ def _as_written(kind: pa.DataType) -> pa.DataType:
     return JSON_TEXT if bare(kind) == JSON_TEXT else settled(kind)
 
 
-def _shortened(values: pa.BinaryArray, wanted: pa.DataType, selection: Selection) -> pa.Array:
+def _picked(values: pa.BinaryArray, wanted: pa.DataType, selection: Selection) -> list[Any]:
     """The values without their unused fields, which msgspec checks but does not decode."""
-    data = values.to_numpy(zero_copy_only=False)
     try:
         decode = _picker(_names(wanted, selection)).decode
     except ValueError:  # msgspec takes no names that need escapes.
-        return pa.array([_picked_slowly(each, selection) for each in data], pa.binary())
-    with suppress(msgspec.DecodeError):
-        return pa.array(list(map(encode_json, map(decode, data))), pa.binary())
-    found = []
-    for each in data:
+        return [_of_selected(load(each), selection) for each in values.to_pylist()]
+
+    def carefully(data: bytes) -> Any:
         try:
-            found.append(encode_json(decode(each)))
+            return decode(data)
         except msgspec.DecodeError:
-            found.append(_picked_slowly(each, selection))
-    return pa.array(found, pa.binary())
+            return _of_selected(load(data), selection)
+
+    found = []
+    for start in range(0, len(values), _PICKED_AT_ONCE):
+        some = values.slice(start, _PICKED_AT_ONCE).to_numpy(zero_copy_only=False)
+        try:
+            found += list(map(decode, some))
+        except msgspec.DecodeError:
+            found += map(carefully, some)
+    return found
 
 
 _Names = tuple[tuple[str, "_Names | None"], ...]
@@ -135,13 +147,10 @@ def _picker(names: _Names | None) -> msgspec.json.Decoder[Any]:
     return msgspec.json.Decoder(class_of(names))
 
 
-def _picked_slowly(data: bytes, selection: Selection) -> bytes:
-    def picked(value: Any, used: Selection) -> Any:
-        if used is None or type(value) is not dict:
-            return value
-        return {k: picked(x, within(used, k)) for k, x in value.items() if is_selected(used, k)}
-
-    return encode_json(picked(load(data), selection))
+def _of_selected(value: Any, used: Selection) -> Any:
+    if used is None or type(value) is not dict:
+        return value
+    return {k: _of_selected(x, within(used, k)) for k, x in value.items() if is_selected(used, k)}
 
 
 def read_at_once(values: pa.BinaryArray, kind: pa.DataType) -> pa.Array | None:
