@@ -10,4 +10,5 @@ and then rest. Start reading at `jepsen.simulated.draw`, then `run`.
 run. `watches` has the checks that look into the brokers, and `findings` what they found.
 `staging` starts a clone of the cluster beside it. `histories` restores a cluster from snapshots,
 and clones a broker. `retries` repeats a batch at a replica that has truncated it.
+`healing`, `tight_repair` and `stops` also have clusters of their own.
 """

@@ -23,6 +23,8 @@ from jepsen.simulated.swarm.healing import Healing
 from jepsen.simulated.swarm.histories import Clone, Restore, RestoreDraw
 from jepsen.simulated.swarm.ledgers import Ledger
 from jepsen.simulated.swarm.queues import DrawnQueue
+from jepsen.simulated.swarm.stops import Stop
+from jepsen.simulated.swarm.tight_repair import TightRepair
 from jepsen.simulated.swarm.watches import RedundancyWatch, check_rest
 from jepsen.workloads import WORKLOADS, judging
 from metadata.cluster.feature_levels import LEVEL_FEATURE, LEVEL_MAX, TIERED_STORAGE
@@ -102,6 +104,9 @@ class SwarmRun(Run):
         seed, random, settings = self._plan.seed, self._plan.random, dict(self._draw.settings)
         if "healing" in self._draw.activities:
             Healing(seed, random("healing"), settings).run(self._findings)
+            TightRepair(seed, random("repair")).run(self._findings)
+        if "hooks" in self._draw.activities:
+            Stop(seed, random("stop")).run(self._findings)
         if "restore" in self._draw.activities:
             restore = RestoreDraw.draw(random("restore's draw"))
             Restore(seed, random("restore"), restore, settings).run(self._findings)
