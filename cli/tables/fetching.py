@@ -75,8 +75,22 @@ class Gap(NamedTuple):
     cause: str
 
 
+class Unused(NamedTuple):
+    """What is not needed of the records. It is given as if they had none."""
+
+    keys: bool = False
+    timestamps: bool = False
+
+
+NOTHING_UNUSED: Final = Unused()
+
+
 def fetch(
-    target: Target, topic: str, ranges: dict[int, range], on_poll: Callable[[int], None]
+    target: Target,
+    topic: str,
+    ranges: dict[int, range],
+    on_poll: Callable[[int], None],
+    unused: Unused = NOTHING_UNUSED,
 ) -> Iterator[Records | Gap]:
     """The committed records of these partitions. `on_poll` gets their numbers, and may raise."""
     ranges = {partition: offsets for partition, offsets in ranges.items() if offsets}
@@ -84,7 +98,7 @@ def fetch(
         return
     consumer = clients.consumer(target.without(*_REQUIRED), **_DEFAULTS, **_REQUIRED)
     try:
-        yield from _Fetcher(consumer, target, topic, ranges, on_poll).batches()
+        yield from _Fetcher(consumer, target, topic, ranges, on_poll, unused).batches()
     finally:
         if not sys.is_finalizing():  # No thread can be started then.
             clients.close(consumer)
@@ -98,7 +112,9 @@ class _Fetcher:
         topic: str,
         ranges: dict[int, range],
         on_poll: Callable[[int], None],
+        unused: Unused,
     ) -> None:
+        self._unused = unused
         self._consumer, self._target, self._topic, self._on_poll = consumer, target, topic, on_poll
         self._stored_headers = StoredHeaders(target)
         self._open = set(ranges)
@@ -144,8 +160,10 @@ class _Fetcher:
                 break
             partitions += map(Message.partition, messages)
             offsets += map(Message.offset, messages)
-            timestamps += map(itemgetter(1), map(Message.timestamp, messages))
-            keys += map(Message.key, messages)
+            if not self._unused.timestamps:
+                timestamps += map(itemgetter(1), map(Message.timestamp, messages))
+            if not self._unused.keys:
+                keys += map(Message.key, messages)
             values.append(pa.array(list(map(Message.value, messages)), pa.binary()))
             headers += self._headers(messages)
             new = slice(-len(messages), None)
@@ -154,8 +172,8 @@ class _Fetcher:
         records = Records(
             np.fromiter(partitions, np.int32),
             np.fromiter(offsets, np.int64),
-            np.fromiter(timestamps, np.int64),
-            pa.array(keys, pa.binary()),
+            np.fromiter(timestamps, np.int64) if timestamps else np.full(len(offsets), -1),
+            pa.array(keys, pa.binary()) if keys else pa.nulls(len(offsets), pa.binary()),
             pa.concat_arrays(values or [pa.array([], pa.binary())]),
             headers,
         )

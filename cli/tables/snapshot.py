@@ -9,7 +9,7 @@ from typing import Final
 from cli.errors import Denied, Failed
 from cli.kafka.connecting import run
 from cli.kafka.topic_partitions import PartitionSelection, existing, positions
-from cli.tables.fetching import Gap, Records, fetch
+from cli.tables.fetching import NOTHING_UNUSED, Gap, Records, Unused, fetch
 from cli.tables.latest import LatestValues
 from cli.tables.options import Offsets, Options
 from cli.target import Target
@@ -24,8 +24,17 @@ class Snapshot:
     """The committed records that a topic has now, within the bounds of the options."""
 
     def __init__(
-        self, target: Target, topic: str, options: Options, on_poll: Callable[[int], None]
+        self,
+        target: Target,
+        topic: str,
+        options: Options,
+        on_poll: Callable[[int], None],
+        unused: Unused = NOTHING_UNUSED,
     ) -> None:
+        has_times = options.since_ms is not None or options.until_ms is not None
+        self._unused = Unused(unused.keys, unused.timestamps and not has_times)
+        if options.latest:
+            self._unused = NOTHING_UNUSED
         self._target, self._topic, self._options, self._on_poll = target, topic, options, on_poll
         self._whole: dict[int, range] = {}
         self._without_late: dict[int, range] = {}
@@ -96,7 +105,7 @@ class Snapshot:
             yield self._in_time(found) if isinstance(found, Records) else found
 
     def _fetch(self, ranges: dict[int, range]) -> Iterator[Records | Gap]:
-        return fetch(self._target, self._topic, ranges, self._on_poll)
+        return fetch(self._target, self._topic, ranges, self._on_poll, self._unused)
 
     def _in_time(self, records: Records) -> Records:
         if self._options.since_ms is not None:

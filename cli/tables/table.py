@@ -11,7 +11,7 @@ import pyarrow as pa
 
 from cli.errors import Invalid
 from cli.tables.columns import Column, Misfit
-from cli.tables.fetching import Gap, Records
+from cli.tables.fetching import Gap, Records, Unused
 from cli.tables.formats.arrow_types import (
     JSON_TEXT,
     Mark,
@@ -65,8 +65,9 @@ class TopicTable:
         if any(is_selected(selection, name) for name in OF_ERRORS):
             selection = None  # Any field can be the cause of an error.
         given = _given_type(options.schema)
-        self._snapshot = Snapshot(target, topic, options, on_poll)
         self._has_key = is_selected(selection, "_key")
+        unused = Unused(keys=not self._has_key, timestamps=not is_selected(selection, "_timestamp"))
+        self._snapshot = Snapshot(target, topic, options, on_poll, unused)
         self._key = Column(
             "key",
             options.key_format if self._has_key else "bytes",
@@ -110,7 +111,8 @@ class TopicTable:
             fields = {VALUE: self._value.type} if self._has_value else {}
         own |= {"_key": self._key.type}
         columns = {self._names[name]: inner for name, inner in fields.items()}
-        columns |= {k: x for k, x in own.items() if k in _PLACES or is_selected(selection, k)}
+        # DuckDB needs at least one column, also for `count(*)`.
+        columns |= {k: x for k, x in own.items() if k == "_offset" or is_selected(selection, k)}
         self.schema = pa.schema(columns)
 
     @property

@@ -57,7 +57,7 @@ class Topics:
             own.ranges = own._whole = own._without_late = whole
         return b"the topic's id"
 
-    def _fetch(self, target, topic, ranges, on_poll):
+    def _fetch(self, target, topic, ranges, on_poll, unused):
         keys, values = self._records[topic]
         for start in ranges[0][:: self.batch]:
             offsets = np.arange(start, min(start + self.batch, ranges[0].stop))

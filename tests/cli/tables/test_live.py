@@ -225,6 +225,14 @@ def test_queries(sql, query, lines):
     assert (result.code, result.out.split()) == (0, lines.split()), result.err
 
 
+def test_options_use_keys_and_times_that_the_query_does_not_name(sql, topic):
+    topic.send({"n": 1}, key="k", timestamp=START_MS).send({"n": 2}, key="k")
+    for option, total in (("--latest", 2), ("--since=1h", 2), ("--until=1h", 1), ("--sample=0", 3)):
+        assert sql(f"select sum(n) s from {topic.name}", option, "-ocsv").out == f"s\n{total}\n"
+    query = f"select _key, epoch_ms(_timestamp) from {topic.name} limit 1"
+    assert sql(query, "-ocsv").out.split()[1] == f"k,{START_MS}"
+
+
 def test_names_and_values_stay_text(sql):
     shown = sql('from "eu-cities.json"').out
     assert 'a"; --' in shown and "\x1b" not in shown
