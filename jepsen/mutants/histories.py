@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
+from metadata.cluster import decisions
 from metadata.cluster.decisions import recoveries
 from partitions.broker import broker
 from partitions.recover import restoring
@@ -42,6 +43,13 @@ def restore_without_new_terms(patch: Patch) -> None:
 def reuse_forgotten_group_ids(patch: Patch) -> None:
     """After a restore, new partitions get the group ids of a forgotten topic."""
     patch.setattr(recoveries, "GROUPS_PER_RECOVERY", 0)
+
+
+@mutant()
+def reuse_forgotten_producer_ids(patch: Patch) -> None:
+    """Producer ids continue where the restored metadata has left off."""
+    right = decisions.allot_producer_ids
+    patch.setattr(decisions, "allot_producer_ids", lambda *given: right(*given[:3]))
 
 
 @mutant()

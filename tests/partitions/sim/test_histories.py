@@ -19,10 +19,17 @@ from partitions.testing.copies import Violation, check_copies, settle
 from partitions.testing.reading import visible
 from raftlog.codec import encode
 from raftlog.disk import old_copy, peer_rounds
+from raftlog.engine.network.handshake import (
+    HELLO_BYTES_MAX,
+    decode_hello,
+    encode_hello,
+    hello_bytes,
+)
 from raftlog.engine.network.identities import Identities, Refusal
 from raftlog.errors import Misconfigured
 from raftlog.messages import AppendReply
 from raftlog.testing.disk import PowerCut
+from raftlog.types import ReplicaId
 from tests.partitions.sim.stories import assert_catches, wait, within
 from tests.soak import first
 
@@ -30,11 +37,11 @@ PART_BYTES = 1 << 20
 PROCEDURE = "quorate cluster recover --restored-as"
 
 
-def started(settings=None, brokers=3):
-    cluster = SimCluster(1, brokers, settings=settings, whole_trace=False)
+def started(settings=None, configs=None):
+    cluster = SimCluster(1, settings=settings, whole_trace=False)
     cluster.start()
     cluster.run(cluster.all_alive())
-    cluster.run(cluster.client().create_topic("t", 1, 3))
+    cluster.run(cluster.client().create_topic("t", 1, 3, configs))
     write(cluster, b"first")
     return cluster
 
@@ -144,11 +151,39 @@ def test_a_broker_whose_metadata_is_ahead_fetches_it_again_and_keeps_its_partiti
     late = cluster.brokers[3]
     assert not late.running and "Start it again" in late.failure
     late.disk.crash()
-    start(cluster, 3, seconds=5)
+    late.start()
+    assert late.broker.metadata.group.node.is_learner, "it may campaign with an empty log"
+    wait(cluster, 5)
     assert late.broker.registered and [each.topic for each in late.broker.manager.running()] == [
         "t"
     ]
     assert_equal_replicas(cluster)
+
+
+@pytest.mark.parametrize("every", first(1, (5, 1)))
+def test_a_replica_that_is_ahead_is_replaced_whenever_its_broker_loses_power(every):
+    cluster = started({"log.retention.check.interval.ms": "500"}, {"segment.bytes": "1024"})
+    early = snapshots_of(cluster, 1, 2)
+    for _ in range(10):
+        write(cluster, b"forgotten" * 50)
+    cluster.run(cluster.client().delete_records("t", 0))
+    wait(cluster, 2)
+    cluster.run(cluster.brokers[3].stop())
+    put_back(cluster, early | snapshots_of(cluster, 3))
+    prepare(cluster)
+    start(cluster, 1, 2)
+    write(cluster, b"new")
+    late = cluster.brokers[3]
+    late.start()
+    assert cluster.reactor.run_until(lambda: late.broker.manager.offline, limit_us=10**8)
+    for events in range(1, 60, every):  # Each start comes a little further than the last.
+        left = iter(range(events, -1, -1))
+        cluster.reactor.run_until(lambda left=left: not next(left, 0), limit_us=10**9)
+        late.crash()
+        late.start()
+    wait(cluster, 8)
+    assert_equal_replicas(cluster)
+    assert len(cluster.replicas("t", 0)) == 3 and read(cluster) == [b"first", b"new"]
 
 
 def test_the_step_can_be_interrupted_at_any_call_and_no_broker_starts_halfway():
@@ -202,7 +237,12 @@ def test_producer_ids_of_the_forgotten_history_are_not_given_out_again():
     forgotten = cluster.run(cluster.client().init_producer_id())
     put_back(cluster, early)
     start(cluster, 1, 2, 3)
-    assert cluster.run(cluster.client().init_producer_id())[0] > forgotten[0]
+    assert cluster.run(cluster.client().init_producer_id())[0] > forgotten[0], "repeated"
+
+
+def test_a_mutant_that_repeats_producer_ids_is_caught():
+    story = test_producer_ids_of_the_forgotten_history_are_not_given_out_again
+    assert_catches("reuse-forgotten-producer-ids", "repeated", story)
 
 
 # --- without it
@@ -318,6 +358,16 @@ def test_a_bad_message_of_one_group_leaves_the_connection_alone():
     leader.broker.receive(cluster.brokers[leader.node % 3 + 1].replica, memoryview(frame)[4:])
     assert "ack of index 99" in cluster.world.bad_messages[0][1]
     assert write(cluster, b"next") == 1
+
+
+def test_a_hello_stays_within_its_limit_in_a_large_cluster():
+    mesh = started().brokers[1].mesh
+    known = mesh.identities._timelines
+    for node in range(4, 300):
+        known.all[ReplicaId(node, bytes(16))] = known.own
+    frame = encode_hello(mesh._hello(0, ReplicaId(299, bytes(16))))
+    assert HELLO_BYTES_MAX - 100 < hello_bytes(frame[:4]) <= HELLO_BYTES_MAX
+    assert ReplicaId(299, bytes(16)) in decode_hello(frame[4:]).timelines
 
 
 # --- clones

@@ -1,0 +1,40 @@
+"""Notes of the write-ahead log travel with other rounds, and outlast its parts."""
+
+from __future__ import annotations
+
+from random import Random
+
+from raftlog.testing.disk import VirtualDisk
+from raftlog.wal import Wal
+
+
+def reopened(disk):
+    disk.crash()
+    return Wal.open(disk, "wal", part_bytes=4096, random=Random(disk.calls))[0]
+
+
+def test_a_note_causes_no_round_and_is_durable_with_the_next():
+    disk = VirtualDisk(Random(1))
+    wal = reopened(disk)
+    wal.set_note(7, b"first")
+    assert not wal.has_staged and wal.write_round() == 0
+    wal.stage_create(1, b"")
+    wal.sync_now()
+    wal.set_note(7, b"never written")
+    assert reopened(disk).notes == {7: b"first"}
+
+
+def test_a_note_outlasts_the_part_that_it_was_written_to():
+    disk = VirtualDisk(Random(1))
+    wal = reopened(disk)
+    wal.set_note(7, b"kept")
+    recycled = 0
+    while recycled < 3:
+        wal.stage_empty_round()
+        wal.sync_now()
+        for sequence in wal.surplus_parts():
+            recycled += wal.recycle(sequence)
+            wal.sync_now()
+        if (job := wal.prepare_spare_job()) is not None:
+            job()
+    assert reopened(disk).notes == {7: b"kept"}
