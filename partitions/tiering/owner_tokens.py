@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from metadata.cluster.records import OwnerTokenSet
 from partitions.object_stores.seam import BytesContent, Listing, ObjectStore, page_of
-from partitions.storage.remote.folders import cluster_prefix
+from partitions.storage.remote.folders import OWNER_FOLDER, cluster_prefix
 from raftlog.tasks import Call
 
 _NAME: Final = re.compile(r"([0-9]{10})-([0-9]{18})-([0-9a-f]{32})")
@@ -42,7 +42,7 @@ class Stored(NamedTuple):
 
 def owner_folder(cluster_id: str) -> str:
     """The folder of a cluster's tokens."""
-    return f"{cluster_prefix(cluster_id)}/owner"
+    return f"{cluster_prefix(cluster_id)}/{OWNER_FOLDER}"
 
 
 async def newest_token(store: ObjectStore, folder: str, own: OwnerTokenSet | None) -> Stored:

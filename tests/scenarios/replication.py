@@ -6,7 +6,7 @@ from typing import Any
 
 from pytest import MonkeyPatch
 
-from raftlog.core import following, replication, snapshots
+from raftlog.core import divergence, following, replication, snapshots
 from raftlog.core.log import Log
 from raftlog.core.node import Node
 from raftlog.core.progress import Progress
@@ -50,6 +50,7 @@ def cuts_what_is_committed(patch: MonkeyPatch) -> None:
         return request.entries
 
     patch.setattr(following, "_above_commit", above)
+    patch.setattr(divergence, "_contradicts", lambda replica, index, term: False)
 
 
 def believes_old_rejections(patch: MonkeyPatch) -> None:

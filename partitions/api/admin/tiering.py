@@ -26,6 +26,7 @@ from partitions.object_stores.seam import (
 )
 from partitions.replicas.tier_state import PartitionTiers, TakeOver
 from partitions.security import CLUSTER, Operation, topic_resource
+from partitions.storage.remote.folders import OWNER_FOLDER
 from partitions.storage.remote.manifest import BadManifest, Manifest, Page, newest_head
 from partitions.wire import (
     describe_stored_topic,
@@ -77,7 +78,7 @@ def read_folders(
         raise KafkaError(ErrorCode.INVALID_REQUEST, "name a cluster's folder, or none")
     body = _Folders(error_code=ErrorCode.REQUEST_TIMED_OUT.value, error_message=_LATE)
     gather.expect()
-    store.folders(folder, guarded(context, partial(_listed, gather, body)))
+    store.folders(folder, guarded(context, partial(_listed, gather, body, folder)))
     return body
 
 
@@ -112,14 +113,17 @@ def _object_store(services: AdminServices, context: RequestContext) -> ObjectSto
     return store
 
 
-def _listed(gather: Gather[R], body: _Folders, names: tuple[str, ...] | ObjectStoreError) -> None:
+def _listed(
+    gather: Gather[R], body: _Folders, folder: str, names: tuple[str, ...] | ObjectStoreError
+) -> None:
     if isinstance(names, ObjectStoreError):
         fail(body, ErrorCode.KAFKA_STORAGE_ERROR, str(names))
     elif len(names) > FOLDERS_MAX:
         text = f"there are more than {FOLDERS_MAX} folders: name that of the topic"
         fail(body, ErrorCode.POLICY_VIOLATION, text)
     else:
-        body.folders, body.error_code, body.error_message = names, 0, None
+        body.folders = tuple([name for name in names if not folder or name != OWNER_FOLDER])
+        body.error_code, body.error_message = 0, None
     gather.arrived()
 
 

@@ -11,6 +11,8 @@ from hashlib import sha256
 
 KEEP = "keep-"
 _PLAIN = re.compile(r"[A-Za-z0-9_+-][A-Za-z0-9._+-]{0,99}")
+OWNER_FOLDER = "owner"
+"""It stands beside the folders of a cluster's topics, and has the tokens of their owner."""
 
 
 def cluster_prefix(cluster_id: str) -> str:

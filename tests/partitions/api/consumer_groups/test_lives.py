@@ -98,6 +98,7 @@ def test_a_new_epoch_starts_over() -> None:
     ((_, answer),) = client.receive()
     assert answer.topics[0].partitions[0].error_code == ErrorCode.NOT_COORDINATOR
     assert heartbeat(services) is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
+    replica.commit()  # A new leader commits all that it has.
     services.reactor.settle()
     assert heartbeat(services) is ErrorCode.NONE
 
