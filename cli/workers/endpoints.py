@@ -54,7 +54,7 @@ class MachineEndpoints:
 
     async def _can_stop(self, request: http.Request) -> Answer:
         """The workers stop together, so one of them answers for all."""
-        others = [f"{stopping.WITH}={worker.node}" for worker in self._workers]
+        others = [f"{stopping.WORKER}={worker.node}" for worker in self._workers]
         path = f"{stopping.PATH}?{'&'.join(filter(None, [request.query, *others]))}"
         kind = http.JSON if http.JSON in request.accept else http.PLAIN
         for worker in self._workers:

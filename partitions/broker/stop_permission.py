@@ -26,6 +26,7 @@ def ask_to_stop(
     """Call back with what speaks against a stop. With a ticket in the query, that includes a
     reservation which was not granted. Raises ValueError for a malformed query."""
     nodes, ticket = stopping.nodes_of(broker.me.node, query), stopping.ticket_of(query)
+    machine = stopping.nodes_of(broker.me.node, query, [stopping.WORKER])
     seen = broker.metadata.image.stop_reservation.number
 
     def judged(risks: list[Risk]) -> None:
@@ -50,4 +51,4 @@ def ask_to_stop(
                 RESERVE_STOP, [nodes, seen], answered, timeout_us=RESERVE_US, answer=BOOL
             )
 
-    broker.partitions.redundancy.risks(nodes, judged)
+    broker.partitions.redundancy.risks(nodes, judged, machine=machine)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Container
 from typing import Final
 
 from partitions.replicas.redundancy import NODES_MAX, Cause, Risk
@@ -14,16 +15,19 @@ IGNORE: Final = "ignore-unreplicated"
 """With this in the query, groups that have too few replicas to spare one are only listed."""
 WITH: Final = "with"
 """`with=ID` in the query names another broker that stops at the same time."""
+WORKER: Final = "worker"
+"""`worker=ID` names another broker of the same machine, which can only stop with this one."""
 RESERVE: Final = "reserve"
 """`reserve=TICKET` asks for the reservation too. The ticket (`raftlog.disk.tickets`) shows that
 the hook runs in the broker's container."""
 _TICKET: Final = re.compile(r"[0-9]{1,18}")
-_OTHER: Final = re.compile(rf"{WITH}=([0-9]{{1,10}})")
+_OTHER: Final = re.compile(r"[a-z]+=([0-9]{1,10})")
 
 
-def nodes_of(node: int, query: str) -> list[int]:
-    """The brokers that the query is about. Raises ValueError with a sentence."""
-    given = [each for each in query.split("&") if each.partition("=")[0] == WITH]
+def nodes_of(node: int, query: str, names: Container[str] = (WITH, WORKER)) -> list[int]:
+    """This broker, and those that the query has under these names. Raises ValueError with a
+    sentence."""
+    given = [each for each in query.split("&") if each.partition("=")[0] in names]
     others = [int(found[1]) for each in given if (found := _OTHER.fullmatch(each))]
     if len(others) < len(given) or len(others) >= NODES_MAX:
         raise ValueError(f"each {WITH}= needs the id of a broker, for fewer than {NODES_MAX}")

@@ -48,6 +48,7 @@ class Cause(Enum):
     EARLIER_RELEASE = "the leader may run an earlier release, which cannot tell"
     NOT_RESERVED = "the controller has not granted the reservation for stopping"
     NO_TICKET = "the reservation for stopping is only for those who can write to log.dirs"
+    STOPPED_TOGETHER = "no majority is left if these brokers stop together"
 
 
 class Risk(NamedTuple):
@@ -124,15 +125,22 @@ class Redundancy:
                 found.append(Lag(*name, tuple(behind)))
         return found
 
-    def risks(self, nodes: Collection[int], on_done: Callable[[list[Risk]], None]) -> None:
-        """Call back with all that may take no writes once these brokers have stopped."""
+    def risks(
+        self,
+        nodes: Collection[int],
+        on_done: Callable[[list[Risk]], None],
+        *,
+        machine: Collection[int] = (),
+    ) -> None:
+        """Call back with all that may take no writes once these brokers have stopped. `machine`
+        has those of them that cannot stop one at a time; by default all."""
         brokers = sorted(self._image().brokers)
         answers: dict[int, Answer] = {}
 
         def answered(asked: int, answer: Answer) -> None:
             answers[asked] = answer
             if len(answers) == len(brokers):
-                on_done(self._risks(nodes, answers))
+                on_done(self._risks(nodes, machine or nodes, answers))
 
         if not brokers:
             on_done([Risk(QUORUMS[METADATA_GROUP], 0, Cause.NO_LEADER)])
@@ -190,7 +198,9 @@ class Redundancy:
         status = self._engine.reachability.status(node)
         return group.id == METADATA_GROUP or not status.refuses_clients
 
-    def _risks(self, nodes: Collection[int], answers: dict[int, Answer]) -> list[Risk]:
+    def _risks(
+        self, nodes: Collection[int], machine: Collection[int], answers: dict[int, Answer]
+    ) -> list[Risk]:
         """A group of these brokers is at risk unless its leader has said that it is not."""
         image = self._image()
         is_mixed = any(answer.error == UNSUPPORTED for answer in answers.values())
@@ -210,7 +220,8 @@ class Redundancy:
                     found[group] = Cause.OTHERS_BEHIND, missed
         for _, waiting, too_few in given:
             found |= {group: (Cause.OTHERS_BEHIND, behind) for group, behind in waiting}
-            found |= {group: (Cause.TOO_FEW_REPLICAS, []) for group in too_few}
+            for group in too_few:
+                found[group] = _why_too_few(self._voters(image, group), nodes, machine), []
         risks = []
         for group, (cause, missed) in found.items():
             if name := _name(image, group):
@@ -224,14 +235,17 @@ class Redundancy:
     ) -> list[int]:
         """The brokers that have not answered, if the group needs them for its majority. Its leader
         takes some seconds to notice that a broker has frozen."""
-        voters: Collection[ReplicaId] = ()
-        if (assigned := image.group(group)) is not None:
-            voters = assigned[2].former or assigned[2].replicas
-        elif group in QUORUMS and group in self._engine.groups:
-            voters = self._engine.groups[group].node.configuration.voters
+        voters = self._voters(image, group)
         staying = {each.node for each in voters if each.node not in nodes}
         is_needed = len(staying) < len(voters) and 2 * len(staying - silent) <= len(voters)
         return sorted(staying & silent) if is_needed else []
+
+    def _voters(self, image: MetadataImage, group: int) -> Collection[ReplicaId]:
+        if (assigned := image.group(group)) is not None:
+            return assigned[2].former or assigned[2].replicas
+        if group in QUORUMS and group in self._engine.groups:
+            return self._engine.groups[group].node.configuration.voters
+        return ()
 
     def _explained(self, risk: Risk, missed: list[int], up: Set[int]) -> Risk:
         """Leaders only name the brokers that they miss. Each of these has told all others why."""
@@ -253,6 +267,20 @@ class Redundancy:
         for topic in image.topics.values():
             for one in topic.partitions:
                 yield one.group, {each.node for each in (*one.replicas, *one.former)}
+
+
+def _why_too_few(
+    voters: Collection[ReplicaId], nodes: Collection[int], machine: Collection[int]
+) -> Cause:
+    """A group that keeps its majority while one machine stops at a time is not unreplicated, so
+    its risk must not be ignored with those that are."""
+
+    def has_majority_without(stopped: Collection[int]) -> bool:
+        return 2 * sum(each.node not in stopped for each in voters) > len(voters)
+
+    is_replicated = len(voters) > 2 and has_majority_without(machine)
+    is_avoidable = is_replicated and not has_majority_without(nodes)
+    return Cause.STOPPED_TOGETHER if is_avoidable else Cause.TOO_FEW_REPLICAS
 
 
 def _name(image: MetadataImage, group: int) -> tuple[str, int] | None:

@@ -80,6 +80,17 @@ def test_it_lasts_until_all_workers_have_restarted():
     assert allowed(cluster, 1) == [1]
 
 
+def test_only_the_workers_of_one_machine_may_take_a_majority_with_them():
+    cluster, lenient = started(5), stopping.IGNORE
+    cluster.run(cluster.client().create_topic("alone", 5, 1))
+    cluster.run(cluster.client().create_topic("pairs", 5, 2))
+    wait(cluster, 2)
+    assert allowed(cluster, 1, query=f"{lenient}&with=2") == [1]
+    assert allowed(cluster, 1, query=f"{lenient}&with=2&with=3") == []
+    assert allowed(cluster, 1, query=f"{lenient}&worker=2&with=3") == []
+    assert allowed(cluster, 1, query=f"{lenient}&worker=2&worker=3") == [1]
+
+
 def test_nothing_is_reserved_by_a_question_a_stranger_or_an_unsafe_stop():
     cluster = started()
     assert allowed(cluster, 1, 2, query="") == [1, 2]
