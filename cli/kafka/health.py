@@ -59,8 +59,9 @@ def summarize(found: Found) -> dict[str, Any]:
     partitions = [(t.name or "", p) for t in main.topics for p in t.partitions]
     partitions += [(HIDDEN, p) for p in main.hidden]
     rows = [_row(node, brokers[node], found, main, partitions) for node in sorted(brokers)]
-    rows += [_absent(node, partitions) for node in _gone(brokers, voters, partitions)]
-    rows += [_unknown(address) for address in _nobodys(found, brokers)]
+    gone = _gone(brokers, voters, partitions)
+    rows += [_absent(node, partitions) for node in gone]
+    rows += [_unknown(address) for address in _nobodys(found, brokers, gone)]
     leaderless = _leaderless(main, rows, partitions)
     for row in rows:
         if row["id"] in misdirected:
@@ -71,6 +72,8 @@ def summarize(found: Found) -> dict[str, Any]:
     # Leaders miss a dead broker's replicas before its session ends, and the metadata only then.
     lags = [each for view in views.values() for each in view.lagging or ()]
     lagging = {f"{t}-{n}" for t, n, nodes in lags if nodes and t not in QUORUMS}
+    down = {row["id"] for row in rows if row["reason"]}
+    missed = {f"{t}-{n}" for t, n, nodes in lags if down.intersection(nodes) and t not in QUORUMS}
     unchecked = _unchecked(main, views)
     reasons = [
         *_quorum_lost(main, views, rows, voters),
@@ -81,7 +84,7 @@ def summarize(found: Found) -> dict[str, Any]:
         *_count(leaderless, "without a leader"),
         *outages,
         *dict.fromkeys(text for view in views.values() for text in view.degradations),
-        *_count(missing, "without all replicas"),
+        *_count([*missed.union(missing)], "without all replicas"),
         *(f"broker {n} has not caught up with {_groups(each)}" for n, each in behind.items()),
         *(
             f"broker {n}: {view.tiering_problem}"
@@ -299,10 +302,11 @@ def _absent(node: int, partitions: Partitions) -> dict[str, Any]:
     }
 
 
-def _nobodys(found: Found, brokers: Mapping[int, Address]) -> list[Address]:
-    """Bootstrap addresses that do not answer, and that no broker advertises."""
+def _nobodys(found: Found, brokers: Mapping[int, Address], gone: list[int]) -> list[Address]:
+    """Bootstrap addresses that do not answer, and belong to no broker that has a row."""
+    known = {*brokers.values(), *(v.registered.get(node) for v in _all(found) for node in gone)}
     silent = [address for address, answer in found.items() if isinstance(answer, ClientError)]
-    return [each for each in silent if each not in brokers.values()]
+    return [each for each in silent if each not in known]
 
 
 def _unknown(address: Address | None) -> dict[str, Any]:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from typing import TypeVar
 
 from cli.kafka import connecting, quorum, redundancy, store
 from cli.kafka.cluster_description import Levels, brokers, levels, metadata
@@ -23,6 +24,7 @@ from partitions import wire
 from partitions.client import ALL_ERRORS, Address, Client, ClientError, Failure, configs, health
 from partitions.errors import ErrorCode
 
+T = TypeVar("T")
 ASK_S = 3.0
 """Time limit of a response."""
 ROUNDS_MAX = 3
@@ -73,6 +75,8 @@ class View:
     """The number of topics that the user may not describe."""
     hidden: tuple[wire.metadata.MetadataResponsePartition, ...] = ()
     """The partitions of these topics."""
+    registered: Mapping[int, Address] = field(default_factory=dict)
+    """All brokers, also fenced ones. They are only asked for to explain a silent address."""
 
 
 Found = Mapping[Address, View | ClientError]
@@ -91,13 +95,13 @@ async def survey(
     """
     found: dict[Address, View | ClientError] = {}
 
-    async def ask(address: Address) -> View | ClientError | None:
+    async def ask(address: Address, work: connecting.Work[T]) -> T | ClientError | None:
         limit_s = min(step_s(ASK_S, client.timeout_s), until_s - client.network.now_s())
-        return await connecting.ask(client, address, limit_s, view_of) if limit_s > 0 else None
+        return await connecting.ask(client, address, limit_s, work) if limit_s > 0 else None
 
     wanted = list(client.routes.bootstrap if addresses is None else addresses)
     for _ in range(ROUNDS_MAX):
-        answers = await client.gather({each: ask(each) for each in dict.fromkeys(wanted)})
+        answers = await client.gather({each: ask(each, view_of) for each in dict.fromkeys(wanted)})
         found |= {address: answer for address, answer in answers.items() if answer is not None}
         views = [view for view in found.values() if isinstance(view, View)]
         named = dict.fromkeys(address for view in views for address in view.brokers.values())
@@ -106,6 +110,11 @@ async def survey(
             wanted = wanted[: max(0, most - len(found))]
         if not wanted:
             break
+    answered = {at: view for at, view in found.items() if isinstance(view, View)}
+    if answered and found.keys() - answered.keys() - named.keys():
+        address, view = next(iter(answered.items()))
+        if isinstance(registered := await ask(address, brokers), dict):
+            found[address] = replace(view, registered=registered)
     return found
 
 

@@ -243,7 +243,7 @@ def _store_text(store: dict[str, Any]) -> str:
 
 def _emit_table(summary: dict[str, Any]) -> None:
     from cli.kafka.health import UNSUPPORTED
-    from metadata.input.partition_names import some_of
+    from metadata.input.partition_names import not_described, some_of
 
     apart = ("brokers", "reasons", "warnings", "unchecked", "behind")
     record = {key: value for key, value in summary.items() if key not in apart}
@@ -256,7 +256,9 @@ def _emit_table(summary: dict[str, Any]) -> None:
         record["feature_level"] = f"{text}, once all brokers are upgraded" if is_mixed else text
     for key in ("leaderless", "under_replicated"):
         places = summary[key]
-        record[key] = f"{len(places)} {some_of(places, SOME_PLACES)}".strip()
+        named = some_of(places, SOME_PLACES)
+        is_counted = named == not_described(len(places), "partition")
+        record[key] = named if is_counted else f"{len(places)} {named}".strip()
     if hidden := record.pop("hidden_topics"):
         record["topics"] = f"{record['topics']}, of which you may not describe {hidden}"
     if summary["reasons"]:

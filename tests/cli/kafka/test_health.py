@@ -76,6 +76,19 @@ def test_its_replicas_are_missed_as_soon_as_their_leaders_miss_them() -> None:
     leader = replace(WELL, lagging=(Lag("t", 0, (3,)), Lag("__cluster_metadata", 0, (3,))))
     found = summarize(asked(leader, WELL, REFUSED))
     assert (found["under_replicated"], found["behind"]) == (["t-0"], [])
+    assert "1 partition without all replicas" in found["reasons"]
+
+
+def test_a_fenced_broker_among_the_bootstrap_addresses_is_named_once(quorate, simulated) -> None:
+    simulated.brokers[3].kill()
+    simulated.run(simulated.network().sleep(15))
+    addresses = ",".join(map(str, simulated.bootstrap))
+    found = json.loads(quorate("cluster", "status", "-b", addresses, "-o", "json").out)
+    assert [(row["id"], row["reachable"]) for row in found["brokers"]] == [
+        (1, True),
+        (2, True),
+        (3, False),
+    ]
 
 
 def test_an_address_that_nobody_advertises_explains_a_broker_out_of_reach() -> None:
