@@ -167,27 +167,30 @@ def remove_broker(image: MetadataImage, node: int, voters: Collection[int]) -> D
         raise MetadataError(
             ErrorCode.BROKER_ID_NOT_REGISTERED, f"there is no broker with node id {node}"
         )
-    if node in voters:
-        raise MetadataError(
-            ErrorCode.POLICY_VIOLATION,
-            f"broker {node} votes in the metadata quorum: take its vote with "
-            f"`quorate cluster voters remove {node:d}`",
-        )
-    if not broker.fenced:
-        raise MetadataError(
-            ErrorCode.POLICY_VIOLATION, f"broker {node} is alive: stop it before removing it"
-        )
     held = sum(
         replica.node == node
         for topic in image.topics.values()
         for partition in topic.partitions
         for replica in partition.replicas + partition.removing
     )
+    decommission = f"`quorate broker decommission {node:d}`"
+    if node in voters:
+        step = f"take its vote with `quorate cluster voters remove {node:d}`"
+        if held:
+            step = f"take its vote, and move its replicas, with {decommission}"
+        raise MetadataError(
+            ErrorCode.POLICY_VIOLATION, f"broker {node} votes in the metadata quorum: {step}"
+        )
+    if not broker.fenced:
+        # A broker that is stopped first may take the only copy of a partition with it.
+        first = f"move its replicas with {decommission}, and then " if held else ""
+        raise MetadataError(
+            ErrorCode.POLICY_VIOLATION, f"broker {node} is alive: {first}stop it before removing it"
+        )
     if held:
         raise MetadataError(
             ErrorCode.POLICY_VIOLATION,
-            f"broker {node} still has {held} replicas assigned: move them with "
-            f"`quorate broker decommission {node:d}`",
+            f"broker {node} still has {held} replicas assigned: move them with {decommission}",
         )
     return Decision((BrokerRemoved(node, broker.epoch),), node)
 

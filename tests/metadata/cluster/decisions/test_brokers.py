@@ -258,8 +258,12 @@ def test_brokers_are_removed_only_when_dead_and_empty() -> None:
     )
     with refused(ErrorCode.BROKER_ID_NOT_REGISTERED):
         remove_broker(image, 9, ())
-    with refused(ErrorCode.POLICY_VIOLATION, "alive"):
+    with refused(ErrorCode.POLICY_VIOLATION, "alive.*decommission 0"):
         remove_broker(image, 0, ())
+    with refused(ErrorCode.POLICY_VIOLATION, "votes.*decommission 0"):
+        remove_broker(image, 0, {0})
+    with refused(ErrorCode.POLICY_VIOLATION, "alive: stop it"):
+        remove_broker(image, 1, ())
     dead = after(image, [r.BrokerFenced(0, 0), r.BrokerFenced(1, 1)])
     with refused(ErrorCode.POLICY_VIOLATION, "1 replicas"):
         remove_broker(dead, 0, ())
