@@ -109,6 +109,7 @@ def test_without_a_controller_the_list_of_brokers_says_that_it_is_old(quorate, c
         cluster.brokers[node].crash()
     cluster.run(cluster.network().sleep(30))
     assert "out of date" in quorate("broker", "list").err
+    assert [row["state"] for row in ask(quorate, "broker list")] == ["up", "down", "down", "up"]
 
 
 def test_lists_and_descriptions(quorate, cluster):
@@ -131,3 +132,12 @@ def test_the_key_of_a_line_wins_over_that_of_all(tmp_path):
     (tmp_path / "lines").write_text("a:1\n2\n")
     records = text_records(tmp_path / "lines", Text(b":", key=b"k"))
     assert [each[:2] for each in records] == [(b"a", b"1"), (b"k", b"2")]
+
+
+def test_a_reset_of_all_topics_tells_of_the_partitions_that_it_leaves_out(quorate, cluster):
+    reset = ("group", "reset-offsets", "g", "--to-latest")
+    before = quorate(*reset, "--all-topics")
+    assert before.code == 0 and "no committed offset" not in before.err
+    ask(quorate, "topic add-partitions t --total 3")
+    assert "t-2" in quorate(*reset, "--all-topics").err
+    assert "t-2" not in quorate(*reset, "--topic", "t").err

@@ -22,7 +22,8 @@ from cli.kafka.topic_partitions import PartitionSelection
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import emit_bytes, emit_rows, note
 from metadata.input.files import InvalidFile
-from partitions.client import Client, TopicPartition
+from metadata.input.partition_names import some_of
+from partitions.client import Client, ClientError, TopicPartition
 from partitions.client.groups.resets import Goal
 
 _COLUMNS = {"topic": "TOPIC", "partition": "PARTITION", "old": "OFFSET", "new": "NEW OFFSET"}
@@ -186,6 +187,9 @@ async def _reset_all(
     ):
         made = "did not exist: it was created" if execute else "does not exist: it would be created"
         note(f"group {group!r} {made}")
+    if not wanted and output != "csv":
+        by_goal = [row for row in rows if isinstance(plans[row["group"]], Goal)]
+        await _note_uncommitted(client, by_goal)
     refused = [row["group"] for row in rows if row["error"]]
     if refused and not several:
         kind = Denied if {row["error_kind"] for row in rows} <= {None, Denied.kind} else Failed
@@ -198,6 +202,26 @@ async def _reset_all(
         count = len(failures) + len(set(refused))
         kind = Failed if refused else common_type(failures)
         raise Incomplete([*failures, kind(f"{count} of {len(plans)} groups failed")])
+
+
+async def _note_uncommitted(client: Client, rows: list[dict[str, Any]]) -> None:
+    """As in Kafka's tool, --all-topics leaves out partitions without a commit. Their lag stays."""
+    moved: dict[str, set[tuple[str, int]]] = {}
+    for row in rows:
+        moved.setdefault(row["group"], set()).add((row["topic"], row["partition"]))
+    try:
+        topics = (await client.metadata()).topics if moved else ()
+    except ClientError:
+        return  # The offsets may have changed, so the command must not fail for a remark.
+    counts = {topic.name: len(topic.partitions) for topic in topics}
+    for group, places in moved.items():
+        names = {topic for topic, _ in places}
+        every = {(name, number) for name in names for number in range(counts.get(name, 0))}
+        if left := [f"{topic}-{number}" for topic, number in every - places]:
+            note(
+                f"group {group!r} has no committed offset in {some_of(left)}, which --all-topics "
+                "leaves out; --topic includes all partitions"
+            )
 
 
 def _emit(rows: list[dict[str, Any]], output: str, several: bool) -> None:
