@@ -35,6 +35,7 @@ def prepare(plan: Plan, kept_in: Path, *, fsync: bool, tiered: bool = False) -> 
     )
     users = security.prepare(plan) if plan.secure else ()
     of_store = _store_settings(kept_in.parent / BUCKET, wanted=tiered)
+    recovery = _common_recovery(plan)
     refused = {}
     for broker in plan.brokers:
         broker.config.parent.mkdir(parents=True, exist_ok=True)
@@ -42,7 +43,9 @@ def prepare(plan: Plan, kept_in: Path, *, fsync: bool, tiered: bool = False) -> 
         if plan.secure:
             wanted |= security.broker_settings(broker)
         broker.config.write_text(plans.toml(wanted), encoding="utf-8")
-        identity = Properties(plan.cluster_id, broker.id, broker.directory, voters)
+        identity = Properties(
+            plan.cluster_id, broker.id, broker.directory, voters, recovery=recovery
+        )
         try:
             _make(broker, identity, users if broker in plan.voters else ())
         except Failed as error:
@@ -101,21 +104,41 @@ def _make(broker: BrokerPlan, identity: Properties, users: tuple[FirstUser, ...]
         )
     if is_lost(broker):
         raise Failed(f"its data directory {broker.data} was formatted before and is gone or empty")
-    _refuse_recovered(broker)
+    _refuse_recovered(broker, identity)
     format_directory(broker.data, identity, ignore_formatted=True, users=users)
 
 
-def _refuse_recovered(broker: BrokerPlan) -> None:
-    """Fails after a forced recovery, because the plan describes the cluster before it."""
+def _properties(broker: BrokerPlan) -> Properties | None:
+    """None if they cannot be read; formatting reports that."""
     if not (broker.data / FILE_NAME).exists():
-        return
+        return None
     try:
-        found = read_properties(OsFileSystem(broker.data))
+        return read_properties(OsFileSystem(broker.data))
     except (Misconfigured, OSError):
-        return  # formatting reports the error
-    if found.recovery or found.abandoned:
+        return None
+
+
+def _common_recovery(plan: Plan) -> str:
+    """The recovery id that all directories have, as after a restore; otherwise empty."""
+    ids = {found.recovery for found in map(_properties, plan.brokers) if found}
+    return ids.pop() if len(ids) == 1 else ""
+
+
+def _refuse_recovered(broker: BrokerPlan, identity: Properties) -> None:
+    """Fails after a forced recovery, because the plan describes the cluster before it. A restore
+    changes no voters, so the plan holds once all directories are prepared."""
+    found = _properties(broker)
+    if found is None:
+        return
+    if found.abandoned or (found.recovery and found.voters != identity.voters):
         raise Failed(
             f"its data directory {broker.data} was recovered by force, and `quorate dev` only "
             "knows the cluster before that. Keep the directory, and start the broker with "
             f"`quorate broker start --config {shell_word(broker.config)}`"
+        )
+    if found.recovery != identity.recovery:
+        raise Failed(
+            f"its data directory {broker.data} has the recovery id {found.recovery}, which not all "
+            "brokers have. Stop the cluster, and run `quorate cluster recover --restored-as` with "
+            "the same name on the data directory of every broker"
         )

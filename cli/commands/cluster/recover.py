@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import secrets
 import time
 from collections.abc import Iterator, Mapping
@@ -203,12 +204,25 @@ def place_of(config: Path | None, data_dir: Path | None) -> DataDirectory:
     if (config is None) == (data_dir is None):
         raise Invalid("give either --config or --data-dir")
     if data_dir is not None:
+        _refuse_dev_folder(data_dir)
         return DataDirectory(data_dir, PART_BYTES)
     settings = load(config, ())
     data = Path(settings.text("log.dirs"))
     if not data.is_dir():
         raise PreconditionFailed(f"log.dirs: there is no directory {data}")
     return DataDirectory(data, settings.integer("wal.part.bytes"), settings.static)
+
+
+def _refuse_dev_folder(folder: Path) -> None:
+    """`quorate dev --data-dir` names a whole cluster, and this option only one of its brokers."""
+    from cli.dev import plan as plans
+
+    if os.path.isfile(folder / plans.PLAN_FILE):  # Path.is_file raises if access is denied.
+        brokers = plans.load(folder / plans.PLAN_FILE).brokers
+        raise PreconditionFailed(
+            f"{folder} holds a whole cluster of `quorate dev`. Give the data directory of one "
+            f"broker at a time: {', '.join(str(broker.data) for broker in brokers)}"
+        )
 
 
 @contextmanager

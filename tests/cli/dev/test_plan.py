@@ -136,6 +136,26 @@ def test_a_directory_is_formatted_once_and_never_again(tmp_path: Path) -> None:
     assert list(data.iterdir()) == []
 
 
+def test_a_restored_cluster_starts_once_all_directories_are_prepared(tmp_path: Path) -> None:
+    prepared(tmp_path)
+    for broker in plans.obtain(tmp_path, None, None).brokers:
+        assert list(refused := prepared(tmp_path)) == list(range(1, broker.id))
+        assert all("--restored-as" in reason for reason in refused.values())
+        fs = OsFileSystem(broker.data)
+        replace_properties(fs, read_properties(fs)._replace(recovery=f"1.{7:016x}"))
+    assert prepared(tmp_path) == {}
+
+
+def test_a_recovery_of_the_whole_folder_names_the_data_directories(
+    tmp_path: Path, quorate: Runner
+) -> None:
+    prepared(tmp_path)
+    refused = quorate("cluster", "recover", "--data-dir", str(tmp_path), "--restored-as", "drill")
+    assert refused.code == ExitCode.PRECONDITION
+    assert str(plans.obtain(tmp_path, None, None).brokers[2].data) in refused.err
+    assert "format" not in refused.err
+
+
 @pytest.mark.parametrize("change", [{"recovery": f"1.{7:016x}"}, {"abandoned": True}])
 def test_what_went_on_by_a_forced_recovery_is_not_to_be_removed(
     tmp_path: Path, change: dict[str, Any]
@@ -145,7 +165,10 @@ def test_what_went_on_by_a_forced_recovery_is_not_to_be_removed(
     if "abandoned" in change:
         change = {"abandoned": (ReplicaId(other.id, other.directory),)}
     fs = OsFileSystem(broker.data)
-    replace_properties(fs, read_properties(fs)._replace(**change))
+    before = read_properties(fs)
+    if "recovery" in change:
+        change = change | {"voters": before.voters[:1]}
+    replace_properties(fs, before._replace(**change))
     refused = prepared(tmp_path)
     assert list(refused) == [1]
     assert f"quorate broker start --config {broker.config}" in refused[1]
