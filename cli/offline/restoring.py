@@ -40,7 +40,7 @@ def restore_directory(
     ]
     if forced:
         restore(fs, plan, wall_ms, part_bytes=part_bytes, random=SystemRandom())
-    facts = _facts(plan, moving, is_changed=forced and not plan.is_done)
+    facts = {"data": str(data)} | _facts(plan, moving, is_changed=forced and not plan.is_done)
     if output == "json":
         emit_json(facts)
     else:
@@ -64,7 +64,7 @@ def _facts(plan: Restoring, moving: list[str], *, is_changed: bool) -> dict[str,
 
 
 def _show(facts: dict[str, Any]) -> None:
-    echo(f"broker {facts['node_id']} of cluster {facts['cluster_id']}")
+    echo(f"broker {facts['node_id']} of cluster {facts['cluster_id']}, in {facts['data']}")
     echo(f"replicas of partitions: {facts['partitions']}")
     echo(f"recovery id: {facts['recovery']} (it must be the same on all brokers)")
     if facts["offline"]:

@@ -283,6 +283,7 @@ def test_a_restore_has_a_preview_and_can_be_repeated(quorate: Runner, data: Path
     for more in (), (FORCE, "--dry-run"):
         preview = recover(quorate, data, *step, *more)
         assert "LATER WRITES MAY BE LOST" in preview.out and "Nothing was changed" in preview.out
+        assert str(data) in preview.out
     assert files(data) == before
     done = document(recover(quorate, data, *step, FORCE, "-o", "json"))
     assert (done["changed"], done["done"], done["partitions"]) == (True, True, 2)
