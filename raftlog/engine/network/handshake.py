@@ -299,10 +299,11 @@ def _check_sides(mine: Hello, theirs: Hello) -> None:
     if theirs.recovery != mine.recovery:
         raise IncompatibleDirectory(
             f"node {node} belongs to the cluster {_when(theirs)}, this directory to the one "
-            f"{_when(mine)}: they must not be mixed. Stop the brokers of the side that was given "
-            "up; a survivor is brought along by `quorate cluster recover --follow`, a restored one "
-            "by `--restored-as` with the same name as the others, and a lost one by `quorate "
-            "storage format --recovery`"
+            f"{_when(mine)}: they must not be mixed. Between a staging clone and its original, "
+            "that is as it should be. Otherwise stop the brokers of the side that was given up; a "
+            "survivor is brought along by `quorate cluster recover --follow`, a restored one by "
+            "`--restored-as` with the same name as the others, and a lost one by `quorate storage "
+            "format --recovery`"
         )
 
 

@@ -277,7 +277,9 @@ class Identities:
             reason += (
                 ". The two cannot be joined any more. If that side was started by mistake, stop "
                 f"it. If it is to stay, with the writes that it has acknowledged, this directory "
-                f"counts as a lost disk. {self._cure}"
+                f"counts as a lost disk. {self._cure}. A restore cannot join the two histories "
+                "either: before one, put the snapshots of all nodes in place again, which gives up "
+                "those writes"
             )
             reactor.call_at(reactor.now_us() + ALONE_US, partial(self._end_if_alone, reason))
         raise PeerFault(reason)
@@ -370,8 +372,9 @@ class Identities:
         """
         assert self._engine is not None
         reason = (
-            f"{text}. This directory is a copy of that one, and must never be used. A further node "
-            "needs an id of its own, and an empty directory"
+            f"{text}. This directory is a copy of that one, and must never be used in this "
+            "cluster. A further node needs an id of its own, and an empty directory. For a staging "
+            "clone of all brokers, see `quorate cluster recover --restored-as`"
         )
         if not _is_first(mine, theirs):
             if against is not None:

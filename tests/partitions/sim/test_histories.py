@@ -277,6 +277,7 @@ def test_a_majority_that_has_gone_on_stays_and_the_latest_snapshot_is_refused(ho
     start(cluster, 3, seconds=5)
     late = cluster.brokers[3]
     assert "another history" in (late.failure or ""), "it has joined"
+    assert "put the snapshots of all nodes in place again" in late.failure
     assert PROCEDURE in late.failure
     assert not any(each.disk.exists(old_copy.FILE_NAME) for each in cluster.brokers.values())
     assert (3, Refusal.FORK) in cluster.brokers[1].mesh.identities.refusals()

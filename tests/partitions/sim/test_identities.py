@@ -244,6 +244,7 @@ def test_of_two_brokers_with_one_id_the_first_stays_and_both_are_told(directory)
     assert first.running and clone.running == (directory != "older copy")
     assert "another process has this node.id" in [line["event"] for line in lines]
     assert all("the same node.id" in each for each in clone.mesh.refused.values())
+    assert clone.running or "--restored-as" in clone.failure
     refusals = [each for other in cluster.running() for each in other.mesh.identities.refusals()]
     assert clone.mesh.refused and set(refusals) == {(1, Refusal.TWIN)}
 

@@ -147,6 +147,7 @@ def test_the_two_sides_of_a_forced_recovery_never_talk() -> None:
         (HELLO, recovered, "STOP THIS BROKER"),
         (recovered._replace(abandoned=()), HELLO, "before any forced recovery"),
         (HELLO, recovered._replace(abandoned=()), "after recovery 1.0011223344556677"),
+        (HELLO, recovered._replace(abandoned=()), "staging clone"),
         (HELLO._replace(recovery="1.8899aabbccddeeff"), recovered, "must not be mixed|never"),
     ):
         with pytest.raises(IncompatibleDirectory, match=text):
