@@ -15,11 +15,13 @@ import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext, suppress
 from functools import wraps
-from typing import Any, Concatenate, Final, ParamSpec, TypeVar
+from typing import Any, Concatenate, Final, ParamSpec, TypeVar, Unpack
 
 from metadata.host import client, opening
 from metadata.host import store as on_trio
+from metadata.host.blocks import async_block
 from metadata.host.locks import Leadership
+from metadata.host.options import ConnectOptions, OpenOptions, WatchOptions
 from metadata.host.threads import EventReader, HeldBlock, Opener, StoreThread
 from metadata.store.errors import StoreError
 from metadata.store.values import Event, Key
@@ -30,14 +32,21 @@ CANCEL_AGAIN_S: Final = 1.0
 """Code in a block may swallow a cancellation, as `asyncio.wait_for` can before Python 3.12."""
 
 
+@async_block
 def open(  # as `metadata.open`
-    directory: str | os.PathLike[str], address: str, peers: Sequence[str] = (), **options: Any
+    directory: str | os.PathLike[str],
+    address: str,
+    peers: Sequence[str] = (),
+    **options: Unpack[OpenOptions],
 ) -> AbstractAsyncContextManager[Store]:
     """Be a member of a store while the block runs; see `metadata.open`."""
     return _opened(lambda: opening.open_store(directory, address, peers, **options))
 
 
-def connect(*addresses: str, **options: Any) -> AbstractAsyncContextManager[Store]:
+@async_block
+def connect(
+    *addresses: str, **options: Unpack[ConnectOptions]
+) -> AbstractAsyncContextManager[Store]:
     """Use a store whose members run elsewhere; see `metadata.connect`."""
     return _opened(lambda: client.connect(*addresses, **options))
 
@@ -120,14 +129,14 @@ def _block(
     method: Callable[Concatenate[on_trio.Store, P], AbstractAsyncContextManager[T]],
 ) -> Callable[Concatenate[Store, P], AbstractAsyncContextManager[T]]:
     @asynccontextmanager
-    async def block(self: Store, /, *arguments: P.args, **options: P.kwargs) -> AsyncIterator[T]:
+    async def hold(self: Store, /, *arguments: P.args, **options: P.kwargs) -> AsyncIterator[T]:
         wanted, cancellation = method(self.thread.store, *arguments, **options), _Cancellation()
         holding = HeldBlock(self.thread, wanted, cancellation.request)
         async with _inside(holding, cancellation.withdraw) as held:
             own: Any = Leadership(self, held) if isinstance(held, Leadership) else held
             yield own
 
-    return wraps(method)(block)
+    return wraps(method)(async_block(hold))
 
 
 class Store:
@@ -177,8 +186,11 @@ class Store:
     elect = _block(on_trio.Store.elect)
     view = _block(on_trio.Store.view)
 
+    @async_block
     @asynccontextmanager
-    async def watch(self, key: Key | None = None, **wanted: Any) -> AsyncIterator[Events]:
+    async def watch(
+        self, key: Key | None = None, **wanted: Unpack[WatchOptions]
+    ) -> AsyncIterator[Events]:
         """Watch a key or a range, as `metadata.Store.watch` does."""
         following = EventReader(self.thread, self.thread.store.watch(key, **wanted))
         async with _inside(following.holding):

@@ -18,11 +18,14 @@ from concurrent.futures import wait
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, contextmanager
 from functools import partial, wraps
 from types import TracebackType
-from typing import Any, Concatenate, Final, Generic, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, Final, Generic, ParamSpec, TypeVar, Unpack
 
-from metadata.host import client, opening
+from metadata.host import client, locks, opening
 from metadata.host import store as on_trio
+from metadata.host.blocks import block
+from metadata.host.leases import Lease
 from metadata.host.locks import Leadership
+from metadata.host.options import ConnectOptions, OpenOptions, ViewOptions, WatchOptions
 from metadata.host.threads import EventReader, HeldBlock, Opener, StoreThread, Work
 from metadata.host.views import View
 from metadata.store.arguments import wait_s, wrong_type
@@ -31,6 +34,7 @@ from metadata.store.values import Event, Key
 
 P = ParamSpec("P")
 T = TypeVar("T")
+T_co = TypeVar("T_co", covariant=True)
 CANCEL_CHECK_S: Final = 0.1
 
 
@@ -40,7 +44,7 @@ def open(  # as `metadata.open`
     peers: Sequence[str] = (),
     *,
     cancel: threading.Event | None = None,
-    **options: Any,
+    **options: Unpack[OpenOptions],
 ) -> Store:
     """Be a member of a store until it is closed; see `metadata.open`.
 
@@ -51,21 +55,44 @@ def open(  # as `metadata.open`
     return Store(lambda: opening.open_store(directory, address, peers, **options), cancel)
 
 
-def connect(*addresses: str, **options: Any) -> Store:
+def connect(*addresses: str, **options: Unpack[ConnectOptions]) -> Store:
     """Use a store whose members run elsewhere; see `metadata.connect`."""
     return Store(lambda: client.connect(*addresses, **options))
 
 
-class Held(Generic[T]):
+class Held(Generic[T_co]):
     """The lease, lock or leadership that a block holds, as `it`; its attributes are available here
     too.
 
     A thread cannot be cancelled: call `check` before critical operations.
     """
 
-    it: T
-    proclaim: Callable[[Key], None]
-    """Of a leadership: as `Leadership.proclaim`."""
+    it: T_co
+
+    if TYPE_CHECKING:  # What `__getattr__` finds, by the type of `it`.
+
+        @property
+        def id(self: Held[Lease]) -> int: ...
+        @property
+        def ttl(self: Held[Lease]) -> int: ...
+        @property
+        def proven_s(self: Held[Lease]) -> float: ...
+        @property
+        def name(self: Held[locks.Held]) -> str: ...
+        @property
+        def key(self: Held[locks.Held]) -> bytes: ...
+        @property
+        def lease(self: Held[locks.Held]) -> Lease: ...
+        @property
+        def token(self: Held[locks.Held]) -> int: ...
+        def proclaim(self: Held[Leadership], value: Key) -> None: ...
+
+    else:
+        proclaim: Callable[[Key], None]
+        """Of a leadership: as `Leadership.proclaim`."""
+
+        def __getattr__(self, name: str) -> Any:
+            return getattr(self.it, name)
 
     def __init__(self) -> None:
         self._lost = False
@@ -80,11 +107,8 @@ class Held(Generic[T]):
         it: Any = self.it
         return not self._lost and bool(it.is_held)
 
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self.it, name)
-
-    def __int__(self) -> int:
-        return int(self.it)  # type: ignore[call-overload, no-any-return]
+    def __int__(self: Held[Lease]) -> int:
+        return int(self.it)
 
     def check(self) -> None:
         """Raise LeaseLost once others may hold it."""
@@ -140,17 +164,17 @@ def _block(
     method: Callable[Concatenate[on_trio.Store, P], AbstractAsyncContextManager[T]],
 ) -> Callable[Concatenate[Store, P], AbstractContextManager[Held[T]]]:
     @contextmanager
-    def block(self: Store, /, *arguments: P.args, **options: P.kwargs) -> Iterator[Held[T]]:
+    def hold(self: Store, /, *arguments: P.args, **options: P.kwargs) -> Iterator[Held[T]]:
         held = Held[T]()
         wanted = method(self.thread.store, *arguments, **options)
         holding = HeldBlock(self.thread, wanted, lambda: held.lose(self.thread.failure))
         with _left(holding):
             held.it = holding.entered.result()
             if isinstance(held.it, Leadership):
-                held.proclaim = partial(_proclaim, self.thread, held.it)
+                vars(held)["proclaim"] = partial(_proclaim, self.thread, held.it)
             yield held
 
-    return wraps(method)(block)
+    return wraps(method)(block(hold))
 
 
 class Store:
@@ -223,16 +247,22 @@ class Store:
     lock = _block(on_trio.Store.lock)
     elect = _block(on_trio.Store.elect)
 
+    @block
     @contextmanager
-    def view(self, prefix: Key, **options: Any) -> Iterator[View]:
+    def view(self, prefix: Key, **options: Unpack[ViewOptions]) -> Iterator[View]:
         """A local copy of the keys with a prefix; see `metadata.Store.view`."""
         holding = HeldBlock(self.thread, self.thread.store.view(prefix, **options), lambda: None)
         with _left(holding):
             yield holding.entered.result()
 
+    @block
     @contextmanager
     def watch(
-        self, key: Key | None = None, *, timeout: float | None = None, **wanted: Any
+        self,
+        key: Key | None = None,
+        *,
+        timeout: float | None = None,
+        **wanted: Unpack[WatchOptions],
     ) -> Iterator[Events]:
         """Watch as `metadata.Store.watch` does. Leaving the block raises Closed in pending
         iterations.

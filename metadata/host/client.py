@@ -16,6 +16,7 @@ import trio
 
 from metadata.host.auth import checked_name, password_bytes
 from metadata.host.background import background
+from metadata.host.blocks import async_block, require_trio
 from metadata.host.calls import Call, Calls
 from metadata.host.client_connections import Connections
 from metadata.host.dialling import Dialling
@@ -153,14 +154,14 @@ class RemoteStore(Store):
                 else:
                     patience.failed(dialling.quickest_failure_s)
                     self.problem = dialling.problem
-                    if not lost:
+                    if not lost and not dialling.is_forming:
                         self.on_unreachable()
-                    lost = True
+                        lost = True
             await trio.sleep(min(backoff.next(), RETRY_MAX_S * self._haste()))
 
     def _recognize(self, hello: dict[str, Any], address: str) -> None:
-        """Raise UnrelatedStore before anything is sent to one. A member that waits for its store
-        has no id yet, and those of earlier releases do not say whether it was restored."""
+        """Raise UnrelatedStore before anything is sent to one. Members of earlier releases do not
+        say whether it was restored."""
         found = hello.get("cluster")
         is_other = found and self.cluster_id and found != self.cluster_id
         if is_other and hello.get("restored") is False:
@@ -417,7 +418,7 @@ class _Watch:
         reached = await self._store.ask("watch", [self.number, *self._range, after])
         connection = self._store.connection
         if reached is not None and reached < after:  # The member may only lag.
-            reached, _ = await self._store._read(Range(self._range[0], count_only=True), None)
+            reached, _ = await self._store._read(Range(self._range[0], count_only=True), 0)
             check_watchable(after, reached)
         self._connection, self._asked = connection, None
 
@@ -451,6 +452,7 @@ class _Watch:
         return answer
 
 
+@async_block
 @asynccontextmanager
 async def connect(
     *addresses: str,
@@ -460,7 +462,8 @@ async def connect(
     user: str = "",
     password: str = "",
 ) -> AsyncIterator[RemoteStore]:
-    """Connect to a running store. The addresses of some members are enough.
+    """Connect to a running store. The addresses of some members are enough; one text may list
+    several, separated by commas.
 
     `secret` is that of the members, if they have one. With `tls`, their certificates must have the
     host names in `addresses`. Raises Misconfigured if a file of `tls` cannot be used.
@@ -468,6 +471,7 @@ async def connect(
     `user` and `password` are sent when a member asks for them. If they are wrong, calls raise
     LoginFailed.
     """
+    require_trio("connect")
     if not addresses:
         raise TypeError("give the address of a member: connect('host:port', ...)")
     reactor, protection = TrioReactor(), Protection.of_client(secret, tls)
@@ -478,9 +482,9 @@ async def connect(
         raise TypeError("give both user and password; a certificate needs neither")
     protection.logs_in = bool(user)
     login = (checked_name(user), password_bytes(password)) if user else None
-    store = RemoteStore(
-        [split(address) for address in addresses], reactor, timeout, protection, login
-    )
+    listed = ",".join([text("an address (host:port)", each) for each in addresses])
+    members = [split(each.strip()) for each in listed.split(",")]
+    store = RemoteStore(members, reactor, timeout, protection, login)
 
     async def begin(nursery: trio.Nursery) -> None:
         await nursery.start(reactor.run)

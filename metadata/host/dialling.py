@@ -14,6 +14,7 @@ from typing import Any, Final
 import trio
 
 from metadata.host.client_connections import Connections, dial
+from raftlog.addresses import join
 from raftlog.errors import PeerFault
 
 HEAD_START_S: Final = 0.25
@@ -34,6 +35,8 @@ class Dialling:
         self._problems = dict.fromkeys(addresses, "")
         self._reached: Reached | None = None
         self.quickest_failure_s = inf
+        self.is_forming = False
+        """Whether a member has responded that has no store yet."""
 
     def __enter__(self) -> Dialling:
         return self
@@ -65,6 +68,10 @@ class Dialling:
             sock, hello = await dial(
                 connections.connector, *address, connections.protection, self._patience
             )
+            if hello.get("cluster") == "":
+                sock.close()
+                self.is_forming = True
+                raise PeerFault(f"{join(*address)} waits for the store's other members")
         except PeerFault as error:
             self._problems[address] = str(error)
             self.quickest_failure_s = min(self.quickest_failure_s, trio.current_time() - began)

@@ -23,6 +23,9 @@ from metadata.store.locks import before, key_of
 from metadata.store.operations import EQUAL, Compare, Put, Range
 from metadata.store.state.rows import CREATED, KEY, LEASE
 from metadata.store.values import Key, KeyValue, TxnResult, as_bytes
+from raftlog.logs import get_logger
+
+log = get_logger()
 
 LOOK_S: Final = 1.0
 """A holder that cannot watch its key reads it this often."""
@@ -111,20 +114,25 @@ async def _held(
     store: LockStore, name: str, value: bytes, ttl: int, wait: float | None
 ) -> AsyncIterator[Held]:
     until = trio.current_time() + (inf if wait is None else wait)
+    own = ""
+    if store._releases.is_holder(name):
+        own = f"this task or thread holds {name!r} already, and locks are not re-entrant"
+        if wait is None:  # No error: a pool's thread may have acquired it for other work.
+            log.warning("a lock waits for its own holder, perhaps for ever", reason=own)
     if wait == 0 and await store.leader(name):
-        raise Locked(f"somebody else holds {name!r}")  # saves three writes
+        raise Locked(own or f"somebody else holds {name!r}")  # saves three writes
     async with keep(store, ttl) as lease:
         key = key_of(name.encode(), lease.id)
         token, _ = await store._write(Put(key, value, lease.id))
         if not await _turn(store, name.encode(), token, until):
-            raise Locked(f"somebody else held {name!r} during the wait of {wait:g} s")
+            raise Locked(own or f"somebody else held {name!r} during the wait of {wait:g} s")
         held = Held(name, key, lease, token)
         revision = await _exists_in(store, held)
         if revision is None:
             raise LeaseLost(f"the key of {name!r} was deleted during the wait")
         watching = trio.CancelScope()
         store.nursery.start_soon(_watch_key, store, held, revision, watching)
-        forget = store._releases.add(key, lease)
+        forget = store._releases.add(name, key, lease)
         try:
             yield held
         finally:

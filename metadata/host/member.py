@@ -144,6 +144,8 @@ class LocalStore(Store):
         why = "there is no leader: is a majority of the members running and connected?"
         if leader is not None:
             why = f"member {leader.node} is the leader, but did not respond"
+        if self.member.reads.is_catching_up():
+            why = f"this member has not caught up since its start, and {why}"
         return f"no response within {self._timeout_s:g} s: {what}; {why}"
 
     async def status(self) -> Status:

@@ -11,6 +11,7 @@ from pathlib import Path
 import trio
 
 from metadata.host.background import background
+from metadata.host.blocks import async_block, require_trio
 from metadata.host.bootstrap import ensure_founded
 from metadata.host.client_connections import Connections, guests_of
 from metadata.host.member import LocalStore
@@ -110,6 +111,7 @@ class _Opened:
         raise CorruptLog(self._replica.offline_reason)
 
 
+@async_block
 @asynccontextmanager
 async def open_store(
     directory: str | os.PathLike[str],
@@ -143,6 +145,7 @@ async def open_store(
     `moved` has the new addresses by the old ones, for a start after a majority has moved.
     `objects` are for `metadata.syncobj`.
     """
+    require_trio("open")
     directory = Path(arguments.path("directory", directory)).absolute()  # noqa: ASYNC240
     peers = arguments.listed("peers", peers, str, "addresses")
     for each in (address, *peers):

@@ -26,19 +26,27 @@ class Releases:
 
     def __init__(self) -> None:
         self._held: dict[tuple[object, bytes], Lease] = {}
+        self._by_name: dict[tuple[object, str], Lease] = {}
         self._under_way: dict[Lease, trio.Event] = {}
         self._released: set[Lease] = set()
 
-    def add(self, key: bytes, lease: Lease) -> Callable[[], None]:
+    def add(self, name: str, key: bytes, lease: Lease) -> Callable[[], None]:
         """The caller holds a lock, until it calls the result."""
         caller = _caller()
-        self._held[caller, key] = lease
+        self._held[caller, key] = self._by_name[caller, name] = lease
 
         def remove() -> None:
             del self._held[caller, key]
+            if self._by_name.get((caller, name)) is lease:
+                del self._by_name[caller, name]
             self._released.discard(lease)
 
         return remove
+
+    def is_holder(self, name: str) -> bool:
+        """Whether the caller has acquired this lock, and still has it."""
+        lease = self._by_name.get((_caller(), name))
+        return lease is not None and lease.is_held and lease not in self._released
 
     async def write(
         self, write: Callable[[Operation], Awaitable[tuple[int, Any]]], operation: Operation

@@ -18,6 +18,7 @@ from typing import Any, Final
 import trio
 
 from metadata.host.auth import AuthMethods
+from metadata.host.blocks import async_block
 from metadata.host.calls import Call, Calls
 from metadata.host.events import Events
 from metadata.host.leases import Lease, keep, new_id
@@ -40,6 +41,7 @@ from metadata.store.membership import check_removal
 from metadata.store.operations import (
     KEY_BYTES_MAX,
     KINDS,
+    TTL_SECONDS_MAX,
     AddMember,
     Compact,
     Compare,
@@ -61,6 +63,7 @@ from metadata.store.values import (
     Key,
     KeyValue,
     KeyValues,
+    LeaseOrId,
     LeaseStatus,
     MemberStatus,
     Saved,
@@ -71,6 +74,7 @@ from metadata.store.values import (
     span,
 )
 from raftlog.addresses import normal
+from raftlog.cbor_schema import shown
 from raftlog.logs import get_logger
 
 log = get_logger()
@@ -92,7 +96,7 @@ class Store(AuthMethods):
         """Read a key, now or at a past revision; None if it does not exist.
 
         `max_age`: accept an answer that is stale by so many seconds; math.inf reads from one member
-        only.
+        only, once that has caught up after its start.
         """
         wanted, _ = _readable(as_bytes(key), None)
         row = await self._get(wanted, _unless_none("revision", revision), _in_ms(max_age))
@@ -140,7 +144,7 @@ class Store(AuthMethods):
         _, (_, _, count) = await self._read(wanted, 0)
         return int(count)
 
-    async def put(self, key: Key, value: Key, *, lease: Lease | int = 0) -> int:
+    async def put(self, key: Key, value: Key, *, lease: LeaseOrId = 0) -> int:
         """Write a key, attached to `lease` if given; returns the revision of the write."""
         held = lease if type(lease) is int else arguments.lease_id(lease)
         revision, _ = await self._write(Put(as_bytes(key), as_bytes(value), held))
@@ -187,6 +191,7 @@ class Store(AuthMethods):
 
     # --- changes
 
+    @async_block
     @asynccontextmanager
     async def watch(
         self,
@@ -212,6 +217,7 @@ class Store(AuthMethods):
             finally:
                 events._end()
 
+    @async_block
     def view(self, prefix: Key, *, max_age: float = 5) -> AbstractAsyncContextManager[View]:
         """A local copy of the keys with a prefix, which is kept current while the block runs.
 
@@ -224,14 +230,16 @@ class Store(AuthMethods):
 
     # --- leases, locks and elections
 
+    @async_block
     def lease(self, ttl: int) -> AbstractAsyncContextManager[Lease]:
         """Grant a lease of `ttl` seconds, and keep it alive while the block runs. Its keys end with
         it.
 
         The block is cancelled, and LeaseLost raised, when the lease can no longer be proven.
         """
-        return keep(self, ttl)
+        return keep(self, _ttl(ttl))
 
+    @async_block
     def lock(
         self, name: str, *, ttl: int = 10, wait: float | None = None
     ) -> AbstractAsyncContextManager[Held]:
@@ -241,14 +249,18 @@ class Store(AuthMethods):
         It uses keys below `name`/, so the name must not be a prefix of other keys.
 
         Raises Locked if another process still holds it after `wait` seconds; 0: do not wait.
+        A lock is not re-entrant: its holder would wait for itself.
         """
-        return lock(self, _lock_name(name), ttl, arguments.wait_s("wait", wait))
+        return lock(self, _lock_name(name), _ttl(ttl), arguments.wait_s("wait", wait))
 
+    @async_block
     def elect(
         self, name: str, value: Key = b"", *, ttl: int = 10, wait: float | None = None
     ) -> AbstractAsyncContextManager[Leadership]:
         """Wait to become the leader of `name`, and lead while the block runs; like `lock`."""
-        return elect(self, _lock_name(name), as_bytes(value), ttl, arguments.wait_s("wait", wait))
+        return elect(
+            self, _lock_name(name), as_bytes(value), _ttl(ttl), arguments.wait_s("wait", wait)
+        )
 
     async def leader(self, name: str) -> KeyValue | None:
         """The leader of `name`, or the holder of that lock: its key, with the value given to
@@ -260,10 +272,10 @@ class Store(AuthMethods):
         """Grant a lease without keeping it alive, for leases that outlive this store; returns its
         id."""
         lease = new_id()
-        await self._write(Grant(lease, ttl))
+        await self._write(Grant(lease, _ttl(ttl)))
         return lease
 
-    async def keep_alive(self, lease: Lease | int) -> float:
+    async def keep_alive(self, lease: LeaseOrId) -> float:
         """Renew a lease for its full time; returns the seconds. Raises LeaseNotFound."""
         lease = arguments.lease_id(lease)
         left_ms = await self._keep_alive(lease)
@@ -271,7 +283,7 @@ class Store(AuthMethods):
             raise LeaseNotFound(f"there is no lease {lease}: did it expire?")
         return left_ms / 1000
 
-    async def revoke(self, lease: Lease | int) -> None:
+    async def revoke(self, lease: LeaseOrId) -> None:
         """Revoke a lease, and delete its keys. Raises LeaseNotFound."""
         await self._write(Revoke(arguments.lease_id(lease)))
 
@@ -476,6 +488,15 @@ def _flag_unless_none(name: str, flag: bool | None) -> bool:
 def _lock_name(name: str) -> str:
     _readable(*oldest(arguments.text("name", name).encode())[:2])
     return name
+
+
+def _ttl(ttl: object) -> int:
+    seconds = int(ttl) if isinstance(ttl, float) and ttl.is_integer() else ttl
+    if type(seconds) is not int or not 1 <= seconds <= TTL_SECONDS_MAX:
+        raise InvalidRequest(
+            f"ttl is a whole number of seconds from 1 to {TTL_SECONDS_MAX}, not {shown(ttl)}"
+        )
+    return seconds
 
 
 def _in_ms(max_age: float) -> int | None:

@@ -10,17 +10,19 @@ from __future__ import annotations
 import threading
 from collections.abc import AsyncIterator, ItemsView, Iterable, Iterator, Mapping, ValuesView
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
-from typing import Any, Final, NoReturn, Protocol
+from typing import Any, Final, NoReturn, Protocol, TypeVar, overload
 
 import trio
 
 from metadata.host.events import Events
+from metadata.host.view_copies import ViewCopy
 from metadata.store.errors import Closed, Compacted, FutureRevision, StoreError
 from metadata.store.operations import Range
 from metadata.store.state.rows import KEY, VALUE, VERSION, Row
 from metadata.store.values import Key, as_bytes
 from metadata.store.watchers import Changes
 
+T = TypeVar("T")
 CONFIRMATIONS: Final = 4
 """Within the age at which a view is stale, so that an election does not make it so."""
 PAUSE_MIN_S: Final = 0.02
@@ -65,14 +67,25 @@ class View(Mapping[Any, bytes]):
         """Whether it is older than `max_age`, or its block has ended. It keeps its last values."""
         return isinstance(self.error, Closed) or self.age_s > self._max_age
 
-    def copy(self) -> dict[bytes, bytes]:
-        """All values as of one revision."""
+    def copy(self) -> ViewCopy:
+        """All values as of one revision, in a dict that takes the same keys as the view."""
         with self._lock:
-            return dict(self._values)
+            return ViewCopy(self._values)
 
     def __getitem__(self, key: Key) -> bytes:
         with self._lock:
             return self._values[as_bytes(key)]
+
+    @overload
+    def get(self, key: Key, default: None = None) -> bytes | None: ...
+    @overload
+    def get(self, key: Key, default: T) -> bytes | T: ...
+    def get(self, key: Key, default: object = None) -> object:
+        with self._lock:
+            return self._values.get(as_bytes(key), default)
+
+    def __contains__(self, key: Any) -> bool:
+        return self.get(key) is not None
 
     def __len__(self) -> int:
         with self._lock:

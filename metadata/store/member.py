@@ -120,7 +120,10 @@ class Member:
         self.rpc = rpc
         self.limits = limits
         self._fixed = fixed
-        self.reads = Reads(reactor, rpc, replica, me)
+        founded = any(
+            each.node == me.node and each.directory in (me.directory, b"") for each in founders
+        )
+        self.reads = Reads(reactor, rpc, replica, me, joined=not founded)
         survey = survey or (lambda found: ask_members(rpc, self.membership.listed, found))
         self.upgrades = Upgrades(reactor, rpc, replica, me, survey)
         self.writes = Writes(reactor, rpc, replica, me.node, self.upgrades)

@@ -28,7 +28,7 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import Any, Final
 
-from metadata.rpc import Answer, Handler, OnAnswer, Rpc
+from metadata.rpc import Answer, OnAnswer, Rpc
 from metadata.store import errors
 from metadata.store.auth.changes import NAME
 from metadata.store.auth.guests import UNAVAILABLE, Guest, GuestUsers, refusal
@@ -243,23 +243,10 @@ class StoreService:
             return
         assert type(wanted) is Range
         if self._member.reads.need_not_ask(arguments[1]):
-            self._unconfirmed(sender, on_answer, self._answer_read, wanted)
+            self._answer_read(sender, wanted, on_answer)
         else:
             self._confirmed(
                 sender, on_answer, lambda: self._answer_read(sender, wanted, on_answer), Need.LOGIN
-            )
-
-    def _unconfirmed(
-        self, sender: ReplicaId, on_answer: OnAnswer, serve: Handler, arguments: Any
-    ) -> None:
-        """Serve a request for keys without a majority, unless the rights here may be outdated."""
-        if not self._member.unapplied_users.exist():
-            serve(sender, arguments, on_answer)
-        elif not self._defer(
-            sender, lambda: self._unconfirmed(sender, on_answer, serve, arguments)
-        ):
-            self._confirmed(
-                sender, on_answer, lambda: serve(sender, arguments, on_answer), Need.LOGIN
             )
 
     def _defer(self, sender: ReplicaId, retry: Callable[[], None]) -> bool:
@@ -379,7 +366,11 @@ class StoreService:
     # --- watches
 
     def _watch(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
-        self._unconfirmed(sender, on_answer, self._begin_watch, arguments)
+        begin = partial(self._begin_watch, sender, arguments, on_answer)
+        if self._member.reads.is_catching_up():
+            self._confirmed(sender, on_answer, begin, Need.LOGIN)
+        else:
+            begin()
 
     def _begin_watch(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         number, key, end, after = arguments
@@ -517,7 +508,7 @@ class StoreService:
         again = partial(self._users.guarded(self._snapshot, Need.ROOT), sender, True, on_answer)
         if arguments is not True:
             self._confirmed(sender, on_answer, begin)
-        elif not self._member.unapplied_users.exist():
+        elif not (self._member.reads.is_catching_up() and self._member.unapplied_users.exist()):
             begin(partial(parts_of_replica, self._member.replica))
         elif not self._defer(sender, again):
             begin(refused_parts)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import NamedTuple
+from typing import Any, NamedTuple, Protocol
 
 from metadata.store.arguments import lease_id
 from metadata.store.operations import (
@@ -24,6 +24,17 @@ from raftlog.cbor_schema import shown
 
 Key = str | bytes
 """Text is encoded as UTF-8."""
+
+
+class _Lease(Protocol):
+    """A lease as `Store.lease` gives it, in any of the three APIs."""
+
+    @property
+    def id(self) -> int: ...
+    def __int__(self) -> int: ...
+
+
+LeaseOrId = _Lease | int
 
 
 class KeyValue(NamedTuple):
@@ -86,7 +97,7 @@ class TxnResult(NamedTuple):
 
     succeeded: bool
     """Whether the conditions held."""
-    results: list[object]
+    results: list[Any]
     """One result per operation: a list of KeyValue for a read, the number of keys for a delete,
     None for a put."""
     revision: int
@@ -203,7 +214,7 @@ def get(key: Key) -> Operation:
     return Range(as_bytes(key))
 
 
-def put(key: Key, value: Key, lease: int = 0) -> Operation:
+def put(key: Key, value: Key, lease: LeaseOrId = 0) -> Operation:
     """Write a key in a transaction."""
     return Put(as_bytes(key), as_bytes(value), lease_id(lease))
 

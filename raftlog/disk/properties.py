@@ -347,6 +347,12 @@ class DirectoryLock:
         except BlockingIOError:
             holder = os.pread(fd, 32, 0).decode("ascii", "replace").strip() or "unknown"
             os.close(fd)
+            if holder == str(os.getppid()):
+                raise Misconfigured(
+                    f"{self._path.parent} is in use by process {holder}, the parent of this "
+                    "process: a worker has to connect to it instead, and a successor (as after "
+                    "gunicorn's USR2) can only open the directory when the parent has ended"
+                ) from None
             raise Misconfigured(
                 f"{self._path.parent} is in use by process {holder}: stop it first, or give "
                 "each node a directory of its own"

@@ -31,8 +31,8 @@ def probes_of(backend: Backend) -> dict[str, Probe]:
     """The probes by path. Each check has a path of its own too."""
     probes: dict[str, Probe] = {"/health": partial(_health, backend)}
     for path, names in CHECKS.items():
-        probes[path] = partial(_all_but_excluded, backend, names)
-        probes |= {f"{path}/{name}": partial(_checks, backend, [name]) for name in names}
+        probes[path] = partial(_all_but_excluded, backend, path, names)
+        probes |= {f"{path}/{name}": partial(_checks, backend, path, [name]) for name in names}
     return probes
 
 
@@ -56,18 +56,23 @@ def _health(backend: Backend, query: Query, show: Show) -> None:
         _read(backend, show, lambda problem: answer(problem and f"RANGE ERROR:{problem}"))
 
 
-def _all_but_excluded(backend: Backend, names: Sequence[str], query: Query, show: Show) -> None:
-    _checks(backend, [each for each in names if each not in query.get("exclude", ())], query, show)
+def _all_but_excluded(
+    backend: Backend, path: str, names: Sequence[str], query: Query, show: Show
+) -> None:
+    wanted = [each for each in names if each not in query.get("exclude", ())]
+    _checks(backend, path, wanted, query, show)
 
 
-def _checks(backend: Backend, names: Sequence[str], query: Query, show: Show) -> None:
+def _checks(backend: Backend, path: str, names: Sequence[str], query: Query, show: Show) -> None:
     def answer(read_problem: str) -> None:
         member = backend.member
         corrupt = any(kind == CORRUPT_ALARM for _, kind in backend.alarms.present())
         votes = member.me in voters_of(node.configuration)
+        # A member that catches up is alive: another restart would not help it.
+        is_behind = path == "/readyz" and member.reads.is_catching_up()
         problems = {
             "data_corruption": "alarm activated: CORRUPT" if corrupt else "",
-            "serializable_read": "",  # of memory, by the loop that answers here
+            "serializable_read": "not caught up since the start" if is_behind else "",
             "linearizable_read": read_problem,
             "non_learner": "" if votes else "not supported for learner",
         }

@@ -9,7 +9,7 @@ from typing import Any
 from metadata.etcd.call import Call
 from metadata.etcd.messages import CompactionResponse, PutResponse
 from metadata.etcd.pieces import Large
-from metadata.etcd.services.backend import Backend, guarded
+from metadata.etcd.services.backend import Backend
 from metadata.etcd.services.requests import (
     delete_of,
     end_of,
@@ -45,14 +45,9 @@ class KeyService:
 
     def range(self, call: Call, request: Any) -> None:
         """Read keys."""
-        member = self._backend.member
-        if not request.serializable or member.machine.busy:
-            self._backend.confirmed(call, self._range, request)
-        elif not member.unapplied_users.exist():
+        if request.serializable and self._backend.member.reads.need_not_ask(None):
             self._range(call, request)
-        elif not member.unapplied_users.defer(
-            lambda: None if call.ended else guarded(self.range)(call, request)
-        ):
+        else:
             self._backend.confirmed(call, self._range, request)
 
     def _range(self, call: Call, request: Any) -> None:

@@ -142,6 +142,9 @@ class MaintenanceService:
         self._hash(call, max(0, request.revision), reply)
 
     def _hash(self, call: Call, revision: int, reply: Any) -> None:
+        if self._backend.member.reads.is_catching_up():
+            self._backend.confirmed(call, lambda *_: self._hash(call, revision, reply), None)
+            return
         keys = self._backend.keys
         keys.check(revision or keys.revision)
         if self._hashes >= HASHES_MAX:

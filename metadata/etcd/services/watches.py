@@ -21,8 +21,10 @@ from metadata.store.state.results import Change, ChangeList
 from metadata.store.state.rows import KEY, MODIFIED, VALUE, VERSION, Row
 from metadata.store.watchers import Watcher
 
-RIGHTS_US: Final = 100_000
-"""Changes wait in steps of this length while a restarted member's rights may be outdated."""
+CATCH_UP_US: Final = 100_000
+"""Streams wait in steps of this length until a restarted member has caught up."""
+EARLY_BYTES_MAX: Final = 1024 * 1024
+"""Maximum size of the requests of one stream that wait for that."""
 HELD_MAX: Final = 100_000
 """Maximum responses to a client's requests that wait for the end of a large one."""
 FRAGMENT_BYTES: Final = 1536 * 1024
@@ -113,11 +115,36 @@ class WatchStream:
         self._sender: Sender | None = None
         """Sends a large response; others are held until its end."""
         self._held: list[Any] = []
+        self._early: list[Any] = []
+        """Requests that wait until the member has caught up."""
+        self._early_bytes = 0
         call.on_drained = self._send_soon
         call.on_ended = self._ended
 
     def request(self, request: Any) -> None:
-        """Handle one of the client's requests."""
+        """Handle one of the client's requests. Before the member has caught up, a watch from its
+        present revision would report old changes as new ones, and its rights may be outdated."""
+        if not self._early and not self._member.reads.is_catching_up():
+            self._handle(request)
+            return
+        self._early.append(request)
+        self._early_bytes += 1 + request.ByteSize()
+        if self._early_bytes > EARLY_BYTES_MAX:
+            self._call.end(TOO_MANY_REQUESTS)
+        elif len(self._early) == 1:
+            self._handle_early()
+
+    def _handle_early(self) -> None:
+        backend, call = self._backend, self._call
+        if self._member.reads.is_catching_up() and not call.ended:
+            backend.after(CATCH_UP_US, call, partial(backend.later, call, self._handle_early))
+            return
+        early, self._early = self._early, []
+        for request in early:
+            if not call.ended:
+                self._handle(request)
+
+    def _handle(self, request: Any) -> None:
         kind = request.WhichOneof("request_union")
         if kind == "create_request":
             self._create(request.create_request)
@@ -221,10 +248,6 @@ class WatchStream:
 
     def _send(self) -> None:
         """Send changes until the client has enough to read; continued by `on_drained`."""
-        if self._member.unapplied_users.exist() and not self._call.ended:
-            backend, call = self._backend, self._call
-            backend.after(RIGHTS_US, call, partial(backend.later, call, self._send))
-            return
         self._scheduled = False
         call = self._call
         for watch in list(islice(self._woken, WATCHES_AT_ONCE)):

@@ -1,8 +1,9 @@
 """The rights of a restarted member.
 
 It has the users of its snapshot, and applies its log only when it hears from a leader. If that log
-changes users or roles, the member may have enforced other rights before. So it gives no keys to
-clients until it has applied these changes again. The log is searched when a client first asks.
+changes users or roles, the member may have enforced other rights before. So it gives no stale
+snapshot to clients until it has applied these changes again. The log is searched when a client
+first asks. Reads and watches wait until the member has caught up (`metadata.store.reads`).
 """
 
 from __future__ import annotations

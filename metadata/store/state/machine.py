@@ -184,6 +184,14 @@ def changes_auth(entry: Buffer) -> bool:
     return type(writes) is list and any(KINDS[write[3][0]] is ChangeAuth for write in writes)
 
 
+def changes_data(entry: Buffer) -> bool:
+    """Whether the payload of an entry has more than a store writes when it is created."""
+    writes = _stored(entry[1:])
+    return type(writes) is not list or any(
+        KINDS[write[3][0]] is not FoundMembers for write in writes
+    )
+
+
 class Objects(Protocol):
     """Further replicated state, whose methods are called by writes: `metadata.syncobj` has some."""
 

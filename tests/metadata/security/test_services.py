@@ -247,20 +247,15 @@ def test_a_restart_does_not_bring_back_the_time_before_authentication(
     ]
     nobody.ask("snapshot", True)
     store.service.run(1)
-    served = [
-        read.responses,
-        watch.responses[1:],
-        *asked,
-        nobody.send("snapshot_part", None)[0].value,
-    ]
-    assert list(map(bool, served)) == [not enabled] * 5
+    assert not any([read.responses, watch.responses, *asked])
+    assert bool(nobody.send("snapshot_part", None)[0].value) == (not enabled)
     if enabled:
         store.start(store.first)
         assert store.result(read) == NO_USER
         for answers in asked:
             with pytest.raises(LoginRequired):
                 nobody.result(answers)
-        store.run_until(lambda: watch.responses[-1].canceled)
+        store.run_until(lambda: any(each.canceled for each in watch.responses))
         assert not any(each.events for each in watch.responses)
 
 

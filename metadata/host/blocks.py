@@ -1,0 +1,85 @@
+"""Errors for the two common mistakes with a store's `with` blocks: using one twice, and using the
+API for trio on another event loop."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import AbstractAsyncContextManager, AbstractContextManager
+from functools import wraps
+from typing import Any, ParamSpec, TypeVar
+
+import trio
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+class _SingleUse:
+    """Wraps a context manager of `contextlib`, which raises AttributeError at its second use."""
+
+    def __init__(self, inner: Any, name: str) -> None:
+        self._inner = inner
+        self._name = name
+        self._is_used = False
+
+    def _use(self) -> Any:
+        if self._is_used:
+            raise RuntimeError(
+                f"the result of {self._name}(...) serves one `with`, and was used before: "
+                f"call {self._name}(...) again for each"
+            )
+        self._is_used = True
+        return self._inner
+
+    def __call__(self, function: Any) -> Any:
+        """As a decorator, it makes a new block for each call."""
+        return self._inner(function)
+
+
+class _Block(_SingleUse):
+    def __enter__(self) -> Any:
+        return self._use().__enter__()
+
+    def __exit__(self, *raised: object) -> Any:
+        return self._inner.__exit__(*raised)
+
+
+class _AsyncBlock(_SingleUse):
+    async def __aenter__(self) -> Any:
+        return await self._use().__aenter__()
+
+    async def __aexit__(self, *raised: object) -> Any:
+        return await self._inner.__aexit__(*raised)
+
+
+def block(make: Callable[P, AbstractContextManager[T]]) -> Callable[P, AbstractContextManager[T]]:
+    """Let the results of `make` explain that they cannot be entered twice."""
+
+    @wraps(make)
+    def made(*arguments: P.args, **options: P.kwargs) -> AbstractContextManager[T]:
+        return _Block(make(*arguments, **options), made.__name__)
+
+    return made
+
+
+def async_block(
+    make: Callable[P, AbstractAsyncContextManager[T]],
+) -> Callable[P, AbstractAsyncContextManager[T]]:
+    """The same as `block`, for `async with`."""
+
+    @wraps(make)
+    def made(*arguments: P.args, **options: P.kwargs) -> AbstractAsyncContextManager[T]:
+        return _AsyncBlock(make(*arguments, **options), made.__name__)
+
+    return made
+
+
+def require_trio(name: str) -> None:
+    """Raise RuntimeError unless trio runs the caller, which is the function with this name."""
+    try:
+        trio.lowlevel.current_task()
+    except RuntimeError:
+        raise RuntimeError(
+            f"metadata.{name} needs trio, which does not run this code: with asyncio, use "
+            f"metadata.aio.{name}, and without an event loop metadata.blocking.{name}"
+        ) from None

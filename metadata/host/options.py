@@ -1,0 +1,52 @@
+"""The types of the options that `metadata.aio` and `metadata.blocking` pass on to trio's API."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TypedDict
+
+from metadata.store.member import StoreLimits
+from metadata.store.state.machine import Objects
+from metadata.store.tls import Tls
+from metadata.store.values import Key
+
+
+class OpenOptions(TypedDict, total=False):
+    """`metadata.open` describes them."""
+
+    timeout: float
+    limits: StoreLimits | None
+    secret: str
+    listen: str
+    sync: bool
+    objects: Objects | None
+    tls: Tls | None
+    peer_secret: str
+    moved: Mapping[str, str] | None
+    alternate_secret: str
+    alternate_peer_secret: str
+
+
+class ConnectOptions(TypedDict, total=False):
+    """`metadata.connect` describes them."""
+
+    timeout: float
+    secret: str
+    tls: Tls | None
+    user: str
+    password: str
+
+
+class WatchOptions(TypedDict, total=False):
+    """`metadata.Store.watch` describes them."""
+
+    prefix: Key | None
+    start: Key | None
+    end: Key | None
+    after: int | None
+
+
+class ViewOptions(TypedDict, total=False):
+    """`metadata.Store.view` describes them."""
+
+    max_age: float

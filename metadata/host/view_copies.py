@@ -1,0 +1,70 @@
+"""The copy of a view: a dict whose keys are bytes, and which takes text for them too."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, KeysView
+from typing import Any, Self, TypeVar, overload
+
+from metadata.store.values import Key
+
+T = TypeVar("T")
+
+
+def _stored(key: Any) -> Any:
+    """Other objects are left as they are, so that they are missing as in any dict."""
+    if isinstance(key, str):
+        return key.encode()
+    return bytes(key) if isinstance(key, bytearray | memoryview) else key
+
+
+class _Keys(KeysView[bytes]):
+    """Unlike the keys of a dict, these ask their mapping whether it has one."""
+
+    def __reversed__(self) -> Iterator[bytes]:
+        return reversed(list(self))
+
+
+class ViewCopy(dict[Any, bytes]):
+    """Created by `View.copy`. Changes of it do not reach the store."""
+
+    def __getitem__(self, key: Key) -> bytes:
+        return super().__getitem__(_stored(key))
+
+    def __setitem__(self, key: Key, value: bytes) -> None:
+        super().__setitem__(_stored(key), value)
+
+    def __delitem__(self, key: Key) -> None:
+        super().__delitem__(_stored(key))
+
+    def __contains__(self, key: object) -> bool:
+        return super().__contains__(_stored(key))
+
+    @overload
+    def get(self, key: Key, default: None = None, /) -> bytes | None: ...
+    @overload
+    def get(self, key: Key, default: T, /) -> bytes | T: ...
+    def get(self, key: Key, default: object = None, /) -> object:
+        return super().get(_stored(key), default)
+
+    @overload
+    def pop(self, key: Key, /) -> bytes: ...
+    @overload
+    def pop(self, key: Key, default: T, /) -> bytes | T: ...
+    def pop(self, key: Key, /, *default: object) -> object:
+        return super().pop(_stored(key), *default)
+
+    def setdefault(self, key: Key, default: Any = None, /) -> Any:
+        return super().setdefault(_stored(key), default)
+
+    def update(self, other: Any = (), /, **named: bytes) -> None:
+        super().update({_stored(key): value for key, value in dict(other, **named).items()})
+
+    def __ior__(self, other: Any) -> Self:  # type: ignore[override, misc]
+        self.update(other)
+        return self
+
+    def keys(self) -> KeysView[bytes]:  # type: ignore[override]
+        return _Keys(self)
+
+    def copy(self) -> ViewCopy:
+        return ViewCopy(self)
