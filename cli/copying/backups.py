@@ -215,21 +215,29 @@ async def topics(location: Location, on_damage: Callable[[str], None]) -> list[D
     if newest is None:
         raise Damaged("no recovery point can be read")
     oldest = (await DecisionLog(repository).read()).oldest_point
-    rows = [_topic(topic, newest, is_deleted=False) for topic in newest.survey.topics]
+    rows = [_topic(topic, newest) for topic in newest.survey.topics]
     deleted = {each.id: each.last_point for each in newest.deleted if each.last_point >= oldest}
+    left_out = {each.id for each in newest.deleted if each.is_left_out}
 
     def visit(key: str, point: Point | Damaged) -> None:
         if isinstance(point, Damaged):
             on_damage(str(point))
             return
         own = [topic for topic in point.survey.topics if deleted.get(topic.id) == key]
-        rows.extend([_topic(topic, point, is_deleted=True) for topic in own])
+        rows.extend(
+            [
+                _topic(topic, point, is_deleted=True, is_left_out=topic.id in left_out)
+                for topic in own
+            ]
+        )
 
     await history.each_point(repository, sorted({*deleted.values()}), visit)
     return sorted(rows, key=lambda row: (row["topic"], row["time"]))
 
 
-def _topic(topic: Topic, point: Point, *, is_deleted: bool) -> Document:
+def _topic(
+    topic: Topic, point: Point, *, is_deleted: bool = False, is_left_out: bool = False
+) -> Document:
     return {
         "topic": topic.name,
         "id": topic.id,
@@ -238,6 +246,7 @@ def _topic(topic: Topic, point: Point, *, is_deleted: bool) -> Document:
         "offsets": offsets_of(topic),
         "time": iso(point.survey.taken_ms),
         "deleted": is_deleted,
+        "left_out": is_left_out,
     }
 
 

@@ -12,6 +12,7 @@ from cli.exits import ExitCode
 from partitions.copy.cluster.survey import HIDDEN_TOPICS
 from partitions.object_stores import cloud, cloud_errors
 from tests.cli.kafka.test_security import server
+from tests.partitions.copy.kit import Site
 
 
 def test_a_backup_needs_the_parent_of_its_folder(tmp_path):
@@ -40,6 +41,20 @@ def test_a_backup_that_may_see_no_topic_fails(
     assert (result.code, HIDDEN_TOPICS in result.err) == (code, bool(omitted))
     if code:
         assert json.loads(result.err.splitlines()[-1])["error_kind"] == "denied"
+
+
+def test_a_topic_that_was_left_out_is_not_listed_as_deleted(quorate, tmp_path):
+    site = Site()
+    for name in ("gone", "named", "unnamed"):
+        site.run(site.topic(name))
+    site.run(site.backup())
+    site.run(site.old.delete_topic("gone"))
+    site.run(site.backup(topics=["named"]))
+    for key, data in site.bucket.objects.items():
+        (path := tmp_path / key).parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(data)
+    lines = quorate("backup", "list", str(tmp_path), "--topics").out.splitlines()[1:]
+    assert [line.split()[4:-1] for line in lines] == [["yes"], ["no"], ["left", "out"]]
 
 
 def test_errors_of_buckets_name_what_the_command_reads():

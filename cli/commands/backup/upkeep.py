@@ -54,6 +54,8 @@ def list_(location: Location, topics: bool, limit: int, output: str) -> None:
     if topics:
         damage: list[str] = []
         rows = running.run(partial(backups.topics, location, damage.append))
+        if output != "json":
+            rows = [row | {"deleted": "left out"} if row["left_out"] else row for row in rows]
         emit_rows(output, rows, TOPIC_COLUMNS)
         if damage:
             raise Failed(f"topics may be missing from this list: {damage[0]}")
