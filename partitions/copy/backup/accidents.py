@@ -67,7 +67,7 @@ class Accidents:
         kept = {each.name: each.last_point for each in self._deleted if each.is_kept}
         if kept:
             text = (
-                f"not restored, because --topic has left them out of the newest recovery point: "
+                "the newest recovery point lacks topics that `create --topic` has left out: "
                 f"{some_of(kept)}; --topic NAME brings one back, and --time "
                 f"{iso(layout.time_of(min(kept.values())))} the state before they were left out"
             )

@@ -19,8 +19,10 @@ def make_point(
     faults: list[Fault],
     base: tuple[str, Point | None],
     decided: Decisions,
+    last_points: Mapping[str, Point],
 ) -> Point:
-    """`base` is the recovery point before, with its key. The result has no files yet."""
+    """`base` is the recovery point before, with its key. `last_points` has, by key, the last ones
+    with topics that were left out since, and are back. The result has no files yet."""
     base_key, before = base
     earlier = {topic.id: topic for topic in before.survey.topics} if before else {}
     names = {fault.topic for fault in faults if fault.kind is Kind.HIDDEN}
@@ -52,11 +54,18 @@ def make_point(
     deleted = [d for d in (*before.deleted, *gone) if d.id not in copies and d.last_point >= oldest]
     last = {each.name: each for each in deleted}
     kept = {last[name].id for name in survey.unnamed if name in last and last[name].is_left_out}
+    losses = setbacks(before, base_key, point, oldest)
+    lasting = _faults_of_continued_copies(before, point)
+    for key, last_point in last_points.items():
+        back = {each.id: each.name for each in before.deleted if each.last_point == key}
+        names = {*back.values()}
+        losses += [s for s in setbacks(last_point, key, point, oldest) if s.topic_id in back]
+        lasting += [f for f in _faults_of_continued_copies(last_point, point) if f.topic in names]
     return replace(
         point,
         deleted=[replace(each, is_kept=each.id in kept) for each in deleted],
-        setbacks=setbacks(before, base_key, point, oldest),
-        faults=[*faults, *_faults_of_continued_copies(before, point)],
+        setbacks=losses,
+        faults=[*faults, *lasting],
     )
 
 

@@ -57,6 +57,7 @@ class BackupTarget:
         self._full_point = ""
         self._audited = Audited()
         self._published = 0
+        self._other_bases: dict[str, Point] = {}
         self._listed: set[Place] = set()
         """These partitions have no segments beyond their positions. A round that makes no recovery
         point may leave some, which nothing of another history may be written beside."""
@@ -76,7 +77,9 @@ class BackupTarget:
         if rounds.number != self._published + 1:
             self._listed.clear()
         spans = {place: span for topic in survey.topics for place, span in topic.spans()}
-        offers = [positions, *map(positions_of, await self._bases(survey))]
+        self._other_bases = await self._read_other_bases(survey)
+        bases = filter(None, [rounds.point, *self._other_bases.values()])
+        offers = [positions, *map(positions_of, bases)]
         highest = max(
             [
                 rounds.decided.highest_generation(),
@@ -118,21 +121,21 @@ class BackupTarget:
         start = max(at.first, span.start) if span else at.offset
         return not self.rounds.decided.condemns(place, at.generation, start)
 
-    async def _bases(self, survey: Survey) -> list[Point]:
-        """Return the newest recovery point, that of a new full copy, and the last ones with topics
-        that were left out since."""
+    async def _read_other_bases(self, survey: Survey) -> dict[str, Point]:
+        """Return, by key, the recovery points that are continued besides the newest: that of a new
+        full copy, and the last ones with topics that were left out since."""
         base, decided = self.rounds.point, self.rounds.decided
         if base is None:
-            return []
+            return {}
         ids = {topic.id for topic in survey.topics}
         keys = {each.last_point for each in base.deleted if each.id in ids}
         keys |= {decided.full_point} - {self._full_point, self.rounds.key, ""}
-        others = [
-            await history.point_or_damage(self._repository, key)
+        others = {
+            key: await history.point_or_damage(self._repository, key)
             for key in sorted(keys)
             if key >= decided.oldest_point
-        ]
-        return [base, *[each for each in others if isinstance(each, Point)]]
+        }
+        return {key: each for key, each in others.items() if isinstance(each, Point)}
 
     async def _audit(self, spans: Mapping[Place, Span | None]) -> dict[Place, int]:
         """Return the lowest generation to continue, for partitions that have lost segments."""
@@ -211,7 +214,8 @@ class BackupTarget:
         is_kept = rounds.key >= rounds.decided.oldest_point
         before = rounds.point.files if rounds.point and is_kept else {}
         files = await self._files.write(rounds.number, survey.users, store, before)
-        point = make_point(survey, positions, faults, (rounds.key, rounds.point), rounds.decided)
+        base = rounds.key, rounds.point
+        point = make_point(survey, positions, faults, base, rounds.decided, self._other_bases)
         await rounds.publish(replace(point, files=files, audited=self._audited))
         self._published = rounds.number
 

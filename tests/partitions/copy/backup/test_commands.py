@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import wraps
 
 import pytest
+from msgspec.structs import replace
 
 from bench.backup_history import generate
 from metadata.cluster import scram_credentials
@@ -15,7 +16,7 @@ from partitions.copy.backup.plan import Choice
 from partitions.copy.backup.restore import Options, Restore
 from partitions.copy.cluster import survey
 from partitions.copy.cluster.groups import GroupWriter
-from partitions.copy.model import Damaged, Exists, Refused
+from partitions.copy.model import Damaged, Exists, Fault, Kind, Refused
 from partitions.errors import ErrorCode
 from partitions.object_stores.seam import ObjectMissing, ObjectStoreDenied
 from partitions.records import imported
@@ -93,6 +94,33 @@ async def test_a_restore_of_the_accident_is_refused_or_named(site, accident):
         assert (await site.restore(topics={"t": "b"}, time_ms=newest)).differences == []
     assert (await site.restore(time_ms=good)).differences == []
     assert await values(site.new, "t") == SAVED
+
+
+@simulated
+async def test_a_backup_of_another_topic_in_between_hides_no_accident(site):
+    await site.topic("other")
+    good = await point(site)
+    await point(site, topics=["other"])
+    await site.old.delete_records("t", 0, 3)
+    for names in ([], ["other"], []):  # The second one must not make it forget the accident.
+        await point(site, topics=names)
+        if not names:
+            with pytest.raises(Refused, match=f"t was emptied.*--time {iso(good)}"):
+                await site.restore(topics={"t": None})
+
+
+@simulated
+async def test_a_backup_of_another_topic_in_between_hides_no_missed_tombstone(site):
+    await site.topic("other")
+    writer = site.process().backup()
+    await writer.round()
+    rounds = writer.target.rounds
+    fault = Fault(kind=Kind.TOMBSTONES, topic="t", partition=0, start=0, end=3, text="too slow")
+    await rounds.announce(rounds.point.survey.cluster_id)
+    await rounds.publish(replace(rounds.point, faults=[fault]))
+    await point(site, topics=["other"])
+    await point(site)
+    assert (await site.restore()).differences == [str(fault)]
 
 
 @simulated
@@ -303,7 +331,7 @@ async def test_a_retained_object_stops_the_removal_of_no_other(site):
 async def test_a_point_that_leaves_out_every_topic_is_an_accident(site):
     good = await point(site)
     await point(site, topics=["mistyped"])
-    with pytest.raises(Refused, match=f"no records.*--time {iso(good)}"):
+    with pytest.raises(Refused, match=f"no records, because the newest.*--time {iso(good)}"):
         await site.restore()
 
 
