@@ -113,7 +113,12 @@ def for_restore(
         is_brought = room.is_bound and target in new_names
         target = target if keeps_target else new_names.get(target, target)
         if not is_brought and not is_asked:
-            differs(unbound_text(room.name, target, "this restore does not bring its target"))
+            why = (
+                "this restore does not bring its target"
+                if room.is_bound
+                else "it had lost its target before the backup"
+            )
+            differs(unbound_text(room.name, target, why))
         states = room.rooms + [None] * (len(room.partitions) - len(room.rooms))
         has_records = any(span and span.start < span.end for span in room.partitions)
         if has_records and (not room.rooms or None in room.rooms):

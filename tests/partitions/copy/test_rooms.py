@@ -144,6 +144,15 @@ def test_a_restore_names_the_room_of_a_topic_that_it_brings_back():
     assert site.run(values(site.old, "mails")) == [b"done", b"waits"]
 
 
+def test_a_restore_says_that_a_room_had_lost_its_target_before():
+    site = Rooms()
+    site.run(site.old.delete_topic("mails"))
+    site.run(site.topic("mails"))
+    site.run(site.backup())
+    restore = site.run(site.restore(topics={"room": None, "mails": None}))
+    assert "it had lost its target before the backup" in restore.differences[0]
+
+
 def test_a_restored_room_without_a_state_delivers_only_new_records(old_source):
     site = Rooms()
     site.run(site.backup())
