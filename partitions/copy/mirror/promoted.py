@@ -81,15 +81,23 @@ class PromotedTopics:
         self._copies_in_source: Mapping[str, list[str]] | None = None
 
     async def has(self, topic: Topic, copy_id: str, partitions: int) -> bool:
-        """Is the open topic with this id the copy of `topic`? One that an earlier release has
-        promoted is not in the journal, and must have the source's last records."""
+        """Is the open topic with this id the copy of `topic`, or of a deleted one of its name? One
+        that an earlier release has promoted is not in the journal, and must have the source's last
+        records."""
         if recorded := self._journal.section(COPIES).get(topic.id):
             return recorded == [copy_id]
+        if self.is_made_anew(topic, copy_id):
+            return not await self._is_original(copy_id)
         return (
             partitions >= len(topic.partitions)
             and await tails.has_the_last_records(self._source, self._target, topic)
             and not await self._is_original(copy_id)
         )
+
+    def is_made_anew(self, topic: Topic, copy_id: str) -> bool:
+        """Is the open topic with this id the copy of another topic that the source once had?"""
+        copies = self._journal.section(COPIES)
+        return topic.id not in copies and [copy_id] in copies.values()
 
     async def _is_original(self, topic_id: str) -> bool:
         """When failing back, the records may be equal because the source has the copy."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from typing import Final, NamedTuple
 
+from metadata.settings.consistency import DEAD_LETTERS
 from partitions.client import (
     Client,
     ClientError,
@@ -71,7 +72,10 @@ class Promotion:
         mirrored = await marks.mirrored(self._target)
         names = set(filter(self._wanted, mirrored))
         if not names:
-            raise Missing("this cluster has no such mirrored topics: they may be promoted already")
+            raise Missing(
+                "this cluster has no such mirrored topics: they may be promoted already, or "
+                "`quorate mirror run` has not copied them yet"
+            )
         if not force and (
             texts := await unmatched_patterns(self._target, self._source, self._wanted)
         ):
@@ -116,6 +120,7 @@ class Promotion:
                 *now.comparison.notices,
                 *mirror.target.differences,
                 *_of_queues(now),
+                *_of_dead_letters(now, names, mirrored.keys() - names),
                 *_of_rooms(now),
             ]
             outcome = Outcome(
@@ -214,6 +219,20 @@ def _of_queues(now: Status) -> list[str]:
                 where = f"group {group.name} in {topic.name}-{each.partition}"
                 found.append(f"{where}: {each.repeats_text}")
     return list(dict.fromkeys(found))
+
+
+def _of_dead_letters(now: Status, opened: Collection[str], closed: Collection[str]) -> list[str]:
+    """Name the queues that are opened without their dead-letter topics. One that no worker has
+    read yet has no offsets, but its group has the topic's name."""
+    assert now.survey is not None
+    ids = {topic.id for topic in now.survey.topics if topic.name in opened}
+    return [
+        f"group {group.name} can write no dead letters until {letters} is promoted too; until "
+        "then they count towards its limit of records in flight"
+        for group in now.survey.groups
+        if (letters := group.settings.get(DEAD_LETTERS)) in closed
+        and (group.name in opened or any(each.topic_id in ids for each in group.offsets))
+    ]
 
 
 def _unfinished(partition: Partition, earlier_end: int | None) -> str | None:

@@ -147,14 +147,16 @@ class _Audit:
                 continue
             if topic.name in self._mirrored:
                 findings += self._of_deleted_records(there, topic, copy)
-            elif await self._promoted.has(topic, copy.id, len(copy.partitions)):
-                if topic.id not in self._journal.section(COPIES):
-                    presumed.append(topic)
-                findings.append(self._of_promoted(topics.pop(topic.name)))
-            else:
+            elif not await self._promoted.has(topic, copy.id, len(copy.partitions)):
                 self.reasons[topic.name] = (
                     "this cluster has its own topic of this name: delete it, or --exclude it"
                 )
+            elif self._promoted.is_made_anew(topic, copy.id):
+                findings.append(_of_promoted_and_made_anew(topics.pop(topic.name)))
+            else:
+                if topic.id not in self._journal.section(COPIES):
+                    presumed.append(topic)
+                findings.append(self._of_promoted(topics.pop(topic.name)))
         findings += _of_presumed_copies(_with_topics(there, presumed), here)
         going = _with_topics(there, [t for n, t in topics.items() if not self.reasons.get(n)])
         findings += await self._compare(going, here, [topic.name for topic in presumed])
@@ -254,6 +256,15 @@ def _with_topics(source: Survey, topics: list[Topic]) -> Survey:
         for group in source.groups
     ]
     return replace(source, topics=topics, groups=own)
+
+
+def _of_promoted_and_made_anew(topic: Topic) -> Finding:
+    """A client that was not moved may have created the topic again, and written to it."""
+    text = f"{topic.name} is promoted, and the source has made a new topic of this name"
+    if any(span and span.start < span.end for span in topic.partitions):
+        text += ", whose records are not copied; save them, and delete it there or --exclude it"
+        return Finding(Subject.TOPIC, Verdict.DIFFERENT, text)
+    return Finding(Subject.TOPIC, Verdict.NOTICE, f"{text}, which is not mirrored")
 
 
 def _of_presumed_copies(there: Survey, here: Survey) -> Iterator[Finding]:

@@ -17,7 +17,7 @@ from partitions.copy.cluster.state import StateWriter
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.in_use import InUse
 from partitions.copy.mirror import groups, promoted
-from partitions.copy.mirror.following import MirrorTarget, NothingToMirror
+from partitions.copy.mirror.following import Mirror, MirrorTarget, NothingToMirror
 from partitions.copy.mirror.promotion import Promotion
 from partitions.copy.mirror.status import status
 from partitions.copy.mirror.topic_settings import TopicSettings
@@ -144,6 +144,29 @@ def test_clearing_out_the_source_spares_a_promoted_topic_until_that_is_deleted()
         move.run(topics.delete(move.new, name))
     move.round()
     assert move.state() == ([("new", b"1")], ["*"], DAY)
+
+
+def test_a_promoted_topic_that_the_source_makes_anew_is_not_to_be_deleted():
+    move = Move()
+    assert move.promote(wanted=Selection(["t"])).is_open
+    move.run(topics.delete(move.old, "t"))
+    move.run(move.topic("t"))
+    assert move.round().faults == [] and move.differences() == []
+    assert any("a new topic of this name" in text for text in move.notices())
+    move.run(move.write("t", b"stray"))
+    (text,) = move.differences()
+    assert "save them, and delete it there" in text
+    move.run(move.old.delete_records("t", 0, 1))
+    assert move.promote().is_open
+
+
+def test_a_standby_that_has_kept_its_topic_after_failing_back_is_stopped():
+    pair = Standby()
+    assert pair.promote().is_open
+    pair.run(topics.delete(pair.old, "t"))
+    pair.run(Mirror(pair.new, pair.old).round())
+    assert pair.run(Promotion(pair.new, pair.old, everything).run(0)).is_open
+    assert "its own topic" in pair.status()[0].reason
 
 
 def test_a_finished_mirror_does_not_begin_again_with_an_empty_source():

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.client import TopicPartition
+from metadata.settings.consistency import DEAD_LETTERS
+from partitions.client import TopicPartition, configs
 from partitions.client.groups import progress, resets
 from partitions.client.groups.descriptions import Kind
 from partitions.client.groups.share_consumer import ShareConsumer
@@ -56,6 +57,23 @@ def test_a_promotion_names_it_too():
     site.run(Mirror(*clients).round())
     outcome = site.run(Promotion(*clients, lambda name: True).run(0))
     assert outcome.is_open and {REPEATS, DELIVERY_COUNTS} <= {*outcome.notices}
+
+
+@pytest.mark.parametrize(
+    ("group", "promoted", "is_named"),
+    [("q", ["t"], True), ("t", ["t"], True), ("q", ["t", "dlq.t"], False), ("idle", ["t"], False)],
+)
+def test_a_promotion_names_a_dead_letter_topic_that_stays_closed(group, promoted, is_named):
+    site = Site()
+    site.run(work(site, (0,)))
+    site.run(site.topic("dlq.t", 1, {"errors.deadletterqueue.group.enable": "true"}))
+    site.run(configs.alter(site.old, configs.ResourceType.GROUP, {group: {DEAD_LETTERS: "dlq.t"}}))
+    process = site.process()
+    clients = process.client(site.source), process.client(site.target)
+    site.run(Mirror(*clients).round())
+    outcome = site.run(Promotion(*clients, promoted.__contains__).run(0))
+    assert outcome.is_open
+    assert any("until dlq.t is promoted" in text for text in outcome.notices) == is_named
 
 
 @pytest.mark.parametrize(
