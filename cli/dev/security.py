@@ -5,7 +5,6 @@ The files are in the directory `security` of the cluster, and are made once.
 
 from __future__ import annotations
 
-import os
 import secrets
 import tempfile
 from pathlib import Path
@@ -20,6 +19,7 @@ from metadata.cluster.records import Acl, AclSet, FirstUser
 from metadata.cluster.scram_credentials import Mechanism
 from metadata.input import files
 from metadata.input.text import shell_word
+from raftlog import system
 
 ADMIN: Final = "admin"
 """The user who may do everything."""
@@ -89,7 +89,7 @@ def _set_addresses(file: Path, bootstrap: str) -> None:
         with draft.open("w", encoding="utf-8") as stream:
             stream.writelines(f"{line}\n" for line in (wanted, *others))
             stream.flush()
-            os.fsync(stream.fileno())  # The file has the only copy of the password.
+            system.sync(stream.fileno())  # The file has the only copy of the password.
         draft.replace(file)
 
 
