@@ -210,6 +210,11 @@ class Column:
         return self._layout.has_event_types
 
     @property
+    def has_messages_as_json(self) -> bool:
+        """Whether only some messages of the sample have their fields as columns."""
+        return self._layout.has_messages_as_json
+
+    @property
     def first_cause(self) -> str | None:
         """Why the first unreadable value of the sample is so."""
         return None if self._form in _PLAIN else self._first_cause

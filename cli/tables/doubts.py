@@ -38,8 +38,9 @@ def warnings(table: TopicTable, usage: Usage) -> Iterator[str]:
             f"the fields {', '.join(twins)} of {topic} differ only in case, so their columns are "
             + ", ".join(columns[each] for each in twins)
         )
-    if sentence := table.lost_digits(usage.selection):
-        yield sentence
+    yield from filter(
+        None, (table.lost_digits(usage.selection), table.hidden_fields(usage.selection))
+    )
 
 
 def require_numbers(table: TopicTable, usage: Usage) -> None:

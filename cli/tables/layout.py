@@ -33,6 +33,8 @@ class Layout:
         parts = [Part(x.decoder.shape, families[x], x in history.written) for x in binary]
         self.steps: dict[Version, Step] = dict.fromkeys(versions, SAME)
         self.steps.update(zip(binary, resolve(parts), strict=True))
+        self.has_messages_as_json = False
+        """Whether some messages are JSON in VALUE, while others have their fields as columns."""
         self._keep_fields_as_columns(binary)
 
         newest = {families[each]: each.decoder.shape.names for each in reversed(history.written)}
@@ -49,6 +51,7 @@ class Layout:
         for each in binary:
             if with_fields and each in self._history.written and each not in with_fields:
                 self.steps[each] = chain(self.steps[each], AsField(VALUE))
+                self.has_messages_as_json |= each.decoder.shape.kind == "json"
 
     def type(self, observed: Mapping[Version, pa.DataType]) -> pa.DataType:
         """One type for what was observed of each written version, in the order of the columns."""
@@ -64,6 +67,8 @@ class Layout:
     def changes(self, earlier: Layout, selection: Selection) -> bool:
         """Whether the versions that were written before are now read in another way."""
         if selection is None and self.has_event_types != earlier.has_event_types:
+            return True
+        if selection != {} and self.has_messages_as_json != earlier.has_messages_as_json:
             return True
         return any(
             self.steps[each].only(selection) != earlier.steps[each].only(selection)

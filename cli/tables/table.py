@@ -148,6 +148,17 @@ class TopicTable:
             )
         return None
 
+    def hidden_fields(self, selection: Selection = None) -> str | None:
+        """A sentence if the selected columns lack the fields of some messages."""
+        is_used = any(is_selected(selection, x) for x in self._names.values() if x != VALUE)
+        if is_used and self._value.has_messages_as_json:
+            return (
+                f"the messages of {self.topic} that have a group or extensions are JSON in "
+                f"{VALUE}, and the other columns are null in their rows; ({VALUE}->>'NAME') gives "
+                "one of their fields as text"
+            )
+        return None
+
     def __repr__(self) -> str:
         return f"The topic {self.topic} as a table:\n{self.schema}"
 

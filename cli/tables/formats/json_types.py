@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from codecs import BOM_UTF8
 from collections import defaultdict
 from contextlib import suppress
@@ -40,17 +41,21 @@ SCALARS: Final = {
 }
 _UNUSED_NAMES_MAX: Final = 200
 """So many fields that a query does not use are noted in a batch, for messages about wrong names."""
+_NOT_FOR_MSGSPEC: Final = re.compile(rb"NaN|Infinity|\\u[dD][89a-fA-F]")
 _decode: Final = msgspec.json.Decoder(float_hook=Decimal).decode
 _decode_names: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 
 def load(data: bytes) -> Any:
-    """Programs on Windows may write a byte order mark first, and Python writes NaN as it is."""
+    """Programs on Windows may write a byte order mark first, and Python writes NaN as it is.
+
+    Text that was cut within an emoji has half a surrogate pair, which only its own field fails on.
+    """
     data = data.removeprefix(BOM_UTF8)
     try:
         return _decode(data)
     except msgspec.DecodeError:
-        if b"NaN" not in data and b"Infinity" not in data:
+        if not _NOT_FOR_MSGSPEC.search(data):
             raise
     return json.loads(data.decode(), parse_float=Decimal, parse_constant=NotFinite)
 

@@ -237,7 +237,9 @@ def _scalar_ways(marked: pa.DataType, path: Path) -> Ways:
         return pa.scalar(number, kind).cast(pa.string()).as_py() if type(number) is int else None
 
     if types.is_integer(kind):
-        return {int: int, Decimal: _integer}
+        least = -(2 ** (kind.bit_width - 1)) if types.is_signed_integer(kind) else 0
+        integer = partial(_integer, least, least + 2**kind.bit_width)
+        return {int: integer, Decimal: integer}
     if types.is_floating(kind):
         real = partial(_real, _REALS[kind.bit_width])
         return {int: real, Decimal: real, NotFinite: lambda raw: float(bytes(raw))}
@@ -253,8 +255,8 @@ def _scalar_ways(marked: pa.DataType, path: Path) -> Ways:
     return {} if types.is_null(kind) else {str: str}
 
 
-def _integer(number: Decimal) -> int | None:
-    is_whole = abs(number) < 2**64 and number == int(number)
+def _integer(least: int, end: int, number: int | Decimal) -> int | None:
+    is_whole = least <= number < end and number == int(number)
     return int(number) if is_whole else None
 
 

@@ -189,6 +189,7 @@ class _Versions:
 
     def __init__(self, parts: Sequence[Part]) -> None:
         self._parts = parts
+        self._places = {each.shape: place for place, each in enumerate(parts)}
         self._lineages = _lineages(parts)
         self._written_lineages = _lineages([each for each in parts if each.is_written])
 
@@ -220,13 +221,18 @@ class _Versions:
         if (lineage := lineages.get(wanted.name)) is None:
             return None
         others = {k: x for k, x in writer.by_name.items() if k not in reader.shape.by_name}
+        related = [each for name, each in others.items() if lineages.get(name) == lineage]
+        if reader.is_written and self._places[part.shape] < self._places[reader.shape]:
+            # Aliases point back in time. In a newer version, a new field may have such a name.
+            renamed = [each for each in related if wanted.name in each.aliases]
+            related = renamed or [each for each in related if each.aliases] or related
+            return related[0] if len(related) == 1 else None
         for alias in wanted.aliases:
             if alias in others:
                 return others[alias]
         if reader is self._parts[0] and wanted.default is not None:
             return None
         # Avro has no answer here. The field may have a newer name, or was renamed twice.
-        related = [each for name, each in others.items() if lineages.get(name) == lineage]
         return related[0] if len(related) == 1 else None
 
 

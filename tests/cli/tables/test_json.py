@@ -58,7 +58,8 @@ def filled(value, kind):
 
 def by_json(data, kind):
     try:
-        return filled(json.loads(data.decode().strip() or "null", parse_float=Decimal), kind)
+        document = data.decode().strip(" \t\r\n") or "null"
+        return filled(json.loads(document, parse_float=Decimal), kind)
     except (ValueError, ArithmeticError):
         return REFUSED
 
@@ -188,3 +189,16 @@ def test_anything_else_is_text_or_bytes():
     assert rows(binary) == binary
     with pytest.raises(Invalid, match="no schema registry is known"):
         rows(binary[2:])
+
+
+@pytest.mark.parametrize("half", [0xD83D, 0xDE00])
+def test_half_a_surrogate_pair_fails_only_a_query_on_its_field(topics, half):
+    topics.put([json.dumps({"n": 1, "s": each}).encode() for each in ("a", chr(half))])
+    assert topics.sql("select count(*), sum(n) from t") == ([[2, 2]], "")
+    assert "surrogate" in topics.refusal("select s from t")
+
+
+def test_an_integer_that_its_given_type_cannot_hold_is_named(topics):
+    topics.put([b'{"n":%d}' % each for each in (-128, 127, 128)])
+    refusal = topics.refusal("select n from t", "--schema=t=n tinyint")
+    assert "offset 2" in refusal and "'n' is 128, which is no int8" in refusal

@@ -306,6 +306,19 @@ def test_every_name_of_a_field_answers_and_a_removed_field_stays(registry):
     ]
 
 
+@pytest.mark.parametrize("newest", ["c", "d"])
+def test_a_former_name_does_not_answer_with_a_new_field_that_has_its_alias(registry, newest):
+    again = field("a", "int", default=0)
+    schemas = [
+        order(field("b", "int", aliases=["a"])),
+        order(field("c", "int", aliases=["b"]), again),
+        order(field(newest, "int", aliases=["c"]), again),
+    ]
+    publish(registry, schemas)
+    found = rows(written(schemas, {"b": 1}, {"c": 2, "a": 8}, {newest: 3, "a": 9}), registry)
+    assert [(each["b"], each["a"]) for each in found] == [(1, 0), (2, 8), (3, 9)]
+
+
 @pytest.mark.parametrize(
     "kind, default, expected",
     [
@@ -413,3 +426,13 @@ def test_a_value_without_fields_hides_no_columns(registry):
         {"x": 1, "_value": None},
         {"x": None, "_value": "a"},
     ]
+
+
+@pytest.mark.parametrize("sample", [0, 2])
+def test_a_query_is_told_of_a_version_whose_fields_are_no_columns(topics, sample):
+    bodies = ["", "optional group G = 2 {}"]
+    sources = [f'syntax = "proto2"; message M {{ optional int32 x = 1; {x} }}' for x in bodies]
+    publish(topics.registry, sources, schemaType="PROTOBUF")
+    topics.put([framed(n, b"\0\x08\1") for n in (1, 2, 1)])
+    assert "are JSON in _value" in topics.sql("select sum(x) from t", f"--sample={sample}")[1]
+    assert topics.sql("select count(*) from t", f"--sample={sample}") == ([[3]], "")
