@@ -15,6 +15,7 @@ import msgspec
 from jepsen.checkers.answers import shown
 from jepsen.checkers.expectations import Expects
 from jepsen.clients.client import Unsuitable
+from jepsen.systems.system import System
 from jepsen.workloads.results import Result
 from jepsen.workloads.workload import Workload
 
@@ -43,6 +44,15 @@ def failover_of(system: object) -> float | None:
         said = "not a number of seconds above 0 and up to 3600"
         raise Unsuitable(f"the adapter's failover_s is {seconds!r:.80}, {said}")
     return seconds
+
+
+def leader_of(system: System) -> int | None:
+    """The leader that an adapter names. Raises Unsuitable."""
+    leader = system.leader()
+    if leader is not None and leader not in system.nodes:
+        said = f"which is not one of the nodes {', '.join(map(str, system.nodes))}, nor None"
+        raise Unsuitable(f"the adapter's leader() returned {leader!r:.80}, {said}")
+    return leader
 
 
 def new_workload(name: str, create: Callable[[], Workload]) -> Workload:

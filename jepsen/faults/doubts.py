@@ -33,3 +33,11 @@ UNKNOWN_LEADERS: Final = f"the adapter names no leader, so no failover was seen:
 def never_ran(faults: Sequence[str]) -> str:
     """Only `--fail-fast` ends a run before the faults that were named."""
     return f"{', '.join(faults)} never ran: run again without --fail-fast"
+
+
+def stopped_nothing(fault: str) -> str:
+    """A `kill` or a `pause` that has no effect even alone does not reach the nodes."""
+    return (
+        f"{fault} never stopped a node: let command() stay in the foreground, or override the "
+        f"adapter's {fault}() and process_state()"
+    )

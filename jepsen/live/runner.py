@@ -34,7 +34,7 @@ from jepsen.live.periodic_check import check_periodically
 from jepsen.systems.kafka_compatible import KafkaCompatible
 from jepsen.systems.processes import Processes
 from jepsen.systems.system import System
-from jepsen.user_errors import check_client, check_result, failover_of
+from jepsen.user_errors import check_client, check_result, failover_of, leader_of
 from jepsen.workers import RunContext, Worker
 from jepsen.workloads.results import Result, results_of
 from jepsen.workloads.workload import Invocation, Workload
@@ -50,6 +50,8 @@ NOTICED_NS: Final = 250_000_000
 WATCH_S: Final = 2.0
 POLL_S: Final = 0.2
 BEFORE_HEAL: Final = "no fault now"
+ALWAYS_EFFECTIVE: Final = ("kill", "pause")
+"""Faults that have an effect on any system, unless another fault has taken their nodes down."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -275,7 +277,7 @@ class Run(RunContext):
     async def _has_leader(self, failover_s: float) -> bool:
         """Nodes that serve may still be in their first election."""
         with trio.move_on_after(failover_s):
-            while await trio.to_thread.run_sync(self._system.leader) is None:  # noqa: ASYNC110
+            while await trio.to_thread.run_sync(leader_of, self._system) is None:  # noqa: ASYNC110
                 await trio.sleep(POLL_S)
             return True
         return False
@@ -286,6 +288,9 @@ class Run(RunContext):
         has_peers = len(self._system.nodes) > 1
         if self._missing:
             untested.append(doubts.never_ran(list(self._missing)))
+        for fault in ALWAYS_EFFECTIVE if self._plan.are_named else ():
+            if {row["had_effect"] for row in self.effects if row["fault"] == fault} == {False}:
+                untested.append(doubts.stopped_nothing(fault))
         if not self._has_failed_over:
             untested.append(doubts.NO_LEADER)
         needs_links = has_peers and any(map(is_between_nodes, self._plan.faults))
@@ -310,9 +315,12 @@ class Run(RunContext):
         is_waiting = any(self.now_ns() - each >= NOTICED_NS for each in self._writing.values())
         if found.had_effect is None and (is_waiting or self._noticed_ns >= began_ns):
             found = evidence.Evidence(True, "operations of clients failed or waited")
-        self.effects.append(evidence.row(fault.partition(":")[0], whom, began_ns, found))
+        kind = fault.partition(":")[0]
+        self.effects.append(evidence.row(kind, whom, began_ns, found))
         is_cut_short = self.now_ns() >= self._random_until_ns
-        if found.had_effect is not False or not is_cut_short:
+        are_mixed = len(self._plan.faults) > 1 and self._random_until_ns < inf
+        may_have_met_another = are_mixed and kind in ALWAYS_EFFECTIVE
+        if found.had_effect is not False or not (is_cut_short or may_have_met_another):
             self._missing.pop(fault, None)
 
     async def _takes_writes(self) -> None:

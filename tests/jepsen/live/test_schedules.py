@@ -99,6 +99,22 @@ def test_a_named_fault_that_never_ran_is_doubted():
     assert "kill never ran: run again without --fail-fast" in verdict.doubts()
 
 
+class Immortal(MemorySystem):
+    """Its `kill` and `pause` do not reach its processes."""
+
+    def process_state(self, node):
+        return "running"
+
+
+@pytest.mark.parametrize("fault", ["kill", "pause"])
+@pytest.mark.parametrize("each_s", [None, 5])
+def test_a_named_fault_that_stops_no_process_is_doubted_whatever_the_others_did(fault, each_s):
+    system = Immortal(links=BusyLinks())
+    _, figures = ran([fault, "partition"], system=system, each_s=each_s)
+    assert any(row["had_effect"] for row in figures["effects"])
+    assert figures[doubts.UNTESTED] == [doubts.stopped_nothing(fault)]
+
+
 class Electing(MemorySystem):
     """Another node leads while the leader has been cut off for ten seconds."""
 
@@ -132,6 +148,14 @@ def test_a_failover_time_needs_a_leader():
     _, figures = ran(["partition"], system=system)
     assert figures[doubts.UNTESTED] == [doubts.NO_LEADER]
     assert figures[doubts.LEADERS] == doubts.UNKNOWN_LEADERS
+
+
+@pytest.mark.parametrize("leader", ["2", 0, "127.0.0.1:27017"])
+def test_a_leader_is_one_of_the_nodes(leader):
+    system = Electing(links=BusyLinks())
+    system.leader = lambda: leader
+    with pytest.raises(Unsuitable, match=r"leader\(\) returned .* not one of the nodes 1, 2, 3"):
+        ran(["partition"], system=system)
 
 
 @pytest.mark.parametrize("seconds", ["10", 0, float("nan"), True, 10_000])
