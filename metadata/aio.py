@@ -53,6 +53,13 @@ def connect(
 
 @asynccontextmanager
 async def _opened(opener: Opener) -> AsyncIterator[Store]:
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        raise RuntimeError(
+            "metadata.aio needs asyncio, which does not run this code: with trio, use "
+            "metadata.open or metadata.connect"
+        ) from None
     thread = StoreThread(opener)
     try:
         with thread.opening():

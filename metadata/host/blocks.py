@@ -1,12 +1,12 @@
-"""Errors for the two common mistakes with a store's `with` blocks: using one twice, and using the
-API for trio on another event loop."""
+"""Errors for the common mistakes with a store's `with` blocks: using one twice, and using the API
+for another event loop than the program's."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from functools import wraps
-from typing import Any, ParamSpec, TypeVar
+from typing import Any, NoReturn, ParamSpec, TypeVar
 
 import trio
 
@@ -45,6 +45,15 @@ class _Block(_SingleUse):
 
 
 class _AsyncBlock(_SingleUse):
+    def __enter__(self) -> NoReturn:
+        raise TypeError(
+            f"this {self._name}(...) needs `async with`: without an event loop, "
+            "use metadata.blocking"
+        )
+
+    def __exit__(self, *raised: object) -> None:
+        """Python only calls `__enter__` if this exists."""
+
     async def __aenter__(self) -> Any:
         return await self._use().__aenter__()
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, KeysView
+from collections.abc import ItemsView, Iterator, KeysView
 from typing import Any, Self, TypeVar, overload
 
 from metadata.store.values import Key
@@ -21,6 +21,13 @@ class _Keys(KeysView[bytes]):
     """Unlike the keys of a dict, these ask their mapping whether it has one."""
 
     def __reversed__(self) -> Iterator[bytes]:
+        return reversed(list(self))
+
+
+class _Items(ItemsView[bytes, bytes]):
+    """The same for items."""
+
+    def __reversed__(self) -> Iterator[tuple[bytes, bytes]]:
         return reversed(list(self))
 
 
@@ -59,9 +66,18 @@ class ViewCopy(dict[Any, bytes]):
     def update(self, other: Any = (), /, **named: bytes) -> None:
         super().update({_stored(key): value for key, value in dict(other, **named).items()})
 
-    def __ior__(self, other: Any) -> Self:  # type: ignore[override, misc]
+    def __ior__(self, other: Any) -> Self:  # type: ignore[override]
         self.update(other)
         return self
+
+    def __or__(self, other: Any) -> ViewCopy:  # type: ignore[override]
+        return self.copy().__ior__(other) if isinstance(other, dict) else NotImplemented
+
+    def __ror__(self, other: Any) -> ViewCopy:  # type: ignore[override]
+        return ViewCopy() | other | self if isinstance(other, dict) else NotImplemented
+
+    def items(self) -> ItemsView[bytes, bytes]:  # type: ignore[override]
+        return _Items(self)
 
     def keys(self) -> KeysView[bytes]:  # type: ignore[override]
         return _Keys(self)

@@ -13,6 +13,7 @@ from structlog.testing import capture_logs
 
 import metadata
 from metadata import aio, blocking
+from metadata.host.view_copies import ViewCopy
 from raftlog import free_ports
 from tests.live.waiting import wait_for
 
@@ -137,3 +138,26 @@ def test_a_child_is_told_that_its_parent_is_the_member(member, tmp_path):
     command = [sys.executable, "-c", code, tmp_path / "member", member]
     done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
     assert "the parent of this process" in done.stderr
+
+
+def test_a_copy_overrides_defaults_whose_keys_are_text():
+    copy = ViewCopy({b"a": b"1"})
+    merged = {"a": b"0", "b": b"0"} | copy
+    assert (merged["a"], merged) == (b"1", {b"a": b"1", b"b": b"0"})
+    assert ((copy | {"a": b"2"})["a"], copy) == (b"2", {b"a": b"1"})
+    assert ("a", b"1") in copy.items()
+    assert list(reversed(merged.items())) == [(b"b", b"0"), (b"a", b"1")]
+
+
+async def test_the_api_for_asyncio_names_that_for_trio(tmp_path):
+    (address,) = addresses(1)
+    with pytest.raises(RuntimeError, match=r"metadata\.aio needs asyncio"):
+        await aio.open(tmp_path / "store", address).__aenter__()
+    assert not any(tmp_path.iterdir())
+
+
+def test_a_plain_with_names_the_blocking_api():
+    (address,) = addresses(1)
+    for module in (metadata, aio):
+        with pytest.raises(TypeError, match=r"metadata\.blocking"), module.connect(address):
+            pass
