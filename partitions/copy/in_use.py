@@ -34,8 +34,12 @@ class InUse:
         self._promoted = sorted(promoted)
         self._has_open_topics = has_open_topics
         self._groups = groups or {}
-        self._principals = {r.principal: topic for r in rules if (topic := self._matched_by(r))}
+        matching = [(rule, topic) for rule in rules if (topic := self._matched_by(rule))]
+        self._principals = {rule.principal: topic for rule, topic in matching}
         """Has a promoted topic for each principal that the rules of one name."""
+        allowed = {r.principal: topic for r, topic in matching if r.permission == Permission.ALLOW}
+        self._open_to_all = allowed.get(_EVERYBODY)
+        """A promoted topic to which a rule admits every user."""
 
     def kept(
         self,
@@ -77,9 +81,11 @@ class InUse:
                     return any_topic
                 return self._principals.get(thing.principal) or self._principals.get(_EVERYBODY)
             case User() if is_new:
-                return self._principals.get(f"User:{thing.user}")
+                return self._principals.get(f"User:{thing.user}") or self._open_to_all
             case Quota() if is_new and all(name is not None for _, name in thing.entity):
-                return self._principals.get(f"User:{dict(thing.entity).get('user')}")
+                # Any client may have the client id or the address of a quota without a user.
+                if (user := dict(thing.entity).get("user")) is not None:
+                    return self._principals.get(f"User:{user}") or self._open_to_all
             case (str(group), _) if subject is Subject.GROUP_SETTING and (
                 is_new or group in self._groups
             ):

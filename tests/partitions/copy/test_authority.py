@@ -78,8 +78,8 @@ def user(name, mechanism=1):
     return entries.of_users([User(name, mechanism, 4096, b"", b"", b"")])
 
 
-def quota(name, limit="producer_byte_rate"):
-    return entries.of_quotas([Quota((("user", name),), limit, 1.0)])
+def quota(name, kind="user"):
+    return entries.of_quotas([Quota(((kind, name),), "producer_byte_rate", 1.0)])
 
 
 def group_setting(name):
@@ -103,6 +103,8 @@ def group_setting(name):
         (Subject.QUOTA, quota("other"), True, False),
         (Subject.QUOTA, quota("shop"), False, False),
         (Subject.QUOTA, quota(None), False, False),
+        (Subject.QUOTA, quota("till", "client-id"), False, False),
+        (Subject.QUOTA, quota("192.0.2.1", "ip"), False, False),
         (Subject.SETTING, entries.of_settings({"": {DEFAULT: DAY}}), False, False),
         (Subject.GROUP_SETTING, group_setting("packers"), False, False),
         (Subject.GROUP_SETTING, group_setting("counters"), True, True),
@@ -118,6 +120,17 @@ def test_what_may_change_beside_a_promoted_topic(subject, thing, is_added, is_re
         in_use = InUse(names, rules=rules, groups=readers)
         kept = in_use.kept(subject, thing, {}, {}), in_use.kept(subject, {}, thing, made)
         assert (not kept[0], not kept[1]) == expected
+
+
+@pytest.mark.parametrize(
+    "topic, permission, is_kept",
+    [("orders", ALLOW, True), ("orders", DENY, False), ("clicks", ALLOW, False)],
+)
+def test_no_user_is_added_whom_a_rule_for_everybody_admits(topic, permission, is_kept):
+    (entry,) = rule(topic, principal="User:*", permission=permission).values()
+    in_use = InUse(["orders"], rules=[entry.thing])
+    for subject, thing in (Subject.USER, user("new")), (Subject.QUOTA, quota("new")):
+        assert bool(in_use.kept(subject, thing, {}, {})) == is_kept
 
 
 def test_a_user_beside_a_promoted_topic_gets_no_second_password_and_stays_deleted():
