@@ -122,7 +122,9 @@ class PartitionAccess:
         self.unheard = manager.unheard
         self.disk_usage = manager.disk_usage
         self.hand_over = LeadershipTransfers(rpc, engine, manager.replicas).ask
-        self.redundancy = Redundancy(engine=engine, rpc=rpc, image=image, replica=manager.replica)
+        self.redundancy = Redundancy(
+            engine=engine, rpc=rpc, image=image, min_insync=manager.min_insync
+        )
         self.readers = manager.readers
         self.disk_backlog = engine.write_back.backlog
 

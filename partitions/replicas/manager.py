@@ -712,6 +712,10 @@ class ReplicaManager:
 
     # --- helpers
 
+    def min_insync(self, image: MetadataImage, topic: str) -> int:
+        """Return the `min.insync.replicas` in force, also of a topic without a replica here."""
+        return self._config(image, topic).min_insync_replicas
+
     def _config(self, image: MetadataImage, topic: str) -> TopicConfig:
         config = topic_config(image.topic_config(topic), self._layers(), topic)
         return with_reachable_minimum(config, image.topic(topic))

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Set
 from enum import Enum
-from functools import partial
+from functools import cache, partial
 from typing import Final, NamedTuple
 
 from metadata.cluster.decisions.stops import others_stopping
@@ -17,7 +17,6 @@ from metadata.cluster.image import MetadataImage
 from metadata.quorum.groups import STORE_GROUP
 from metadata.rpc import UNREACHABLE, UNSUPPORTED, Answer, OnAnswer, Rpc
 from partitions.replicas.expected import expected_replicas
-from partitions.replicas.interface import Replica
 from partitions.replicas.reliability import find_flaw
 from raftlog.cbor_schema import Int, Items, tuple_of
 from raftlog.engine import Engine, Group
@@ -48,7 +47,7 @@ class Cause(Enum):
     EARLIER_RELEASE = "the leader may run an earlier release, which cannot tell"
     NOT_RESERVED = "the controller has not granted the reservation for stopping"
     NO_TICKET = "the reservation for stopping is only for those who can write to log.dirs"
-    STOPPED_TOGETHER = "no majority is left if these brokers stop together"
+    STOPPED_TOGETHER = "too few replicas are left if these brokers stop together"
 
 
 class Risk(NamedTuple):
@@ -107,12 +106,12 @@ class Redundancy:
         engine: Engine,
         rpc: Rpc,
         image: Callable[[], MetadataImage],
-        replica: Callable[[bytes, int], Replica | None],
+        min_insync: Callable[[MetadataImage, str], int],
     ) -> None:
         self._engine = engine
         self._rpc = rpc
         self._image = image
-        self._replica = replica
+        self._min_insync = min_insync
         rpc.serve(OPERATION, _NODES, self._serve)
 
     def lagging(self) -> list[Lag]:
@@ -161,8 +160,9 @@ class Redundancy:
         safe: list[int] = []
         waiting: list[list[object]] = []
         too_few: list[int] = []
+        minimum = self._minimums(image)
         for group in self._led():
-            behind = self._missed(image, group, nodes)
+            behind = self._missed(group, minimum(group.id), nodes)
             if behind is None:
                 too_few.append(group.id)
             elif behind:
@@ -171,27 +171,30 @@ class Redundancy:
                 safe.append(group.id)
         on_answer(Answer([safe, waiting, too_few]))
 
-    def _missed(
-        self, image: MetadataImage, group: Group, nodes: Collection[int]
-    ) -> list[int] | None:
+    def _missed(self, group: Group, minimum: int, nodes: Collection[int]) -> list[int] | None:
         """The brokers that have to catch up before the group can spare `nodes`; None if it never
         can. During a change of members, both the old and the new voters need their majority."""
-        configuration, assigned = group.node.configuration, image.group(group.id)
-        replica = None if assigned is None else self._replica(assigned[0].topic_id, assigned[1])
-        minimum = 0 if replica is None else replica.config.min_insync_replicas
+        configuration = group.node.configuration
         for voters in (configuration.voters, configuration.outgoing):
             others = [each for each in voters if each.node not in nodes]
-            needed = max(len(voters) // 2 + 1, minimum)
+            majority = len(voters) // 2 + 1
+            needed = max(majority, minimum)
             if len(others) == len(voters):
                 continue
-            if len(others) < needed:
-                return None
             reliable = [each for each in others if find_flaw(self._engine, group, each) is None]
+            # "Never" may be ignored, so it must not hide a majority that a wait would save.
+            if len(others) < needed and not len(reliable) < majority <= len(others):
+                return None
             if len(reliable) < needed:
                 return sorted([each.node for each in others if each not in reliable])
             if not any(self._takes_writes(each.node, group) for each in reliable):
                 return sorted([each.node for each in reliable])
         return []
+
+    def _minimums(self, image: MetadataImage) -> Callable[[int], int]:
+        """Return a function for a group's `min.insync.replicas`, which looks a topic up once."""
+        of_topic = cache(partial(self._min_insync, image))
+        return lambda group: of_topic(found[0].name) if (found := image.group(group)) else 0
 
     def _takes_writes(self, node: int, group: Group) -> bool:
         """A nearly full disk still stores as a follower, but is of no use as the leader."""
@@ -218,10 +221,12 @@ class Redundancy:
                 found.pop(group, None)
                 if silent and (missed := self._needed_among(silent, image, group, nodes)):
                     found[group] = Cause.OTHERS_BEHIND, missed
+        minimum = self._minimums(image)
         for _, waiting, too_few in given:
             found |= {group: (Cause.OTHERS_BEHIND, behind) for group, behind in waiting}
             for group in too_few:
-                found[group] = _why_too_few(self._voters(image, group), nodes, machine), []
+                voters = self._voters(image, group)
+                found[group] = _why_too_few(voters, minimum(group), nodes, machine), []
         risks = []
         for group, (cause, missed) in found.items():
             if name := _name(image, group):
@@ -270,16 +275,15 @@ class Redundancy:
 
 
 def _why_too_few(
-    voters: Collection[ReplicaId], nodes: Collection[int], machine: Collection[int]
+    voters: Collection[ReplicaId], minimum: int, nodes: Collection[int], machine: Collection[int]
 ) -> Cause:
-    """A group that keeps its majority while one machine stops at a time is not unreplicated, so
-    its risk must not be ignored with those that are."""
-
-    def has_majority_without(stopped: Collection[int]) -> bool:
-        return 2 * sum(each.node not in stopped for each in voters) > len(voters)
-
-    is_replicated = len(voters) > 2 and has_majority_without(machine)
-    is_avoidable = is_replicated and not has_majority_without(nodes)
+    """A group that keeps its majority, or its `minimum` in sync, while one machine stops at a time
+    is not unreplicated, so its risk must not be ignored with those that are."""
+    alone, together = (sum(each.node not in out for each in voters) for out in (machine, nodes))
+    is_avoidable = any(
+        together < needed <= min(alone, len(voters) - 1)
+        for needed in (len(voters) // 2 + 1, minimum)
+    )
     return Cause.STOPPED_TOGETHER if is_avoidable else Cause.TOO_FEW_REPLICAS
 
 

@@ -138,6 +138,32 @@ def test_brokers_that_stop_together_are_judged_together(simulated):
         stopping.nodes_of(1, "with=two")
 
 
+def test_a_partition_that_needs_all_replicas_still_keeps_its_majority(quorate, simulated):
+    words = "topic create t -p 1 -r 3 --config min.insync.replicas=3"
+    assert quorate(*words.split()).code == ExitCode.OK
+    slow = min({1, 2, 3} - {simulated.leader("t", 0).node})
+    simulated.brokers[slow].kill()
+    _, found = document(quorate, f"broker can-stop {slow % 3 + 1} --ignore-unreplicated --wait 15s")
+    assert ("t", "others_behind") in risks_of(found)
+    assert quorate("broker", "can-stop", str(slow), "--ignore-unreplicated").code == ExitCode.OK
+
+
+def test_min_insync_replicas_that_only_a_joint_stop_breaks_is_not_ignored(
+    quorate, quiet, monkeypatch
+):
+    cluster, found = SimCluster(1, 5, voters=(1, 2, 3)), []
+    cluster.start()
+    cluster.run(cluster.all_alive())
+    send_commands_to(cluster, monkeypatch)
+    for minimum in (3, 4, 5):
+        words = f"topic create t{minimum} -p 1 -r 5 --config min.insync.replicas={minimum}"
+        assert quorate(*words.split()).code == ExitCode.OK
+    cluster.run(until(cluster, lambda: False, 2 * SECOND_US))
+    cluster.brokers[4].broker.partitions.redundancy.risks([4, 5], found.extend, machine=[4])
+    cluster.run(until(cluster, lambda: bool(found), 5 * SECOND_US))
+    assert found == [Risk("t4", 0, Cause.STOPPED_TOGETHER), Risk("t5", 0, Cause.TOO_FEW_REPLICAS)]
+
+
 def test_groups_without_a_leader_need_every_broker(quorate, simulated):
     simulated.run(simulated.client().create_topic("t", 1, 3))
     for node in (2, 3):
