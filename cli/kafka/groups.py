@@ -91,6 +91,7 @@ def _progress(found: Progress, offsets: list[Document]) -> Document:
     return {
         "lag": found.lag,
         "offsets": offsets,
+        "hidden_partitions": found.hidden,
         "failures": [each.message for each in failures],
         "error_kind": common_type(failures).kind if failures else None,
     }

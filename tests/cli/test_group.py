@@ -104,6 +104,14 @@ def test_partitions_that_are_gone_have_no_lag(quorate: Runner, broker: Broker) -
     assert "t has no partition 1 any more" in reset.err
 
 
+def test_assigned_partitions_that_are_hidden_are_counted(quorate: Runner, broker: Broker) -> None:
+    broker.refuse(ApiKey.LIST_OFFSETS, T1, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+    result = quorate("group", "describe", "busy")
+    assert result.code == 0 and "1 partition that you may not describe" in result.err
+    found = described(quorate, "busy")
+    assert (found["lag"], found["hidden_partitions"], len(found["offsets"])) == (10, 1, 1)
+
+
 def test_a_group_that_does_not_exist(quorate: Runner, broker: Broker) -> None:
     result = quorate("group", "describe", "nobody")
     assert result.code == ExitCode.FAILED

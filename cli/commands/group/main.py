@@ -28,6 +28,7 @@ from cli.kafka.error_codes import code_name, type_of
 from cli.kafka.topic_partitions import PartitionSelection, why_unlisted
 from cli.shared_options import Target, dry_run_option, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
+from metadata.input.partition_names import not_described
 from metadata.input.text import hint
 from partitions.client import Client, ClientError, TopicPartition
 from partitions.client.groups import descriptions, resets
@@ -175,6 +176,10 @@ def describe(
     else:
         for document in found:
             _emit(document, members)
+    for document in found:
+        if count := document["hidden_partitions"]:
+            hidden = not_described(count, "partition")
+            note(f"quorate: the offsets and the lag of group {document['group']!r} omit {hidden}")
     notes = [text for document in found for text in document["failures"]]
     for text in notes:
         note(f"quorate: {text}")
@@ -198,7 +203,7 @@ async def _described(
 
 def _emit(document: dict[str, Any], members: bool) -> None:
     record = {key: value for key, value in document.items() if not isinstance(value, list)}
-    del record["error_kind"]
+    del record["error_kind"], record["hidden_partitions"]
     emit_record("table", {**record, "members": len(document["members"])})
     echo()
     if not members:

@@ -45,6 +45,8 @@ class Progress(NamedTuple):
     """In order."""
     failures: dict[TopicPartition, ClientError]
     """Why ends are unknown. It is no failure if a partition does not exist any more."""
+    hidden: int = 0
+    """So many partitions are left out, because the user may not describe their topics."""
 
     @property
     def lag(self) -> int | None:
@@ -143,9 +145,12 @@ async def _compare(
     # A leader that was silent is not waited for again.
     asked = {p for own in unread.values() for p in own if isinstance(ends[p], offsets.Offset)}
     starts = await offsets.list_offsets(client, dict.fromkeys(sorted(asked), offsets.EARLIEST))
-    found = {group.name: Progress({}, {}) for group, _ in groups}
+    # Brokers leave the commits in hidden topics out, but not a classic member's assignment.
+    denied = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+    hidden = {p for p, end in ends.items() if isinstance(end, ClientError) and end.code == denied}
+    found = {name: Progress({}, {}, len(hidden.intersection(own))) for name, own in wanted.items()}
     for group, known in groups:
-        for place in wanted[group.name]:
+        for place in [each for each in wanted[group.name] if each not in hidden]:
             start = starts.get(place) if place in unread[group.name] else None
             _add(found[group.name], place, known.get(place), start, ends[place])
     return found
