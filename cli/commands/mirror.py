@@ -249,6 +249,11 @@ def promote(
         return
     if done.is_open:
         raise Differs("the topics are open, but may lack what is named above")
+    if done.is_split:
+        raise Failed(
+            "a delay topic and its target belong together, and nothing was opened",
+            "choose both or neither with --topic and --exclude",
+        )
     if dry_run or done.is_stopped:
         raise Failed(
             "the copy is not equal to its source, and nothing was opened", "--force opens it"

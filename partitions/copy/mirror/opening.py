@@ -23,15 +23,23 @@ async def _room_targets(target: Client) -> dict[str, str]:
     return {name: topic for name, topic in found.items() if topic}
 
 
+async def split_rooms(target: Client, there: Survey, names: Collection[str]) -> dict[str, str]:
+    """Return the rooms, with their targets, where only one of the two is among these topics."""
+    unbound = {topic.name for topic in there.topics if not topic.is_bound}
+    return {
+        room: topic
+        for room, topic in (await _room_targets(target)).items()
+        if (room in names) != (topic in names) and room not in unbound
+    }
+
+
 async def room_obstacles(
     source: Client, target: Client, there: Survey, names: Collection[str], *, redelivers: bool
 ) -> list[str]:
     """Say why records that wait would be lost if these topics were opened."""
-    unbound = {topic.name for topic in there.topics if not topic.is_bound}
     found = [
         f"{room} delivers into {topic}, so the two must be promoted together"
-        for room, topic in (await _room_targets(target)).items()
-        if (room in names) != (topic in names) and room not in unbound
+        for room, topic in (await split_rooms(target, there, names)).items()
     ]
     for room in [t for t in there.topics if t.room_target and not t.rooms and not redelivers]:
         numbers = range(len(room.partitions))

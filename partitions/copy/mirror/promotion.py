@@ -17,7 +17,7 @@ from partitions.copy.cluster import marks, rooms
 from partitions.copy.cluster.marks import CopyMark
 from partitions.copy.mirror import tails
 from partitions.copy.mirror.following import Mirror
-from partitions.copy.mirror.opening import Opening, room_obstacles
+from partitions.copy.mirror.opening import Opening, room_obstacles, split_rooms
 from partitions.copy.mirror.status import Partition, State, Status, status, unmatched_patterns
 from partitions.copy.model import DELIVERY_COUNTS, CopyError, Missing, Survey, pages
 
@@ -38,6 +38,8 @@ class Outcome(NamedTuple):
     """What else is not as in the source, such as settings that were left out."""
     compared: Mapping[str, Mapping[str, int]] | None = None
     """The counts of the comparison, unless the source could not be asked."""
+    is_split: bool = False
+    """Only one of a waiting room and its target was chosen, which no wait cures."""
 
     @property
     def is_stopped(self) -> bool:
@@ -128,10 +130,18 @@ class Promotion:
                 obstacles,
                 notices=tuple(dict.fromkeys(notices)),
                 compared=now.comparison.counts(),
+                is_split=bool(obstacles) and await self._is_split(now),
             )
-            if not obstacles or outcome.is_stopped or self._network.now_s() >= give_up_s:
+            is_lasting = outcome.is_stopped or outcome.is_split
+            if not obstacles or is_lasting or self._network.now_s() >= give_up_s:
                 return outcome
             self.waits_for = obstacles[0]
+
+    async def _is_split(self, now: Status) -> bool:
+        """If both are wanted, a running mirror may be about to create the one that is missing."""
+        assert now.survey is not None
+        split = await split_rooms(self._target, now.survey, {each.topic for each in now.partitions})
+        return not all(map(self._wanted, [*split, *split.values()]))
 
     async def _without_source(self, names: Collection[str], why: str) -> Outcome:
         found = (await status(self._target, None, names.__contains__)).partitions

@@ -57,7 +57,10 @@ def test_a_room_is_promoted_with_its_target_and_goes_on():
     site = Rooms()
     site.round()
     for name in ("room", "mails"):
-        assert "together" in site.promote(wanted=Selection([name])).obstacles[0]
+        began_s = site.new.network.now_s()
+        refused = site.promote(60, wanted=Selection([name]))
+        assert site.new.network.now_s() - began_s < 60
+        assert refused.is_split and "together" in refused.obstacles[0]
     done = site.promote()
     assert (done.is_open, done.obstacles, done.notices) == (True, [], ())
     site.send(b"new", 0, site.new)
