@@ -89,10 +89,10 @@ def formatter(
 ) -> Printer:
     """Compile a --format template (kcat's letters) into a function of a record.
 
-    `terminal`: escape what it would obey. Fails for unknown letters, and for `json`, which is
-    how rpk asks for JSON.
+    `terminal`: escape what it would obey. Fails for unknown letters, and for the words with
+    which other tools are asked for JSON.
     """
-    if template.lower() == "json":
+    if template.lower() in ("json", "jsonl", "ndjson"):
         raise Invalid("--format takes a template, and would print this word", "use --output json")
     fields = _fields(_ENCODERS[key], _ENCODERS[value], headers)
     if decode is not None:

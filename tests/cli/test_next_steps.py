@@ -51,6 +51,8 @@ def test_pointers_lead_from_what_we_lack_to_what_we_have():
         ("consume orders -o start", "use --offset"),
         ("consume orders --format %v", "the value is %s"),
         ("consume orders --group billing --format json", "use --output json"),
+        ("consume orders --group billing -f jsonl", "use --output json"),
+        ("consume orders --group billing -f NDJSON", "use --output json"),
         ("topic list -X brokers=a:1", "Did you mean bootstrap.servers?"),
         ("topic list -X user=alice", "sasl.username"),
     ],
