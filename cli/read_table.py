@@ -101,7 +101,7 @@ def read_table(
     except click.ClickException as error:
         raise Invalid(error.format_message()) from None
     table = TopicTable(target, topic, options)
-    for sentence in filter(None, (table.unreadable(), table.lost_digits())):
+    for sentence in filter(None, (table.unreadable(), *table.cautions())):
         warnings.warn(sentence, stacklevel=2)
     return table
 

@@ -13,7 +13,7 @@ import pyarrow.compute as pc
 
 from cli.errors import Denied, Invalid, Unreachable
 from cli.tables.formats import times
-from cli.tables.formats.arrow_types import fields_of, settled, with_leaves
+from cli.tables.formats.arrow_types import Path, fields_of, settled, with_leaves
 from cli.tables.formats.decoding import MISFITS
 from cli.tables.formats.json_values import JsonDecoder
 from cli.tables.formats.merging import completed, merged, usable
@@ -213,6 +213,11 @@ class Column:
     def has_messages_as_json(self) -> bool:
         """Whether only some messages of the sample have their fields as columns."""
         return self._layout.has_messages_as_json
+
+    @property
+    def kept_integers(self) -> set[Path]:
+        """The fields whose older integers Protobuf might wrap."""
+        return self._layout.kept_integers()
 
     @property
     def first_cause(self) -> str | None:

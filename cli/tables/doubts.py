@@ -8,9 +8,10 @@ from typing import Final
 import pyarrow as pa
 
 from cli.errors import Invalid
-from cli.tables.formats.arrow_types import Mark, Path, detail_of, folded, leaves, mark_of
+from cli.tables.formats.arrow_types import Mark, Path, detail_of, folded, item_of, leaves, mark_of
 from cli.tables.formats.merging import alike
 from cli.tables.formats.selection import Selection, is_selected, selected
+from cli.tables.rewriting import identifier
 from cli.tables.table import OF_ERRORS, TopicTable
 from cli.tables.usage import Usage
 
@@ -21,14 +22,16 @@ def warnings(table: TopicTable, usage: Usage) -> Iterator[str]:
     """A sentence for each kind of column that the query uses, and that needs care."""
     topic = table.topic
     if mixed := _marked(table, usage.selection, Mark.MIXED):
+        text = _as_text(table.outline, next(iter(mixed)), "$")
         yield (
             f"values of several types make JSON of {_listed(mixed)} in {topic}, so text has quotes "
-            f"there; ({next(iter(mixed))}->>'$') gives it without"
+            f"there; {text} gives it without"
         )
-    for name, kind in _marked(table, usage.selection, Mark.ALIKE).items():
+    for path, kind in _marked(table, usage.selection, Mark.ALIKE).items():
+        name, text = ".".join(path), _as_text(table.outline, path, "NAME")
         yield (
             f"the fields {detail_of(kind)} of {name} in {topic} differ only in case, so {name} is "
-            f"JSON; ({name}->>'NAME') gives one of them as text"
+            f"JSON; {text} gives one of them as text"
         )
     columns = table.column_names
     twins = alike(columns)
@@ -38,18 +41,17 @@ def warnings(table: TopicTable, usage: Usage) -> Iterator[str]:
             f"the fields {', '.join(twins)} of {topic} differ only in case, so their columns are "
             + ", ".join(columns[each] for each in twins)
         )
-    yield from filter(
-        None, (table.lost_digits(usage.selection), table.hidden_fields(usage.selection))
-    )
+    yield from table.cautions(usage.selection)
 
 
 def require_numbers(table: TopicTable, usage: Usage) -> None:
     """Raises Invalid if the query may compare numbers that SQL has only as JSON, by their text."""
     if wide := _marked(table, usage.computed, Mark.NUMBER):
+        cast = _as_double(table.outline, next(iter(wide)))
         raise Invalid(
             f"no type of SQL holds all numbers of {_listed(wide)} in {table.topic} exactly, so "
             "they are JSON, which would be compared as text",
-            f"select them as they are, or round them by a cast such as {next(iter(wide))}::double",
+            f"select them as they are, or round them by a cast such as {cast}",
         )
 
 
@@ -72,18 +74,53 @@ def lacks_names(tables: Iterable[TopicTable], usage: Usage) -> bool:
     )
 
 
+def names_errors(usage: Usage) -> bool:
+    """Whether the query names a column that only `--errors keep` adds."""
+    paths = (path for meanings in usage.references for path in meanings)
+    return any(folded(path[0]) in OF_ERRORS for path in paths if path)
+
+
+def _as_text(kind: pa.DataType, path: Path, key: str, value: str = "") -> str:
+    """SQL for the text at the key of a JSON field, or for a list of such texts."""
+    if pa.types.is_struct(kind):
+        field = f"{value}.{identifier(path[0])}" if value else identifier(path[0])
+        return _as_text(kind[path[0]].type, path[1:], key, field)
+    if pa.types.is_list(kind) or pa.types.is_map(kind):
+        items = f"map_values({value})" if pa.types.is_map(kind) else value
+        return f"list_transform({items}, lambda x: {_as_text(item_of(kind), path, key, 'x')})"
+    return f"({value}->>'{key}')"
+
+
+def _as_double(kind: pa.DataType, path: Path) -> str:
+    """SQL that casts a field. A list or map is cast whole, since any other use is refused."""
+    names = []
+    while pa.types.is_struct(kind):
+        names.append(identifier(path[0]))
+        kind, path = kind[path[0]].type, path[1:]
+    return f"{'.'.join(names)}::{_type_with_double(kind, path)}"
+
+
+def _type_with_double(kind: pa.DataType, path: Path) -> str:
+    if pa.types.is_struct(kind):
+        return f"struct({identifier(path[0])} {_type_with_double(kind[path[0]].type, path[1:])})"
+    if pa.types.is_list(kind) or pa.types.is_map(kind):
+        item = _type_with_double(item_of(kind), path)
+        return f"map(text, {item})" if pa.types.is_map(kind) else f"{item}[]"
+    return "double"
+
+
 def _has(kind: pa.DataType, path: Path) -> bool:
     if not path or not pa.types.is_struct(kind):
         return True
     return any(folded(x.name) == folded(path[0]) and _has(x.type, path[1:]) for x in kind)
 
 
-def _marked(table: TopicTable, selection: Selection, mark: Mark) -> dict[str, pa.DataType]:
+def _marked(table: TopicTable, selection: Selection, mark: Mark) -> dict[Path, pa.DataType]:
     found = leaves(selected(table.outline, selection))
-    return {".".join(path): kind for path, kind in found if mark_of(kind) is mark}
+    return {path: kind for path, kind in found if mark_of(kind) is mark}
 
 
-def _listed(fields: dict[str, pa.DataType]) -> str:
-    names = list(fields)
+def _listed(fields: dict[Path, pa.DataType]) -> str:
+    names = [".".join(path) for path in fields]
     more = f" and {len(names) - _NAMES_MAX} more" if len(names) > _NAMES_MAX else ""
     return ", ".join(names[:_NAMES_MAX]) + more

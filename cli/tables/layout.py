@@ -8,10 +8,11 @@ from typing import Final
 
 import pyarrow as pa
 
+from cli.tables.formats.arrow_types import Path
 from cli.tables.formats.merging import extended, merged
 from cli.tables.formats.resolution import Part, connected, resolve, short_name
 from cli.tables.formats.selection import Selection
-from cli.tables.formats.steps import SAME, AsField, Step, chain
+from cli.tables.formats.steps import SAME, AsField, Step, chain, kept_integers
 from cli.tables.schemas import History, Version
 
 VALUE: Final = "_value"
@@ -63,6 +64,10 @@ class Layout:
             return reduce(merged, unwritten, pa.null())
         written = (self.steps[each].type(kind) for each, kind in observed.items())
         return reduce(extended, unwritten, reduce(merged, written))
+
+    def kept_integers(self) -> set[Path]:
+        """The fields whose newest type cannot hold all integers of an older written one."""
+        return {path for x in self._history.written for path in kept_integers(self.steps[x])}
 
     def changes(self, earlier: Layout, selection: Selection) -> bool:
         """Whether the versions that were written before are now read in another way."""

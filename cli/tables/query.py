@@ -39,6 +39,7 @@ _QUERIES: Final = ("SELECT", "MULTI")
 _NO_TABLE: Final = re.compile(r"Table with name ([\w.-]+) does not exist!")
 _MISTAKES: Final = (duckdb.ParserException, duckdb.BinderException, duckdb.CatalogException)
 _NEEDS_QUOTES: Final = "a topic with . or - in its name needs double quotes"
+_NEEDS_KEEP: Final = "_error, _raw_key and _raw_value are columns only with --errors keep"
 
 
 class Writer(Protocol):
@@ -102,7 +103,7 @@ class _Query:
         self._options, self._schemas = options, schemas
         self._tables: list[_Table] = []
         self._warned: set[str] = set()
-        self._has_printed = False
+        self._has_printed = self._lacks_errors = False
         self.fetched = 0
         self.stopped = threading.Event()
 
@@ -114,6 +115,7 @@ class _Query:
             if len(statements) != 1 or statements[0].type.name not in _QUERIES:
                 raise Invalid("give one query, such as SELECT or DESCRIBE; topics are only read")
             usage = usage_of(self._database, text)
+            self._lacks_errors = self._options.errors != "keep" and doubts.names_errors(usage)
             topics = self._topics(usage)
             if unused := self._schemas.keys() - topics:
                 raise Invalid(f"--schema names {min(unused)}, which is no topic of the query")
@@ -225,6 +227,8 @@ class _Query:
             return connecting.run(self._target, why_unlisted, missing[1])
         reason = " ".join(str(error).partition("\n\nLINE ")[0].split())
         advice = _NEEDS_QUOTES if 'near "-"' in reason or "because schema" in reason else ""
+        if self._lacks_errors and isinstance(error, duckdb.BinderException):
+            advice = advice or _NEEDS_KEEP
         is_sampled = not all(each.is_sample_whole for each in self._tables)
         if is_sampled and isinstance(error, duckdb.BinderException):
             advice = advice or SAMPLE_ALL

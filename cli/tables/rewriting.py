@@ -28,7 +28,8 @@ def literal(text: str) -> str:
     return "'" + text.replace("'", "''") + "'"
 
 
-def _name(text: str) -> str:
+def identifier(text: str) -> str:
+    """The text as a name of SQL."""
     return '"' + text.replace('"', '""') + '"'
 
 
@@ -63,6 +64,6 @@ class _Column:
         new = [self.rewritten(x, y, depth) for x, (_, y) in zip(old, kind.children, strict=True)]
         if new == old:
             return value
-        fields = (f"{_name(k)} := {x}" if k else x for k, x in zip(names, new, strict=True))
+        fields = (f"{identifier(k)} := {x}" if k else x for k, x in zip(names, new, strict=True))
         packed = f"{'struct_pack' if names[0] else 'row'}({', '.join(fields)})"
         return f"case when {value} is not null then {packed} end"

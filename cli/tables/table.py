@@ -15,6 +15,7 @@ from cli.tables.fetching import Gap, Records, Unused
 from cli.tables.formats.arrow_types import (
     JSON_TEXT,
     Mark,
+    Path,
     children_of,
     fields_of,
     folded,
@@ -138,7 +139,24 @@ class TopicTable:
         amount = "not every" if has_sound else "no"
         return f"{amount} value in the sample of {self.topic} can be read: {cause.rstrip('.')}"
 
-    def lost_digits(self, selection: Selection = None) -> str | None:
+    def cautions(self, selection: Selection = None) -> list[str]:
+        """A sentence for each way in which selected columns differ from what a reader expects."""
+        ways = self._lost_digits, self._hidden_fields, self._kept_integers
+        return [sentence for way in ways if (sentence := way(selection))]
+
+    def _kept_integers(self, selection: Selection) -> str | None:
+        """A sentence that names the selected fields whose integers Protobuf might wrap."""
+        kept: set[Path] = {("_key", *path) for path in self._key.kept_integers}
+        kept |= {(self._names.get(x[0], VALUE), *x[1:]) for x in self._value.kept_integers if x}
+        found = leaves(selected(self._outline, selection))
+        if names := [".".join(path) for path, _ in found if path in kept]:
+            return (
+                f"the integers in {', '.join(names)} of {self.topic} are as they were written; "
+                "Protobuf would wrap those that do not fit the type of the newest version"
+            )
+        return None
+
+    def _lost_digits(self, selection: Selection) -> str | None:
         """A sentence that names the selected fields whose times are cut, if there are any."""
         found = leaves(selected(self._outline, selection))
         if names := [".".join(path) for path, kind in found if mark_of(kind) is Mark.CUT]:
@@ -148,7 +166,7 @@ class TopicTable:
             )
         return None
 
-    def hidden_fields(self, selection: Selection = None) -> str | None:
+    def _hidden_fields(self, selection: Selection) -> str | None:
         """A sentence if the selected columns lack the fields of some messages."""
         is_used = any(is_selected(selection, x) for x in self._names.values() if x != VALUE)
         if is_used and self._value.has_messages_as_json:

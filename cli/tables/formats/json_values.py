@@ -281,11 +281,14 @@ def _of_base64(kind: pa.DataType, text: str) -> Decimal | None:
 
 
 def _real(layout: Struct, number: int | Decimal) -> float | None:
-    """A fraction is rounded to the column's precision, but an integer has to stay exact."""
+    """A fraction is rounded to the column's precision, but an integer has to stay exact.
+
+    Beyond the range of a double it is infinite, as Python and DuckDB read it.
+    """
     nearest: float = layout.unpack(layout.pack(float(number)))[0]
     if isinstance(number, int):
         return nearest if nearest == number else None
-    return nearest if math.isfinite(nearest) else None
+    return nearest if math.isfinite(nearest) or layout is _REALS[64] else None
 
 
 def _time_of_day(kind: pa.DataType, text: str) -> Any:

@@ -31,6 +31,7 @@ from cli.tables.formats import times
 from cli.tables.formats.arrow_types import (
     DEPTH_MAX,
     JSON_TEXT,
+    MIXED,
     NUMBER,
     bare,
     joined,
@@ -159,7 +160,8 @@ class _PlainCopy:
         """Copy a message, and make it the type of the field `user`."""
         if _is_json(descriptor, outer):
             user.type = Field.TYPE_BYTES
-            return Shape("json", JSON_TEXT), partial(_as_json, descriptor)
+            kind = MIXED if descriptor.full_name == "google.protobuf.Value" else JSON_TEXT
+            return Shape("json", kind), lambda array: _as_json(descriptor, array).view(kind)
         copy = self._file.message_type.add(name=f"Message{len(self._file.message_type)}")
         user.type, user.type_name = Field.TYPE_MESSAGE, f".{copy.name}"
         fields = [

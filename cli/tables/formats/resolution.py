@@ -29,6 +29,7 @@ from cli.tables.formats.steps import (
     Fill,
     Ignore,
     Items,
+    KeepInteger,
     Retype,
     Step,
     Symbols,
@@ -325,7 +326,16 @@ def _leaf(own: Shape, reader: Shape) -> Step:
         return Symbols(dict.fromkeys(unknown, reader.default_symbol))
     if own.type == pa.binary() and reader.type == pa.string() and own.kind == "bytes":
         return Retype(reader.type)
-    # An integer can become a boolean of Protobuf or a time of Avro, and back.
     both = own.type, reader.type
+    if all(map(types.is_integer, both)):
+        return SAME if _holds(reader.type, own.type) else KeepInteger()
+    # An integer can become a boolean of Protobuf or a time of Avro, and back.
     is_other = any(types.is_boolean(each) or types.is_temporal(each) for each in both)
     return Retype(reader.type) if is_other and any(map(types.is_integer, both)) else SAME
+
+
+def _holds(one: pa.DataType, other: pa.DataType) -> bool:
+    """Whether one type of integers has all values of the other."""
+    is_wider = one.bit_width > other.bit_width
+    keeps_sign = types.is_signed_integer(one) or types.is_unsigned_integer(other)
+    return bool(one == other or (is_wider and keeps_sign))

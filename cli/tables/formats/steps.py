@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import reduce
 from typing import Final
@@ -13,7 +14,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from cli.tables.formats.arrow_types import children_of, item_of, struct_of, with_item
+from cli.tables.formats.arrow_types import Path, children_of, item_of, struct_of, with_item
 from cli.tables.formats.conversion import converted, observed
 from cli.tables.formats.merging import merged
 from cli.tables.formats.selection import Selection, is_selected
@@ -194,6 +195,25 @@ class Retype(Step):
     def apply(self, array: pa.Array) -> pa.Array:
         """Bytes become text only at the end, because the user may have asked for bytes."""
         return array if pa.types.is_binary(array.type) else converted(array, self.kind)
+
+
+@dataclass(frozen=True)
+class KeepInteger(Step):
+    """Changes nothing, where Protobuf would wrap integers that its newest type cannot hold."""
+
+
+def kept_integers(step: Step, path: Path = ()) -> Iterator[Path]:
+    """The places in the step's results that KeepInteger gives."""
+    if isinstance(step, KeepInteger):
+        yield path
+    elif isinstance(step, Items):
+        yield from kept_integers(step.step, path)
+    elif isinstance(step, Chain):
+        yield from kept_integers(step.first, path)
+        yield from kept_integers(step.second, path)
+    elif isinstance(step, Fields):
+        for name, (_, inner) in step.sources.items():
+            yield from kept_integers(inner, (*path, name))
 
 
 @dataclass(frozen=True)

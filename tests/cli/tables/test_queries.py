@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import json
 import math
+import re
 from datetime import UTC, datetime
 from decimal import Decimal
+from pathlib import Path
 from random import Random
 
 import pyarrow as pa
@@ -391,3 +393,57 @@ def test_a_dotted_name_reads_no_other_topic_silently(topics):
     topics.put([], name="temp.t")
     assert "double quotes" in topics.refusal("from temp.t")
     assert "double quotes" in topics.sql("select n from main.t")[1]
+
+
+def test_protobufs_value_is_a_mixed_column(topics):
+    source = """syntax = "proto3"; import "google/protobuf/struct.proto";
+        message M { google.protobuf.Value v = 1; repeated google.protobuf.Value l = 2;
+        map<string, google.protobuf.Value> m = 3; int32 n = 4; }"""
+    publish(topics.registry, [source], schemaType="PROTOBUF")
+    schema = formats.parse("PROTOBUF", source, {})
+    values = [{"v": "1", "l": ["a", True], "m": {"k": "b"}}, {"v": True}]
+    topics.put([framed(1, schema.encode(json.dumps(each).encode())) for each in values])
+    found, told = topics.sql("select v, l, m['k'] from t")
+    assert found == [["1", ["a", True], "b"], [True, [], None]] and "JSON of v, l, m in t" in told
+    assert topics.sql("select sum(n) from t") == ([[0]], "")
+
+
+@pytest.mark.parametrize(
+    "name, values, expected",
+    [
+        ("my f", ["a", 1], ["a", "1"]),
+        ("order", [{'b."c': "a"}, {'b."c': 1}], ["a", "1"]),
+        ("l", [["a", 1]], [["a", "1"]]),
+        ("l", [[{"my f": ["a", 1]}]], [[["a", "1"]]]),
+        ("my f", [10**40], [Decimal("1e40")]),
+        ("l", [[{"my f": 10**40, "s": "a"}]], [[{"my f": Decimal("1e40")}]]),
+    ],
+)
+def test_the_expression_that_a_message_suggests_works(topics, name, values, expected):
+    topics.put([{name: each} for each in values])
+    told = topics.run(f'select count("{name}") from t').err
+    [expression] = re.findall(r"(?:there; |such as )(.*?)(?: gives it without|\.?$)", told)
+    assert topics.sql(f"select {expression} from t")[0] == [[each] for each in expected]
+
+
+@pytest.mark.parametrize("name", ["_error", "t._RAW_value"])
+def test_a_column_of_errors_names_its_option(topics, name):
+    topics.put([{"n": 1}] * 3)
+    assert "--errors keep" in topics.refusal(f"select {name} from t", "--sample=2")
+    assert "--errors keep" not in topics.refusal(f"select {name}, m from t", "--errors=keep")
+    assert "--errors keep" not in topics.refusal("select m from t")
+
+
+def test_a_number_beyond_a_double_is_infinite_as_in_python(topics):
+    topics.put([b'{"v":1e400}', b'{"v":-1e400}', {"v": 1.5}])
+    for query in ("select v from t", "select columns('^v$') from t"):
+        assert topics.sql(query) == ([["Infinity"], ["-Infinity"], [Decimal("1.5")]], "")
+
+
+def test_the_manuals_query_reads_decimals_in_connects_envelope(topics):
+    manual = (Path(__file__).parents[3] / "docs/use/tables.md").read_text()
+    [query] = re.findall(r"`(select [^`]*from_base64[^`]*)`", manual)
+    texts = ["AcI=", "/z4=", "AIAAAAAAAAAA", None]
+    topics.put([{"schema": {}, "payload": {"price": each}} for each in texts], name="payments")
+    expected = [[Decimal("4.5")], [Decimal("-1.94")], [Decimal(2**63) / 100], [None]]
+    assert topics.sql(query)[0] == expected

@@ -436,3 +436,27 @@ def test_a_query_is_told_of_a_version_whose_fields_are_no_columns(topics, sample
     topics.put([framed(n, b"\0\x08\1") for n in (1, 2, 1)])
     assert "are JSON in _value" in topics.sql("select sum(x) from t", f"--sample={sample}")[1]
     assert topics.sql("select count(*) from t", f"--sample={sample}") == ([[3]], "")
+    with pytest.warns(UserWarning, match="are JSON in _value"):
+        topics.table(sample=0)
+
+
+@pytest.mark.parametrize(
+    "old, new, value, is_told",
+    [
+        ("uint32", "int32", 4_000_000_000, True),
+        ("int32", "uint64", -1, True),
+        ("repeated sint64", "repeated sint32", [2**40], True),
+        ("uint32", "int64", 4_000_000_000, False),
+    ],
+)
+def test_a_query_is_told_where_protobuf_would_wrap_an_integer(topics, old, new, value, is_told):
+    sources = [f'syntax = "proto3"; message M {{ {x} x = 1; int32 n = 2; }}' for x in (old, new)]
+    publish(topics.registry, sources, schemaType="PROTOBUF")
+    data = formats.parse("PROTOBUF", sources[0], {}).encode(json.dumps({"x": value}).encode())
+    topics.put([framed(1, data), framed(2, b"\0")])
+    found, told = topics.sql("select x from t")
+    assert found[0] == [value] and ("integers in x of t" in told) == is_told
+    assert topics.sql("select sum(n) from t") == ([[0]], "")
+    if is_told:
+        with pytest.warns(UserWarning, match="would wrap"):
+            topics.table()
