@@ -89,7 +89,7 @@ def test_a_broker_that_dies_before_it_has_its_share_holds_nothing_up() -> None:
 
     async def story() -> None:
         while held(cluster):
-            await cluster.sleep(STEP_US // 10)
+            await cluster.sleep(500)  # The first replicas have moved after a few milliseconds.
         cluster.brokers[4].kill()
         await cluster.sleep(50_000_000)
         assert held(cluster) == dict.fromkeys((1, 2, 3), 60), "before the failure threshold"
