@@ -8,7 +8,8 @@ from jepsen.mutants.table import Patch, mutant
 from raftlog.core import election
 from raftlog.core.node import Node
 from raftlog.core.replica import Replica
-from raftlog.engine.network.identities import Identities, judge
+from raftlog.engine.network.identities import Identities
+from raftlog.engine.network.refusals import judge
 from raftlog.engine.reachability import Reachability
 from raftlog.types import HardState
 from raftlog.wal.wal import Wal

@@ -18,7 +18,7 @@ from partitions.coordinators.runtime.coordinator import State
 from partitions.health_causes import Cause, HealthWarning, two_replicas_text
 from partitions.ops.health import CertificateExpiry
 from raftlog.engine.network.certificates import EXPIRES_SOON
-from raftlog.engine.network.identities import Refusal
+from raftlog.engine.network.refusals import Refusal
 
 ROOMS_MAX = 20
 """Warnings about waiting rooms that a broker tells."""

@@ -32,7 +32,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
-from enum import Enum
 from functools import partial
 from typing import Final, NoReturn
 
@@ -43,6 +42,7 @@ from raftlog.engine.engine import Engine
 from raftlog.engine.network import frames, timelines
 from raftlog.engine.network.handshake import HELLO_BYTES_MAX, Hello, Process, encode_hello
 from raftlog.engine.network.known_timelines import KnownTimelines
+from raftlog.engine.network.refusals import Refusal, is_first, is_twin, judge, views
 from raftlog.engine.network.timelines import Timeline
 from raftlog.errors import DiskFailed, PeerFault
 from raftlog.logs import get_logger
@@ -63,57 +63,6 @@ BAD_MESSAGES_US: Final = 10_000_000
 """Of the messages that groups refuse, one is logged in this time."""
 _FIELD_BYTES: Final = 32
 """A hello needs at most this much for the name and the length of one more field."""
-
-
-class Refusal(Enum):
-    """Why a process of a node is kept out."""
-
-    OLD_COPY = "old_copy"
-    TWIN = "twin"
-    ACCUSER = "accuser"
-    """It is a twin or an old copy, and takes this node for an old copy."""
-    FORK = "fork"
-    """It is on the other side of a fork."""
-
-
-def is_old_copy(hello: Hello, known: Process | None) -> bool:
-    """Has the process of `hello` found less in its directory than `known` had made durable?"""
-    return (
-        known is not None
-        and hello.first_round is not None
-        and known.directory == hello.replica.directory
-        and known.incarnation != hello.incarnation
-        and known.round > hello.first_round
-    )
-
-
-def judge(hello: Hello, other: Hello) -> Refusal | None:
-    """What the sender of `other` has against the directory of `hello`: OLD_COPY, FORK or nothing.
-    Both nodes come to the same result."""
-    own, news = _views(hello, other)
-    copies = timelines.revealed(own, news)
-    if any(run.has_voted for run in copies):
-        return Refusal.FORK
-    if any(run.recovery == own[-1].recovery for run in timelines.among(copies, own)):
-        return Refusal.OLD_COPY
-    clones = {run.incarnation for run in timelines.on_copies(timelines.merged(own, news))}
-    if (
-        other.knows is None
-        or other.knows.incarnation in clones
-        or not is_old_copy(hello, other.knows)
-    ):
-        return None
-    has_voted = any(run.has_voted for run in own if run.incarnation == hello.incarnation)
-    return Refusal.FORK if has_voted else Refusal.OLD_COPY
-
-
-def is_twin(hello: Hello, known: Process | None) -> bool:
-    """Is `known` another process than that of `hello`, and still there?"""
-    return (
-        known is not None
-        and known.answers
-        and (known.directory, known.incarnation) != (hello.replica.directory, hello.incarnation)
-    )
 
 
 class Identities:
@@ -246,7 +195,7 @@ class Identities:
                 "node.id. The first one stays"
             )
         if against is Refusal.FORK:
-            self._refuse_fork(theirs, node, is_left_behind=not _is_first(theirs, mine))
+            self._refuse_fork(theirs, node, is_left_behind=not is_first(theirs, mine))
         if is_old:
             self._old_copies.add(node)
             raise PeerFault(
@@ -276,7 +225,7 @@ class Identities:
         if is_left_behind:
             reason += (
                 ". The two cannot be joined any more. If that side was started by mistake, stop "
-                f"it. If it is to stay, with the writes that it has acknowledged, this directory "
+                "it. If it is to stay, with the writes that it has acknowledged, this directory "
                 f"counts as a lost disk. {self._cure}. A restore cannot join the two histories "
                 "either: before one, put the snapshots of all nodes in place again, which gives up "
                 "those writes"
@@ -357,7 +306,7 @@ class Identities:
         if is_twin(mine, known):
             self._meet_twin(mine, theirs, twin, against)
         if against is Refusal.FORK:
-            self._refuse_fork(theirs, mine.replica.node, is_left_behind=_is_first(mine, theirs))
+            self._refuse_fork(theirs, mine.replica.node, is_left_behind=is_first(mine, theirs))
         if against is not None:
             self._found_old_copy(node)
             raise PeerFault(self._given_up)
@@ -376,11 +325,11 @@ class Identities:
             "cluster. A further node needs an id of its own, and an empty directory. For a staging "
             "clone of all brokers, see `quorate cluster recover --restored-as`"
         )
-        if not _is_first(mine, theirs):
+        if not is_first(mine, theirs):
             if against is not None:
                 self._give_up(reason)
                 raise PeerFault(reason)
-        elif _views(mine, theirs)[1][0].first_round >= (mine.first_round or 0):
+        elif views(mine, theirs)[1][0].first_round >= (mine.first_round or 0):
             reactor = self._engine.reactor
             reactor.call_at(reactor.now_us() + LAST_HELLO_US, partial(self._give_way, reason))
         raise PeerFault(f"{text}. Stop this one")
@@ -426,18 +375,6 @@ class Identities:
         self._twins[node] = second.incarnation, self._engine.reactor.now_us()
         if told != second.incarnation and self._accepted[node].first_round is not None:
             links.send_frame(node, frames.TWIN, [address.encode()[:_ADDRESS_BYTES_MAX]])
-
-
-def _views(hello: Hello, other: Hello) -> tuple[Timeline, Timeline]:
-    """The timeline of the directory of `hello`, as it has it, and as the other node has it."""
-    own = (hello.timelines or {}).get(hello.replica, ())
-    return own, (other.timelines or {}).get(hello.replica, ()) if own else ()
-
-
-def _is_first(hello: Hello, other: Hello) -> bool:
-    """Has the other node met a process that began on a copy of the directory of `hello`?"""
-    own, news = _views(hello, other)
-    return bool(timelines.among(timelines.revealed(own, news), news))
 
 
 def _introduce(known: KnownTimelines, peer: Hello) -> None:

@@ -25,7 +25,8 @@ from raftlog.engine.network.handshake import (
     encode_hello,
     hello_bytes,
 )
-from raftlog.engine.network.identities import Identities, Refusal
+from raftlog.engine.network.identities import Identities
+from raftlog.engine.network.refusals import Refusal
 from raftlog.errors import Misconfigured
 from raftlog.messages import AppendReply
 from raftlog.testing.disk import PowerCut

@@ -12,8 +12,8 @@ from jepsen.simulated.mistakes import until
 from partitions.testing import SimCluster
 from raftlog.disk import old_copy, peer_rounds
 from raftlog.engine.network import identities
-from raftlog.engine.network.identities import Refusal
 from raftlog.engine.network.known_timelines import forget_timelines
+from raftlog.engine.network.refusals import Refusal
 from raftlog.errors import CorruptLog
 from raftlog.testing.disk import VirtualDisk
 from raftlog.wal import Wal

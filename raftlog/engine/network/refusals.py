@@ -1,0 +1,75 @@
+"""The reasons to keep out a process, as pure functions of the two hellos of a connection.
+
+`identities` explains the rules, and acts on the results.
+"""
+
+from __future__ import annotations
+
+from enum import Enum
+
+from raftlog.engine.network import timelines
+from raftlog.engine.network.handshake import Hello, Process
+from raftlog.engine.network.timelines import Timeline
+
+
+class Refusal(Enum):
+    """Why a process of a node is kept out."""
+
+    OLD_COPY = "old_copy"
+    TWIN = "twin"
+    ACCUSER = "accuser"
+    """It is a twin or an old copy, and takes this node for an old copy."""
+    FORK = "fork"
+    """It is on the other side of a fork."""
+
+
+def is_old_copy(hello: Hello, known: Process | None) -> bool:
+    """Has the process of `hello` found less in its directory than `known` had made durable?"""
+    return (
+        known is not None
+        and hello.first_round is not None
+        and known.directory == hello.replica.directory
+        and known.incarnation != hello.incarnation
+        and known.round > hello.first_round
+    )
+
+
+def judge(hello: Hello, other: Hello) -> Refusal | None:
+    """What the sender of `other` has against the directory of `hello`: OLD_COPY, FORK or nothing.
+    Both nodes come to the same result."""
+    own, news = views(hello, other)
+    copies = timelines.revealed(own, news)
+    if any(run.has_voted for run in copies):
+        return Refusal.FORK
+    if any(run.recovery == own[-1].recovery for run in timelines.among(copies, own)):
+        return Refusal.OLD_COPY
+    clones = {run.incarnation for run in timelines.on_copies(timelines.merged(own, news))}
+    if (
+        other.knows is None
+        or other.knows.incarnation in clones
+        or not is_old_copy(hello, other.knows)
+    ):
+        return None
+    has_voted = any(run.has_voted for run in own if run.incarnation == hello.incarnation)
+    return Refusal.FORK if has_voted else Refusal.OLD_COPY
+
+
+def is_twin(hello: Hello, known: Process | None) -> bool:
+    """Is `known` another process than that of `hello`, and still there?"""
+    return (
+        known is not None
+        and known.answers
+        and (known.directory, known.incarnation) != (hello.replica.directory, hello.incarnation)
+    )
+
+
+def views(hello: Hello, other: Hello) -> tuple[Timeline, Timeline]:
+    """The timeline of the directory of `hello`, as it has it, and as the other node has it."""
+    own = (hello.timelines or {}).get(hello.replica, ())
+    return own, (other.timelines or {}).get(hello.replica, ()) if own else ()
+
+
+def is_first(hello: Hello, other: Hello) -> bool:
+    """Has the other node met a process that began on a copy of the directory of `hello`?"""
+    own, news = views(hello, other)
+    return bool(timelines.among(timelines.revealed(own, news), news))
