@@ -169,6 +169,8 @@ def test_a_deliberate_mistake_is_caught(
     place: str, mistake: object, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(place, mistake)
+    # A stale read would trip this check of the store, and it is the history that has to show it.
+    monkeypatch.setattr("metadata.host.member.check_watchable", lambda after, current: None)
     with pytest.raises(AssertionError):
         for seed in sorted(SEEDS, key=lambda seed: seed != SHOWS_ALL):
             test_seed(seed)
