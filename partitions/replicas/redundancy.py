@@ -280,9 +280,10 @@ def _why_too_few(
     """A group that keeps its majority, or its `minimum` in sync, while one machine stops at a time
     is not unreplicated, so its risk must not be ignored with those that are."""
     alone, together = (sum(each.node not in out for each in voters) for out in (machine, nodes))
+    majority = len(voters) // 2 + 1
     is_avoidable = any(
         together < needed <= min(alone, len(voters) - 1)
-        for needed in (len(voters) // 2 + 1, minimum)
+        for needed in (majority, max(majority, minimum))
     )
     return Cause.STOPPED_TOGETHER if is_avoidable else Cause.TOO_FEW_REPLICAS
 

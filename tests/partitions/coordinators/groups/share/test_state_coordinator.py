@@ -34,6 +34,7 @@ SNAPSHOTS = st.builds(
     *[INT32] * 4,
     INT64,
     INT64,
+    st.integers(0, 2**63 - 1),
 )
 
 
