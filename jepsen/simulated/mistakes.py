@@ -170,7 +170,9 @@ class FileModes(Mistake):
             try:
                 broker.start()
             except (OSError, RaftError) as error:
-                if DENIED not in str(error) and not broker.has_given_up:
+                # A disk error of another fault rightly ends this start, as it does any other.
+                is_expected = DENIED in str(error) or os.strerror(errno.EIO) in str(error)
+                if not is_expected and not broker.has_given_up:
                     raise
                 _kill(broker)
             await cluster.sleep(self._lasts_us)
