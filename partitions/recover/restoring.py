@@ -59,7 +59,7 @@ def plan_restore(here: Directory, name: str) -> Restoring:
             "mounted?"
         )
     for copy in here.copies:
-        forced_term(copy.hard_state.term, 0)
+        forced_term(copy.hard_state.term, 0)  # It refuses a group that has too few terms left.
     digits = sha256(f"{before.cluster_id}/{name}".encode(errors="replace")).hexdigest()[:16]
     is_complete = not precedes_recovery(metadata.hard_state, before.recovery)
     if before.recovery.endswith(digits) and is_complete:

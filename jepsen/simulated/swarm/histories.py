@@ -139,7 +139,7 @@ class Restore(_Story):
         self._draw = draw
 
     def run(self, findings: Findings) -> None:
-        """Raises Violation."""
+        """Run the story to its end, and raise Violation if it breaks a rule above."""
         self.cluster.start()
         self.cluster.run(self._story(), limit_us=LIMIT_US)
         findings.checked["restores" if self._draw.is_prepared else "unannounced restores"] += 1
@@ -317,7 +317,7 @@ class Clone(_Story):
         super().__init__(SimCluster(seed, settings=settings, whole_trace=False), random)
 
     def run(self, findings: Findings) -> None:
-        """Raises Violation."""
+        """Run the story to its end, and raise Violation if it breaks a rule above."""
         self.cluster.start()
         self.cluster.run(self._story(), limit_us=LIMIT_US)
         findings.checked["clones"] += 1
