@@ -28,7 +28,7 @@ def is_rate(figure: str) -> bool:
 
 
 def is_warm(rounds: Sequence[Figures]) -> bool:
-    """Did no rate and no median time of the last rounds beat all earlier ones?"""
+    """Did no rate, median latency or processor time of the last rounds beat all earlier ones?"""
     earlier, last = rounds[:-FLAT_ROUNDS], rounds[-FLAT_ROUNDS:]
 
     def best(some: Sequence[Figures], figure: str) -> float:
@@ -37,7 +37,7 @@ def is_warm(rounds: Sequence[Figures]) -> bool:
     return bool(earlier) and all(
         best(last, figure) <= GAIN * best(earlier, figure)
         for figure in last[0]
-        if is_rate(figure) or "p50" in figure
+        if is_rate(figure) or "p50" in figure or figure == "cpu_us"
     )
 
 

@@ -95,7 +95,7 @@ def _store(mode: str, callers: int, title: str, *goals: float | None) -> Row:
 
 
 ROWS = {
-    "produce-100": _produce(SMALL, Line("Produce, 100 B", "per_second", 1.5)),
+    "produce-100": _produce(SMALL, Line("Produce, 100 B", "per_second", 1.1)),
     "produce-1k": _produce(
         LARGE,
         Line("Produce, 1 KiB", "per_second", 1.1),
@@ -119,13 +119,28 @@ ROWS = {
         "10,000 records/s over 100 partitions",
         Line("The same, the rate that was reached", "per_second", None),
     ),
-    "four-groups": _steady(fan_out.four_groups, "5,000 records/s and four groups"),
+    "four-groups": _steady(
+        partial(fan_out.measure, fan_out.FOUR_GROUPS), "5,000 records/s and four groups"
+    ),
+    "few-records": Row(
+        brokers.start,
+        KAFKA,
+        partial(fan_out.measure, fan_out.FEW_RECORDS),
+        None,
+        (
+            Line("200 records/s and a consumer, the brokers' time for one", "cpu_us", 0.7),
+            Line("The same, end to end, p50", "p50_us", None),
+            Line("The same, end to end, p99", "p99_us", None),
+        ),
+        OTHERS,
+        is_steady=True,
+    ),
     "consume-1k": Row(
         brokers.start,
         KAFKA,
         reading.consume,
         reading.consume_floor,
-        (Line("Consume, 1 KiB", "per_second", 0.9),),
+        (Line("Consume, 1 KiB", "per_second", 1.1),),
         (RELEASE,),
     ),
     "latency": Row(

@@ -28,6 +28,9 @@ from jepsen.clients.client import Unsuitable
 SHORT = 0.4
 """The length of floors' rounds and of our own warm-up, as a share of a round."""
 JVM_ROUNDS_MAX = 6
+JVM_WARM_UP_S = 600.0
+JVM_LOAD_S_MAX = 8.0
+"""The length of one load of that warm-up. At full speed, it writes gigabytes."""
 STEADY_S = 20.0
 """At 10 MB/s, this fills three parts of the write-ahead log."""
 ROUND_FACTOR = 4
@@ -140,8 +143,8 @@ class Run:
         for row in cycle(rows):
             if (left_s := end - time.monotonic()) <= 0:
                 return
-            share = 10 if row.measure is brokers.requests else 30
-            seconds = min(left_s, self._options.warm_up_s / share)
+            each_s = min(self._options.warm_up_s / 30, JVM_LOAD_S_MAX)
+            seconds = min(left_s, 3 * each_s if row.measure is brokers.requests else each_s)
             found = self._round(row.measure, key, KAFKA, seconds, waits=False)
             self._tell(f"warming up {KAFKA}", row, found)
 
@@ -204,7 +207,7 @@ def option(name: str, meaning: str, **more: Any) -> Callable[[Command], Command]
     "warm-up-s",
     "How long a new Kafka is loaded before its first row. 0: no side warms up at all.",
     type=click.FloatRange(0, 3600),
-    default=240.0,
+    default=JVM_WARM_UP_S,
 )
 @option(
     "results",
