@@ -199,7 +199,11 @@ def _peak_mib(way: str, bootstrap: str, each: int) -> float:
 
 def _import_libraries() -> None:
     """pyarrow imports pandas, where that is installed, when it makes its first array."""
-    for name in ("pandas", "cli.tables.table", "cli.tables.formats.protobuf"):
+    for name in (
+        "pandas",
+        "partitions.tools.tables.table",
+        "partitions.tools.tables.formats.protobuf",
+    ):
         import_module(name)
 
 

@@ -6,8 +6,8 @@ import os
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from cli.errors import SettingsRefused
 from cli.variables import COMMAND_LINE_VARIABLES
+from partitions.tools.errors import SettingsRefused
 
 if TYPE_CHECKING:
     from metadata.settings.loading import BrokerSettings

@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import IntEnum
 from typing import Final
 
-from cli import errors
+from partitions.tools import errors
 
 
 class ExitCode(IntEnum):

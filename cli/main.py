@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, NamedTuple
 import click
 from click.exceptions import NoArgsIsHelpError
 
-from cli.errors import Failed, Incomplete, Invalid, PreconditionFailed, error_fields
 from cli.exits import ExitCode, exit_code
 from cli.input import pointers
 from cli.input.encoding import require_text
@@ -19,12 +18,15 @@ from cli.terminal.output import (
     echo,
     flush_stdout,
     is_of_output,
+    note,
     note_json,
     output_failed,
     show_failure,
     tolerate_any_text,
 )
 from metadata.input.text import printable
+from partitions.tools import notices
+from partitions.tools.errors import Failed, Incomplete, Invalid, PreconditionFailed, error_fields
 
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
@@ -221,6 +223,7 @@ def cli() -> None:
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run one command; returns the exit code (see ExitCode)."""
     tolerate_any_text()
+    notices.send_to(note)
     code = _run(arguments)
     problem = flush_stdout()
     if problem is not None and code == ExitCode.OK:

@@ -11,16 +11,16 @@ from typing import TYPE_CHECKING, Any, Literal
 
 import click
 
-from cli.errors import Invalid
-from cli.servers.web import extras
 from cli.shared_options import registry_option, target_options
-from cli.tables.options import SAMPLE, Offsets, Options
-from cli.target import DEFAULT_TIMEOUT_S, Target
 from metadata.input.dates import moment_ms
 from metadata.input.units import duration_ms
+from partitions.tools import extras
+from partitions.tools.errors import Invalid
+from partitions.tools.tables.options import SAMPLE, Offsets, Options
+from partitions.tools.target import DEFAULT_TIMEOUT_S, Target
 
 if TYPE_CHECKING:
-    from cli.tables.table import TopicTable
+    from partitions.tools.tables.table import TopicTable
 
 Time = date | timedelta | str | int | None
 Format = Literal["auto", "json", "text", "bytes"]
@@ -70,7 +70,7 @@ def read_table(
     """
     if sentence := extras.missing("quorate.read_table", "tables", extras.TABLES):
         raise ImportError(sentence)
-    from cli.tables.table import TopicTable
+    from partitions.tools.tables.table import TopicTable
 
     options = Options(
         since_ms=_milliseconds("since", since),

@@ -11,7 +11,6 @@ import click
 from click.core import ParameterSource
 
 from cli import variables
-from cli.client_settings import profiles, registries
 from cli.input import destination
 from cli.input.addresses import DEFAULT_BOOTSTRAP, DEFAULT_META, AddressList, AddressText
 from cli.input.encoding import not_text
@@ -20,9 +19,10 @@ from cli.input.param_type import ParamType
 from cli.input.paths import UserPath
 from cli.input.values import Duration, Seconds
 from cli.meta_credentials import Credentials, credential_options
-from cli.target import DEFAULT_TIMEOUT_S, Target
 from cli.terminal.output import note
 from metadata.input.text import is_utf8
+from partitions.tools.client_settings import profiles, registries
+from partitions.tools.target import DEFAULT_TIMEOUT_S, Target
 from raftlog.addresses import Address
 
 __all__ = ["DEFAULT_BOOTSTRAP", "DEFAULT_META", "Address", "AddressList", "AddressText", "Target"]

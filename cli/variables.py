@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cli.client_settings import registries
+from partitions.tools.client_settings import registries
 from raftlog import launcher
 
 BOOTSTRAP_VARIABLE: Final = "QUORATE_BOOTSTRAP"

@@ -19,6 +19,8 @@ from tests import isolation  # It comes first, to see the imports of the others.
 
 # isort: split
 from cli.input.destination import has_profile
+from cli.terminal.output import note
+from partitions.tools import notices
 from raftlog.boundary import watching
 from tests import own_process
 
@@ -56,6 +58,12 @@ def no_contained_exception() -> Iterator[None]:
         yield
     for place, error in contained:
         raise AssertionError(f"an exception was contained at {place!r}") from error
+
+
+@pytest.fixture(autouse=True)
+def notices_on_stderr() -> None:
+    """Operations report as they do in a command, whatever an earlier test has chosen."""
+    notices.send_to(note)
 
 
 @pytest.fixture(autouse=True, scope="module")

@@ -32,8 +32,9 @@ def test_the_architecture_shows_the_layers_that_are_checked() -> None:
     page = (ROOT / "ARCHITECTURE.md").read_text()
     for contract in OPTIONS["contracts"]:
         for package in contract.get("containers", ()):
+            folder = ROOT / package.replace(".", "/")
             layers = [
-                [name for name in re.findall(r"\w+", layer) if (ROOT / package / name).is_dir()]
+                [name for name in re.findall(r"\w+", layer) if (folder / name).is_dir()]
                 for layer in contract["layers"]
             ]
             shown = " > ".join(", ".join(folders) for folders in layers if folders)

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 ROOT = Path(__file__).resolve().parent.parent
 PACKAGES = ("raftlog", "metadata", "partitions", "cli", "jepsen")
-PACKAGES_AND_TESTS = (*PACKAGES, "tests", "bench")
+PACKAGES_AND_TESTS = (*PACKAGES, "tests", "bench", "docs/generators")
 
 # Spelled in two halves so that this file does not find itself.
 UNSAFE_MODULES = {"pick" + "le", "cpick" + "le", "mar" + "shal", "shel" + "ve", "di" + "ll"}
@@ -102,6 +102,18 @@ def test_nothing_was_left_for_later_in_a_comment() -> None:
         for path in python_files(*PACKAGES_AND_TESTS)
         for number, line in enumerate(path.read_text(encoding="utf-8").splitlines(), start=1)
         if LEFTOVER.search(line)
+    ]
+    assert not offenders, report(offenders)
+
+
+def test_the_tools_print_nothing() -> None:
+    """They report through `partitions.tools.notices`. import-linter keeps click out."""
+    prints = re.compile(r"\bp?print(_exc)?\(|\bsys\.(__)?std(out|err)|from sys import")
+    offenders = [
+        f"{path.relative_to(ROOT)}:{number} {line.strip()}"
+        for path in python_files("partitions/tools")
+        for number, line in enumerate(path.read_text(encoding="utf-8").splitlines(), start=1)
+        if prints.search(line)
     ]
     assert not offenders, report(offenders)
 

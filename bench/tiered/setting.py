@@ -13,9 +13,9 @@ from confluent_kafka import Producer
 from bench.large import brokers
 from bench.large.brokers import Brokers
 from cli.bench.producing import Deliveries
-from cli.kafka.tiering.states import rows_with_tiers
 from partitions.client import Client
 from partitions.client.sockets import Sockets, run
+from partitions.tools.admin.tiering.states import rows_with_tiers
 from tests import s3_server
 from tests.s3_server import S3Server
 

@@ -23,17 +23,19 @@ from cli.bench.plan import Plan, Span
 from cli.bench.producing import LOOK_S, PATIENCE_S, Look, Produced
 from cli.bench.reading import Batches, Reader
 from cli.bench.topics import Topic, offsets, topic_for
-from cli.errors import Failed, TimedOut
-from cli.kafka import clients, connecting
-from cli.kafka.connecting import complete
-from cli.target import Target
 from cli.terminal.output import note
-from cli.terminal.progress import SILENT_S, Progress, run_in_background, started
 from partitions import errors
 from partitions.client import Client
 from partitions.client.offsets import EARLIEST, LATEST
 from partitions.client.sockets import Sockets
 from partitions.records import iter_records
+from partitions.tools.admin import connecting
+from partitions.tools.admin.connecting import complete
+from partitions.tools.errors import Failed, TimedOut
+from partitions.tools.librdkafka import clients
+from partitions.tools.notices import SILENT_S, Progress
+from partitions.tools.target import Target
+from partitions.tools.threads import run_in_background, started
 
 PACED_SETTINGS: Final = {**producing.SETTINGS, "max.in.flight.requests.per.connection": 5}
 """As in Java's producer. Without this limit, librdkafka's batches do not grow when a broker falls

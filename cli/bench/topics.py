@@ -8,15 +8,15 @@ from contextlib import contextmanager
 from typing import Final, NamedTuple
 
 from cli.bench.plan import Plan
-from cli.errors import Denied
-from cli.kafka.connecting import complete, doing, failure, told
-from cli.kafka.topic_partitions import no_topic
 from cli.terminal.output import note
 from metadata.input.text import hint
 from partitions.client import Client, ClientError, Leader, TopicPartition, topics
 from partitions.client.offsets import list_offsets
 from partitions.client.routing import why_no_leader
 from partitions.errors import ErrorCode
+from partitions.tools.admin.connecting import complete, doing, failure, told
+from partitions.tools.admin.topic_partitions import no_topic
+from partitions.tools.errors import Denied
 
 PREFIX: Final = "quorate-bench-"
 REPLICAS: Final = 3

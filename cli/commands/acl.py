@@ -7,7 +7,6 @@ from typing import Any, Final, NamedTuple
 
 import click
 
-from cli.errors import Invalid, NotFound
 from cli.input.completion import complete_groups, complete_topics
 from cli.input.former_spellings import former_name
 from cli.shared_options import (
@@ -29,6 +28,7 @@ from metadata.cluster.access_rules import (
     ResourceType,
 )
 from metadata.cluster.records import Acl
+from partitions.tools.errors import Invalid, NotFound
 
 CLUSTER: Final = "kafka-cluster"
 EVERYBODY: Final = "everybody"
@@ -174,8 +174,8 @@ def create(principal: str, output: str, target: Target, **rule: Any) -> None:
     quorate acl create ops --operation all --cluster
     quorate acl create everybody --deny --produce orders --host 10.0.0.9
     """
-    from cli.kafka.connecting import run
-    from cli.security import access_rules
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.security import access_rules
 
     rules = _rules(principal, **rule)
     run(target, access_rules.add, rules)
@@ -194,8 +194,8 @@ def create(principal: str, output: str, target: Target, **rule: Any) -> None:
 @target_options
 def delete(principal: str, dry_run: bool, output: str, target: Target, **rule: Any) -> None:
     """Delete the rules that `create` makes with the same options, or else all of PRINCIPAL."""
-    from cli.kafka.connecting import run
-    from cli.security import access_rules
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.security import access_rules
 
     is_narrowed = rule["rights"] or any(map(is_given, ("operations", "prefix", "deny", "host")))
     rules = _rules(principal, **rule) if is_narrowed else []
@@ -219,8 +219,8 @@ def list_(
     principal: str | None, topic: str | None, group: str | None, output: str, target: Target
 ) -> None:
     """List access rules: all, or those that apply to a principal, a topic or a group."""
-    from cli.kafka.connecting import run
-    from cli.security import access_rules
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.security import access_rules
 
     if topic is not None and group is not None:
         raise Invalid("give --topic or --group, not both")
@@ -258,7 +258,7 @@ def _rules(
 
 
 def _show(output: str, rules: Sequence[Acl]) -> None:
-    from cli.security.access_rules import described
+    from partitions.tools.security.access_rules import described
 
     rows = [described(rule) for rule in rules]
     emit_rows(output, sorted(rows, key=lambda row: [*row.values()]), COLUMNS)

@@ -19,7 +19,7 @@ from cli.shared_options import (
 from cli.terminal.output import echo, emit_rows
 
 if TYPE_CHECKING:
-    from cli.apply.declarations import Difference
+    from partitions.tools.apply.declarations import Difference
 
 
 @click.command(epilog="Example: quorate apply topics.toml --dry-run")
@@ -53,8 +53,8 @@ def apply(
     [schemas.orders-value]
     file = "order.avsc"
     """
-    from cli.apply.applying import apply_declarations
-    from cli.apply.file import read_declarations
+    from partitions.tools.apply.applying import apply_declarations
+    from partitions.tools.apply.file import read_declarations
 
     declared = read_declarations(file)
     if max_replicas is not None:

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 
 from cli.bench.plan import Plan, Span, random_values, values_in
-from cli.errors import Failed, Invalid
 from cli.input import destination
 from cli.input.completion import complete_topics
 from cli.input.former_spellings import also_spelled
@@ -32,6 +31,7 @@ from cli.shared_options import (
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.output import echo, emit_json, emit_rows, note
 from metadata.input.units import BYTES, MILLISECONDS
+from partitions.tools.errors import Failed, Invalid
 
 if TYPE_CHECKING:
     from cli.bench.report import Side
@@ -191,8 +191,8 @@ def bench(
     """
     from cli.bench.report import Side
     from cli.bench.rounds import run_round
-    from cli.kafka import connecting
     from partitions.client import Client
+    from partitions.tools.admin import connecting
 
     _check_options(load)
     plan, targets = _plan(load), [target.without(*_UNSUITABLE)]

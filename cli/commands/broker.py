@@ -11,7 +11,6 @@ from cli import parent_exit
 from cli.broker_settings import load
 from cli.commands.can_stop import can_stop
 from cli.commands.reassign import decommission, refill, remove, replace
-from cli.errors import Failed, PreconditionFailed
 from cli.input.completion import complete_assignments, complete_brokers
 from cli.input.paths import InputFile
 from cli.logs import FORMATS, configure
@@ -26,6 +25,7 @@ from cli.shared_options import (
 from cli.stacks import write_on_request
 from cli.terminal.output import emit_record, emit_rows, note
 from cli.variables import LOG_FORMAT_VARIABLE
+from partitions.tools.errors import Failed, PreconditionFailed
 
 log_format_option = click.option(
     "--log-format",
@@ -64,8 +64,8 @@ def list_brokers(output: str, target: Target) -> None:
     The state is what the controller has recorded; `quorate cluster status` asks each broker. The
     role is `-` without a controller, and without the right DESCRIBE on the cluster.
     """
-    from cli.kafka.brokers import listed
-    from cli.kafka.connecting import run
+    from partitions.tools.admin.brokers import listed
+    from partitions.tools.admin.connecting import run
 
     columns = {"id": "BROKER", "address": "ADDRESS", "rack": "RACK", "state": "STATE"}
     rows = run(target, listed)
@@ -161,8 +161,8 @@ def drain(
     --wait because no other replica can lead them now. The broker keeps trying. Partitions without
     another replica are not waited for, but also make it exit with 1.
     """
-    from cli.kafka import draining
-    from cli.kafka.connecting import run
+    from partitions.tools.admin import draining
+    from partitions.tools.admin.connecting import run
 
     if undo:
         run(target, draining.set_draining, broker, on=False, dry_run=dry_run)

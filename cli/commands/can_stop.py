@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import click
 
-from cli.errors import Failed
 from cli.input.completion import complete_brokers
 from cli.shared_options import Target, output_option, target_options, wait_option
 from cli.terminal.output import echo, emit_json
+from partitions.tools.errors import Failed
 
 
 @click.command(
@@ -35,9 +35,9 @@ def can_stop(
 
     The answer holds for one broker at a time: it reserves nothing.
     """
-    from cli.kafka.connecting import run
-    from cli.kafka.redundancy import TOO_FEW_REPLICAS, risks
     from partitions.stop_risks import by_reason
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.redundancy import TOO_FEW_REPLICAS, risks
 
     found = run(target, risks, broker, wait_s, strict=not ignore_unreplicated)
     lasting = sum(risk.cause == TOO_FEW_REPLICAS for risk in found)

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
-from cli.errors import Failed, Invalid, NotFound
 from cli.input.completion import (
     complete_assignments,
     complete_brokers,
@@ -29,9 +28,10 @@ from cli.shared_options import (
 )
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows
 from metadata.input.text import printable
+from partitions.tools.errors import Failed, Invalid, NotFound
 
 if TYPE_CHECKING:
-    from cli.kafka.configs import Change, Owner
+    from partitions.tools.admin.configs import Change, Owner
 
 Command = TypeVar("Command", bound=Callable[..., Any])
 
@@ -73,7 +73,7 @@ def owner_options(command: Command) -> Command:
 
 def owner_of(given: dict[str, Any]) -> Owner:
     """The owner that the options name; Invalid unless exactly one is given."""
-    from cli.kafka.configs import ALL_BROKERS, BROKER, GROUP, TOPIC, Owner
+    from partitions.tools.admin.configs import ALL_BROKERS, BROKER, GROUP, TOPIC, Owner
 
     topic, group, broker = given.pop("topic"), given.pop("group"), given.pop("broker")
     found = [ALL_BROKERS] if given.pop("cluster") else []
@@ -106,10 +106,10 @@ def list_configs(
 
     With --cluster: only the values set for all brokers.
     """
-    from cli.kafka.configs import BROKER, GROUP, TOPIC, describe
-    from cli.kafka.connecting import run
     from metadata.settings.groups import OF_ONE_GROUP
     from metadata.settings.table import BROKER_CONFIGS, TOPIC_CONFIGS
+    from partitions.tools.admin.configs import BROKER, GROUP, TOPIC, describe
+    from partitions.tools.admin.connecting import run
 
     rows = run(target, describe, owner)
     of_groups = {each.name for each in OF_ONE_GROUP}
@@ -136,8 +136,8 @@ def describe_settings(
     target: Target,
 ) -> None:
     """Show single settings in detail."""
-    from cli.kafka.configs import ALL_BROKERS, describe
-    from cli.kafka.connecting import run
+    from partitions.tools.admin.configs import ALL_BROKERS, describe
+    from partitions.tools.admin.connecting import run
 
     found = {row["name"]: row for row in run(target, describe, owner)}
     rows = [found[name] for name in names if name in found]
@@ -197,7 +197,7 @@ def set_configs(
     target: Target,
 ) -> None:
     """Change settings, all of them or none. They take effect within moments, without a restart."""
-    from cli.kafka.configs import Change
+    from partitions.tools.admin.configs import Change
 
     changes = [
         Change(operation, name, value)
@@ -223,7 +223,7 @@ def unset(
     target: Target,
 ) -> None:
     """Remove values, so that the next one in precedence, or the default, applies again."""
-    from cli.kafka.configs import Change
+    from partitions.tools.admin.configs import Change
 
     changes = [Change("unset", name) for name in names]
     alter_and_report(owner, changes, target, output, dry_run)
@@ -233,8 +233,8 @@ def alter_and_report(
     owner: Owner, changes: list[Change], target: Target, output: str, dry_run: bool
 ) -> None:
     """Change settings and print the outcome of each."""
-    from cli.kafka.configs import alter, plain_value
-    from cli.kafka.connecting import run
+    from partitions.tools.admin.configs import alter, plain_value
+    from partitions.tools.admin.connecting import run
 
     if not changes:
         raise Invalid("no change is given: see --help")

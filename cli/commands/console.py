@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.commands.listening import listener_options
-from cli.errors import Invalid
 from cli.input.addresses import AddressText
-from cli.servers.web import extras
 from cli.servers.web.listener import Listener
 from cli.shared_options import Address, Target, output_option, registry_option, target_options
 from cli.terminal.output import echo, emit_json, flush_stdout, note
+from partitions.tools import extras
+from partitions.tools.errors import Invalid
 
 if TYPE_CHECKING:
     from cli.servers.web.logins import Logins
@@ -72,14 +72,14 @@ def console(
     from cli.servers.console.site import Site
     from cli.servers.web import running, server
     from cli.servers.web.logins import Logins
-    from cli.terminal import progress
+    from partitions.tools import notices
     from raftlog.host.faults import keep_running
 
     logins = Logins(target)
     if dev_fd is None:
         running.run(lambda: _greet(logins))
     logs.configure("text", "stderr")
-    progress.is_silent = True
+    notices.send_to(note, waits=False)
     read = metrics.reader(logins.tls.tls)
     plotted = metrics.Metrics(logins.anonymous.network, read, admin_ports)
 
@@ -102,9 +102,9 @@ def console(
 
 async def _greet(logins: Logins) -> None:
     """A wrong address or setting of TLS is told here, and not only in the browser."""
-    from cli.kafka.connecting import failure
     from partitions import wire
     from partitions.client import ANY, ClientError
+    from partitions.tools.admin.connecting import failure
 
     with closing(logins.anonymous.client) as client:
         try:

@@ -14,14 +14,11 @@ import click
 from click.shell_completion import CompletionItem
 
 from cli.commands.decoding import decode_option, decoding_if
-from cli.errors import Failed, Invalid, TimedOut
 from cli.input.completion import complete_groups, complete_topics
 from cli.input.names import name_argument
 from cli.input.param_type import ParamType
 from cli.input.values import Amount, Moment, as_given
-from cli.kafka import clients
-from cli.kafka.group_reader import GroupReader, Wants, arrived
-from cli.kafka.topic_partitions import PartitionSelection, Place, existing_in
+from cli.records.group_reader import GroupReader, Wants
 from cli.records.ranges import LAST_MAX, Ranges, Selection, by_time, last_records, named, ranges_of
 from cli.records.rendering import (
     DEFAULT_FORMAT,
@@ -47,10 +44,15 @@ from cli.shared_options import (
 )
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.output import note
-from cli.terminal.progress import SILENT_S, Progress, Reachability
-from cli.words import noun_for
+from cli.terminal.progress import Reachability
 from metadata.input.text import hint
 from metadata.input.units import MILLISECONDS
+from partitions.tools.admin.topic_partitions import PartitionSelection, Place, existing_in
+from partitions.tools.errors import Failed, Invalid, TimedOut
+from partitions.tools.librdkafka import clients
+from partitions.tools.librdkafka.messages import arrived
+from partitions.tools.notices import SILENT_S, Progress
+from partitions.tools.words import noun_for
 from raftlog.system import reader_left
 
 if TYPE_CHECKING:

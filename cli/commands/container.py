@@ -12,12 +12,12 @@ from click.core import ParameterSource
 
 from cli import parent_exit
 from cli.commands.broker import log_format_option
-from cli.errors import Failed, Invalid, PreconditionFailed
 from cli.input.paths import InputFile, UserPath
 from cli.logs import configure
 from cli.shared_options import Target, output_option, registry_option, target_options, wait_option
 from cli.terminal.output import echo, emit_json, emit_record, note
 from cli.variables import APPLY, CONFIG
+from partitions.tools.errors import Failed, Invalid, PreconditionFailed
 
 config_option = click.option(
     "--config",

@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.errors import Failed, PreconditionFailed
 from cli.exits import ExitCode, exit_code
 from cli.input.param_type import ParamType
 from cli.input.paths import InputFile, UserPath
 from cli.input.values import Mebibytes
 from cli.shared_options import Address, Target, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_rows, note
+from partitions.tools.errors import Failed, PreconditionFailed
 
 if TYPE_CHECKING:
     from cli.debug_bundle.collector import BundleRequest, Found
@@ -32,7 +32,7 @@ class AdminUrl(ParamType[Address]):
     def convert(
         self, value: Any, param: click.Parameter | None, ctx: click.Context | None
     ) -> Address:
-        from cli.admin_port import address_of
+        from partitions.tools.admin_port import address_of
 
         found = value if isinstance(value, Address) else address_of(value)
         if found is None:
@@ -175,14 +175,14 @@ def _write(
 
 def cluster_of(found: Found) -> str | None:
     """The cluster id, from the first broker that answered."""
-    from cli.kafka.survey import View
+    from partitions.tools.admin.survey import View
 
     views = (answer for answer in found.values() if isinstance(answer, View))
     return next((view.cluster_id for view in views if view.cluster_id), None)
 
 
 def _exit_code(found: Found, missing: list[dict[str, str]]) -> ExitCode:
-    from cli.kafka.survey import require_view
+    from partitions.tools.admin.survey import require_view
 
     try:
         require_view(found)

@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cli.errors import Invalid
 from cli.records.rendering import HeaderReader, headers_of
 from cli.shared_options import Target, is_given
+from partitions.tools.errors import Invalid
 
 if TYPE_CHECKING:
     from cli.records.decoding import Decoding

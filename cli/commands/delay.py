@@ -10,13 +10,8 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.commands.decoding import decode_option, decoding_if
-from cli.errors import Failed, Invalid
 from cli.input.completion import complete_topics
 from cli.input.values import Duration
-from cli.kafka import delays, refused_records
-from cli.kafka.connecting import doing, run
-from cli.kafka.delays import LEADERS, ROOM_PREFIX, Room, Waiting
-from cli.kafka.topic_partitions import no_partition
 from cli.records.rendering import json_value
 from cli.shared_options import (
     Target,
@@ -26,13 +21,18 @@ from cli.shared_options import (
     target_options,
 )
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
-from cli.words import counted, moment
 from metadata.input.text import printable
 from metadata.settings.delays import DELAY_DEFAULT, DELAY_MAX
 from partitions.client import Client
 from partitions.client.delays import PAGE_RECORDS
 from partitions.client.delays import cancel as cancel_offsets
 from partitions.records import Record
+from partitions.tools.admin import delays, refused_records
+from partitions.tools.admin.connecting import doing, run
+from partitions.tools.admin.delays import LEADERS, ROOM_PREFIX, Room, Waiting
+from partitions.tools.admin.topic_partitions import no_partition
+from partitions.tools.errors import Failed, Invalid
+from partitions.tools.words import counted, moment
 
 if TYPE_CHECKING:
     from cli.records.decoding import Decoding

@@ -9,12 +9,12 @@ from typing import Any, NamedTuple
 
 import click
 
-from cli.errors import Invalid
 from cli.records.parsing import Outgoing
 from cli.shared_options import Command, Target, passed_as
 from cli.terminal.output import note
-from cli.words import duration
 from metadata.input.text import hint
+from partitions.tools.errors import Invalid
+from partitions.tools.words import duration
 
 HEADERS = ("deliver-at", "deliver-after")
 
@@ -78,8 +78,8 @@ def _delay(given: dict[str, Any]) -> Delay | None:
 
 def room_for(topic: str, delay: Delay, target: Target, *, creates: bool = False) -> str:
     """The topic to which delayed records for `topic` are sent. `creates`: also if it is missing."""
-    from cli.kafka import delays
-    from cli.kafka.connecting import run
+    from partitions.tools.admin import delays
+    from partitions.tools.admin.connecting import run
 
     rooms = run(target, delays.rooms_of if creates else delays.required_rooms, topic)
     if rooms:
@@ -116,8 +116,8 @@ def warn_of_idle_headers(topic: str, headers: Iterable[tuple[str, str]], target:
     names = [name for name, _ in headers if name in HEADERS]
     if not names:
         return
-    from cli.kafka import delays
-    from cli.kafka.connecting import run
+    from partitions.tools.admin import delays
+    from partitions.tools.admin.connecting import run
 
     if all(room.name != topic for room in run(target, delays.rooms_of, topic)):
         note(

@@ -16,23 +16,23 @@ from typing import TYPE_CHECKING
 import click
 
 from cli import parent_exit
-from cli.errors import Failed, Invalid, PreconditionFailed
 from cli.input import destination
 from cli.input.former_spellings import also_spelled
 from cli.input.paths import InputFile, UserPath
 from cli.input.values import Seconds
-from cli.servers.web import extras
 from cli.shared_options import DEFAULT_BOOTSTRAP, Address, Target, output_option
 from cli.terminal.output import echo, emit_json, note
-from cli.words import counted
 from metadata.input.text import is_utf8, shell_word
+from partitions.tools import extras
+from partitions.tools.errors import Failed, Invalid, PreconditionFailed
+from partitions.tools.words import counted
 
 if TYPE_CHECKING:
-    from cli.apply.declarations import Declarations, Difference
     from cli.dev.options import Options
     from cli.dev.plan import BrokerPlan, Plan
     from cli.dev.services import Service
     from cli.dev.supervisor import Supervisor
+    from partitions.tools.apply.declarations import Declarations, Difference
 
 NODES_MAX = 9
 PORT = click.IntRange(0, 65535)
@@ -169,7 +169,7 @@ def dev(
 
     declared = None
     if apply_file is not None:
-        from cli.apply.file import read_declarations
+        from partitions.tools.apply.file import read_declarations
 
         declared = read_declarations(apply_file)
     registry = registry or registry_port is not None or bool(declared and declared.schemas)
@@ -292,9 +292,9 @@ def run(
 
 
 def _apply(declared: Declarations, plan: Plan, options: Options, supervisor: Supervisor) -> None:
-    from cli.apply.applying import apply_declarations
-    from cli.client_settings.registries import RegistrySettings
     from cli.dev.security import ADMIN, client_settings
+    from partitions.tools.apply.applying import apply_declarations
+    from partitions.tools.client_settings.registries import RegistrySettings
 
     url = supervisor.document()["schema_registry"]
     target = Target(
@@ -338,8 +338,8 @@ def _services(plan: Plan, options: Options) -> Iterator[tuple[list[Service], soc
 
 def _lead_commands_to(plan: Plan, url: str, stack: ExitStack) -> None:
     """Commands for the default cluster must not take another registry for this one."""
-    from cli.client_settings import dev_registry
-    from cli.client_settings.registries import DEFAULT_URL
+    from partitions.tools.client_settings import dev_registry
+    from partitions.tools.client_settings.registries import DEFAULT_URL
 
     if plan.is_default and url != DEFAULT_URL:
         try:
@@ -366,7 +366,7 @@ def _console_line(plan: Plan, supervisor: Supervisor) -> str:
 
 
 def _registry_lines(plan: Plan, supervisor: Supervisor) -> list[str]:
-    from cli.client_settings.registries import VARIABLE
+    from partitions.tools.client_settings.registries import VARIABLE
 
     url = supervisor.document()["schema_registry"]
     if url is None:
@@ -377,7 +377,7 @@ def _registry_lines(plan: Plan, supervisor: Supervisor) -> list[str]:
 
 def _registry_option(plan: Plan, url: str | None) -> str:
     """What leads a command to the registry at `url`, unless it goes there anyway."""
-    from cli.client_settings.registries import DEFAULT_URL, VARIABLE
+    from partitions.tools.client_settings.registries import DEFAULT_URL, VARIABLE
 
     is_preset = os.environ.get(VARIABLE) or destination.is_preset() or destination.has_profile()
     is_found = url == DEFAULT_URL and plan.is_default and not is_preset

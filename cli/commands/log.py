@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.errors import PreconditionFailed
 from cli.exits import ExitCode
 from cli.input.completion import complete_topics
 from cli.input.partitions import PartitionSelectionType
 from cli.input.paths import UserPath
-from cli.kafka.topic_partitions import PartitionSelection
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_rows, note
+from partitions.tools.admin.topic_partitions import PartitionSelection
+from partitions.tools.errors import PreconditionFailed
 
 if TYPE_CHECKING:
     from cli.offline.dump.lines import Line
@@ -68,9 +68,9 @@ def dirs(
     them. JSON always lists every replica. Exits with 1 unless all brokers respond and no replica is
     offline.
     """
-    from cli.kafka.connecting import run
-    from cli.kafka.log_dirs import collect, without_copies
-    from cli.kafka.topic_partitions import why_unlisted
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.log_dirs import collect, without_copies
+    from partitions.tools.admin.topic_partitions import why_unlisted
 
     rows = run(target, collect, topics)
     if output == "json":

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.commands.backup.options import rate_option
-from cli.errors import Differs, Failed, Invalid, TimedOut
 from cli.input import destination
 from cli.input.addresses import AddressText
 from cli.input.paths import UserPath
@@ -22,8 +21,9 @@ from cli.shared_options import (
     target_options,
     wait_option,
 )
-from cli.target import Target
 from cli.terminal.output import echo, emit_json, emit_rows, note
+from partitions.tools.errors import Differs, Failed, Invalid, TimedOut
+from partitions.tools.target import Target
 
 if TYPE_CHECKING:
     from cli.copying.mirrors import Document, Pair

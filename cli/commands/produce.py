@@ -12,14 +12,10 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.commands.delaying import Delay, delay_options, room_for, warn_of_idle_headers
-from cli.errors import Failed, Incomplete, Invalid, NotFound, Terminated, TimedOut
 from cli.input.completion import complete_topics
 from cli.input.names import name_argument
 from cli.input.paths import InputFile
 from cli.input.values import Amount, Seconds, Separator
-from cli.kafka import clients
-from cli.kafka.error_codes import type_of
-from cli.kafka.topic_partitions import creation_advice, no_partition
 from cli.records.parsing import (
     Headers,
     Outgoing,
@@ -43,10 +39,14 @@ from cli.shared_options import (
 )
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.output import emit_json, note
-from cli.terminal.progress import Progress, waiting
-from cli.words import noun_for
 from metadata.input.files import RECORDS, InvalidFile
 from metadata.input.units import BYTES, MILLISECONDS
+from partitions.tools.admin.error_codes import type_of
+from partitions.tools.admin.topic_partitions import creation_advice, no_partition
+from partitions.tools.errors import Failed, Incomplete, Invalid, NotFound, Terminated, TimedOut
+from partitions.tools.librdkafka import clients
+from partitions.tools.notices import Progress, waiting
+from partitions.tools.words import noun_for
 
 if TYPE_CHECKING:
     from confluent_kafka import KafkaError, Message, Producer
@@ -332,11 +332,11 @@ def _can_be_idempotent(target: Target) -> bool:
 def _encoders(topic: str, chosen: dict[str, tuple[str, str | None]], target: Target) -> Schemas:
     if not chosen:
         return {}
-    from cli.kafka.connecting import run
-    from cli.kafka.subjects import final_topic
-    from cli.schemas.client import RegistryClient
-    from cli.schemas.connecting import registry_of
-    from cli.schemas.serdes import encoder
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.subjects import final_topic
+    from partitions.tools.registry_client.client import RegistryClient
+    from partitions.tools.registry_client.connecting import registry_of
+    from partitions.tools.registry_client.serdes import encoder
 
     client, topic = RegistryClient(registry_of(target)), run(target, final_topic, topic)
     return {part: encoder(client, topic, part, *choice) for part, choice in chosen.items()}

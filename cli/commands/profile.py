@@ -9,10 +9,6 @@ from typing import Any
 
 import click
 
-from cli.client_settings import profiles
-from cli.client_settings.client_files import ADDRESSES, is_path, read_client_file
-from cli.client_settings.profiles import Profile
-from cli.errors import AlreadyExists, Invalid, NotFound
 from cli.input.addresses import KAFKA_PORT, META_PORT, parse_addresses
 from cli.input.destination import merged, typed_settings
 from cli.input.former_spellings import former_name
@@ -34,6 +30,10 @@ from cli.variables import (
     USER_VARIABLE,
 )
 from metadata.input.text import printable
+from partitions.tools.client_settings import profiles
+from partitions.tools.client_settings.client_files import ADDRESSES, is_path, read_client_file
+from partitions.tools.client_settings.profiles import Profile
+from partitions.tools.errors import AlreadyExists, Invalid, NotFound
 from raftlog.addresses import InvalidAddress
 
 HIDDEN = "(hidden)"
@@ -211,7 +211,7 @@ def _shown(value: str) -> str:
 
 def _changed(former: Profile, given: dict[str, Any]) -> Profile:
     """The profile with the values of `content_options`."""
-    from cli.client_settings.key_stores import with_contents
+    from partitions.tools.client_settings.key_stores import with_contents
 
     file: Path | None = given["client_config"]
     layers = [file and read_client_file(file), typed_settings(click.get_current_context())]

@@ -7,9 +7,7 @@ from typing import Any, Final
 
 import click
 
-from cli.errors import Invalid
 from cli.input.former_spellings import former_name
-from cli.security.quotas import KINDS, Entity, alter, describe, parse, shown
 from cli.shared_options import (
     Command,
     Setting,
@@ -20,6 +18,8 @@ from cli.shared_options import (
     target_options,
 )
 from cli.terminal.output import emit_rows
+from partitions.tools.errors import Invalid
+from partitions.tools.security.quotas import KINDS, Entity, alter, describe, parse, shown
 
 DEFAULT: Final = "(default)"
 COLUMNS: Final = {"user": "USER", "client_id": "CLIENT ID", "ip": "ADDRESS", "quota": "QUOTA"}
@@ -76,7 +76,7 @@ def _name(kind: str, name: str | None, default: bool) -> str | None:
 @target_options
 def list_quotas(entity: Entity, output: str, target: Target) -> None:
     """Show quotas. Without options: all of them."""
-    from cli.kafka.connecting import run
+    from partitions.tools.admin.connecting import run
 
     rows = run(target, describe, entity)
     if output == "table":
@@ -133,7 +133,7 @@ def _alter(
     target: Target,
     dry_run: bool,
 ) -> None:
-    from cli.kafka.connecting import run
+    from partitions.tools.admin.connecting import run
 
     if entity == (None, None, None):
         raise Invalid(

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.errors import Failed, Invalid, NotFound, TimedOut, Unavailable
 from cli.input.completion import complete_brokers, complete_topics
 from cli.input.names import name_argument
 from cli.input.paths import InputFile
@@ -22,10 +21,11 @@ from cli.shared_options import (
     wait_option,
 )
 from cli.terminal.output import emit_json, emit_record, emit_rows, note
+from partitions.tools.errors import Failed, Invalid, NotFound, TimedOut, Unavailable
 
 if TYPE_CHECKING:
-    from cli.kafka.reassignments.moving import Layout
     from metadata.cluster.decisions.balance import Place
+    from partitions.tools.admin.reassignments.moving import Layout
 
 COLUMNS = {
     "topic": "TOPIC",
@@ -110,9 +110,9 @@ def reassign(
     Exits with 0 when everything has moved, and with 4 when something has not after --wait: it is
     printed.
     """
-    from cli.kafka.connecting import run
-    from cli.kafka.reassignments import balance, moving
-    from cli.kafka.reassignments.files import read_plan, to_document
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.reassignments import balance, moving
+    from partitions.tools.admin.reassignments.files import read_plan, to_document
 
     moves = not (cancel or listing or export or verify)
     if cancel + listing + export + verify + execute > 1 or (verify and file is None):
@@ -166,8 +166,8 @@ def _changes(
 def _preview(
     plan: dict[Place, list[int]], there: Layout, target: Target, output: str, *, cancel: bool
 ) -> None:
-    from cli.kafka.connecting import run
-    from cli.kafka.reassignments import moving, wishes
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.reassignments import moving, wishes
 
     if cancel:
         emit_rows(output, run(target, moving.list_moving, set(plan)), COLUMNS)
@@ -192,8 +192,8 @@ def _gaining(changes: Mapping[Place, Sequence[int] | None], there: Layout) -> se
 
 def _begin(changes: Mapping[Place, Sequence[int] | None], there: Layout, target: Target) -> None:
     """Send the reassignments, and say which of the brokers' wishes they have ended."""
-    from cli.kafka.connecting import run
-    from cli.kafka.reassignments import moving, wishes
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.reassignments import moving, wishes
 
     if not changes:
         note("quorate: none of these partitions is moving")
@@ -211,8 +211,8 @@ def _begin(changes: Mapping[Place, Sequence[int] | None], there: Layout, target:
 
 
 def _warn_of_two_replicas(plan: Mapping[Place, Sequence[int]], target: Target) -> None:
-    from cli.kafka import two_replicas
-    from cli.kafka.connecting import run
+    from partitions.tools.admin import two_replicas
+    from partitions.tools.admin.connecting import run
 
     topics = sorted({topic for (topic, _), nodes in plan.items() if len(nodes) == 2})
     if topics:
@@ -227,8 +227,8 @@ def _check_names(name: str | None, file: Path | None, *, has_plan: bool, needs_n
 
 
 def _require_topics(names: list[str], there: Layout, target: Target) -> None:
-    from cli.kafka.connecting import run
-    from cli.kafka.topic_partitions import require_listed
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.topic_partitions import require_listed
 
     listed = {topic for topic, _ in there.replicas}
     if not listed.issuperset(names):
@@ -260,7 +260,7 @@ def _places(name: str | None, partitions: tuple[int, ...], there: Layout) -> lis
 
 def _require_existing(plan: dict[Place, list[int]], there: Layout, *, with_brokers: bool) -> None:
     """Checked first, because the controller takes each partition by itself."""
-    from cli.kafka.configs import no_broker
+    from partitions.tools.admin.configs import no_broker
 
     for (topic, number), nodes in plan.items():
         if (topic, number) not in there.replicas:
@@ -298,8 +298,8 @@ def _turned(nodes: list[int], by: int) -> list[int]:
 
 
 def _finish(places: set[Place], target: Target, wait_s: float, output: str) -> None:
-    from cli.kafka.connecting import run
-    from cli.kafka.reassignments import moving
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.reassignments import moving
 
     left = run(target, moving.wait, places, wait_s)
     rows = _show_left(left, target, output)
@@ -312,8 +312,8 @@ def _finish(places: set[Place], target: Target, wait_s: float, output: str) -> N
 
 
 def _show_left(left: set[Place], target: Target, output: str) -> list[dict[str, Any]]:
-    from cli.kafka.connecting import run
-    from cli.kafka.reassignments import moving
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.reassignments import moving
 
     rows = run(target, moving.list_moving, left, with_waiting=True) if left else []
     if rows or output == "json":
@@ -322,7 +322,7 @@ def _show_left(left: set[Place], target: Target, output: str) -> list[dict[str, 
 
 
 def _warn_of_lost_replicas(broker: int, there: Layout) -> None:
-    from cli.kafka.reassignments import lost_replicas
+    from partitions.tools.admin.reassignments import lost_replicas
 
     if advice := lost_replicas.advice(broker, there):
         note(f"quorate: warning: {advice}")
@@ -332,9 +332,9 @@ def _fulfil(
     kind: str, broker: int, target: Target, wait_s: float, output: str, successor: int = -1
 ) -> None:
     """State a wish and wait for it. A broker that leaves must also have left the store."""
-    from cli.kafka import voters
-    from cli.kafka.connecting import run
-    from cli.kafka.reassignments import wishes
+    from partitions.tools.admin import voters
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.reassignments import wishes
 
     left, failure = run(target, wishes.fulfil, kind, broker, wait_s, successor)
     if failure is None and kind != wishes.REFILL:
@@ -360,8 +360,8 @@ def decommission(broker: int, wait_s: float, dry_run: bool, output: str, target:
     Exits with 0 when the broker has no partitions and the brokers' store can do without it, and
     with 4 when that is not so after --wait: the partitions are printed.
     """
-    from cli.kafka.connecting import run
-    from cli.kafka.reassignments import balance, moving, wishes
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.reassignments import balance, moving, wishes
 
     there = run(target, moving.layout_with, broker)
     _warn_of_lost_replicas(broker, there)
@@ -400,8 +400,8 @@ def replace(
     Exits with 0 when the new broker has everything, and with 4 when partitions are missing after
     --wait: they are printed. Repeat the command to go on waiting.
     """
-    from cli.kafka.connecting import run
-    from cli.kafka.reassignments import balance, moving, wishes
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.reassignments import balance, moving, wishes
 
     if dry_run or not run(target, wishes.is_stated, wishes.REPLACE, broker, [successor]):
         there = run(target, moving.layout_with, broker)
@@ -441,9 +441,9 @@ def refill(
     Exits with 0 when the broker has all its partitions, and with 4 when some are missing after
     --wait: they are printed. It exits with 1 if these have no majority to copy from.
     """
-    from cli.kafka.connecting import run
-    from cli.kafka.reassignments import lost_replicas, moving, wishes
     from partitions.client.wishes import state
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.reassignments import lost_replicas, moving, wishes
 
     there = run(target, moving.layout_with, broker)
     if advice := lost_replicas.advice(broker, there):
@@ -474,8 +474,8 @@ def remove(broker: int, dry_run: bool, output: str, target: Target) -> None:
 
     It must not have partitions or a vote: see `quorate broker decommission`.
     """
-    from cli.kafka.connecting import run
-    from cli.kafka.reassignments import lost_replicas, moving
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.reassignments import lost_replicas, moving
 
     try:
         run(target, moving.check_removal if dry_run else moving.unregister, broker)

@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.commands.listening import listener_options
-from cli.servers.web import extras
 from cli.servers.web.listener import Listener
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import echo, emit_json, flush_stdout
+from partitions.tools import extras
 
 if TYPE_CHECKING:
     from partitions.registry.state import State

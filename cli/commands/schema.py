@@ -11,23 +11,8 @@ from typing import Any, Final, NamedTuple
 import click
 import msgspec
 
-from cli.errors import Failed, Invalid, PreconditionFailed
 from cli.input.param_type import ParamType
 from cli.input.paths import InputFile, UserPath
-from cli.kafka import connecting
-from cli.schemas.client import (
-    NO_SUBJECT,
-    NO_VERSION,
-    Entry,
-    Reference,
-    Refused,
-    RegistryClient,
-    reasons_in,
-)
-from cli.schemas.connecting import registry_of
-from cli.schemas.files import read_schema
-from cli.schemas.proto_tree import read_tree
-from cli.schemas.serdes import subject_and_version
 from cli.shared_options import (
     Command,
     Setting,
@@ -39,11 +24,26 @@ from cli.shared_options import (
     target_options,
 )
 from cli.terminal.output import echo, emit_bytes, emit_json, emit_record, emit_rows, note
-from cli.terminal.progress import Progress
 from metadata.input.text import hint
 from partitions.registry import names, review
 from partitions.registry.codes import Refusal
 from partitions.registry.formats import LEVELS, TYPES, MissingLibrary
+from partitions.tools.admin import connecting
+from partitions.tools.errors import Failed, Invalid, PreconditionFailed
+from partitions.tools.notices import Progress
+from partitions.tools.registry_client.client import (
+    NO_SUBJECT,
+    NO_VERSION,
+    Entry,
+    Reference,
+    Refused,
+    RegistryClient,
+    reasons_in,
+)
+from partitions.tools.registry_client.connecting import registry_of
+from partitions.tools.registry_client.files import read_schema
+from partitions.tools.registry_client.proto_tree import read_tree
+from partitions.tools.registry_client.serdes import subject_and_version
 
 COLUMNS: Final = {"subject": "SUBJECT", "version": "VERSION", "id": "ID", "type": "TYPE"}
 _ALREADY_DELETED: Final = (40404, 40406)

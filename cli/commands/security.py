@@ -28,9 +28,9 @@ def check(ctx: click.Context, output: str, target: Target) -> None:
     With access rules, it needs the rights to describe the cluster and its settings. To see the
     brokers' certificates, it connects without one of its own, which their logs report as refused.
     """
-    from cli.kafka.connecting import run
-    from cli.security.collector import collect
-    from cli.security.rules import findings
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.security.collector import collect
+    from partitions.tools.security.rules import findings
 
     found = findings(run(target, collect))
     rows = [each._asdict() for each in found]

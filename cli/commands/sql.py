@@ -10,10 +10,8 @@ from typing import Any
 
 import click
 
-from cli.errors import Invalid
 from cli.input.paths import UserPath
 from cli.input.values import Moment
-from cli.servers.web import extras
 from cli.shared_options import (
     Setting,
     Target,
@@ -24,8 +22,11 @@ from cli.shared_options import (
     registry_option,
     target_options,
 )
-from cli.tables.options import FORMATS, ON_ERRORS, SAMPLE, Options
-from cli.tables.startup import import_libraries
+from cli.sql.startup import import_libraries
+from cli.terminal.interrupts import Interrupts
+from partitions.tools import extras
+from partitions.tools.errors import Invalid
+from partitions.tools.tables.options import FORMATS, ON_ERRORS, SAMPLE, Options
 
 _OF_FILES = ("json", "csv", "parquet")
 _OFFSET = click.IntRange(0, 2**63 - 1)
@@ -120,9 +121,10 @@ def sql(
     extras.require("quorate sql", "tables", extras.TABLES)
     if query in sys.argv:  # Otherwise, a program has called `cli.main.main`.
         import_libraries()
-    from cli.tables import results
-    from cli.tables.query import run_query
+    from cli.sql import results
+    from partitions.tools.tables.query import run_query
 
     with nullcontext() if file is None else results.when_whole(file) as draft:
         write = partial(results.write, output=output, file=draft, for_spreadsheet=spreadsheet)
-        run_query(query, target, options, dict(schemas), write)
+        with Interrupts() as interrupts:
+            run_query(query, target, options, dict(schemas), write, interrupts.check)

@@ -10,7 +10,6 @@ import click
 
 from cli.broker_settings import load
 from cli.commands.broker import workers_option
-from cli.errors import Invalid
 from cli.input.former_spellings import also_spelled, former_name
 from cli.input.passwords import read_password
 from cli.input.paths import InputFile, UserPath
@@ -23,6 +22,7 @@ from metadata.settings.loading import BrokerSettings
 from metadata.settings.workers import directory as worker_directory
 from metadata.settings.workers import id_problems
 from metadata.settings.workers import node_id as worker_id
+from partitions.tools.errors import Invalid
 from raftlog.disk.properties import FILE_NAME, Properties, Voter
 
 VOTER_FORM = "node@host:port:directory"

@@ -10,21 +10,8 @@ from typing import Any, TypeVar
 
 import click
 
-from cli.errors import (
-    BadReference,
-    Denied,
-    Failed,
-    Incomplete,
-    Invalid,
-    NotFound,
-    TimedOut,
-    Unavailable,
-)
 from cli.input.completion import complete_topics, complete_transactional_ids
 from cli.input.values import Seconds
-from cli.kafka.cluster_description import brokers
-from cli.kafka.connecting import doing, retold, run, silent, told
-from cli.kafka.error_codes import type_of
 from cli.shared_options import Target, dry_run_option, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 from metadata.input.text import hint, printable
@@ -39,6 +26,19 @@ from partitions.client import (
 )
 from partitions.client.transactions import Hanging, OpenTransaction, Transaction
 from partitions.errors import ErrorCode
+from partitions.tools.admin.cluster_description import brokers
+from partitions.tools.admin.connecting import doing, retold, run, silent, told
+from partitions.tools.admin.error_codes import type_of
+from partitions.tools.errors import (
+    BadReference,
+    Denied,
+    Failed,
+    Incomplete,
+    Invalid,
+    NotFound,
+    TimedOut,
+    Unavailable,
+)
 
 MAX_TIMEOUT = "transaction.max.timeout.ms"
 T = TypeVar("T")

@@ -7,7 +7,6 @@ from typing import Any
 
 import click
 
-from cli.errors import AlreadyExists, NotFound
 from cli.input.passwords import read_password
 from cli.shared_options import Target, dry_run_option, output_option, target_options
 from cli.terminal.output import emit_record, emit_rows
@@ -18,6 +17,7 @@ from metadata.cluster.scram_credentials import (
     Mechanism,
 )
 from metadata.input.text import hint
+from partitions.tools.errors import AlreadyExists, NotFound
 
 GENERATED_BYTES = 18
 TITLES = tuple([mechanism.title for mechanism in Mechanism])
@@ -120,8 +120,8 @@ def delete(name: str, dry_run: bool, output: str, target: Target) -> None:
 
     Access rules and quotas of the user stay.
     """
-    from cli.kafka.connecting import run
-    from cli.security.users import remove
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.security.users import remove
 
     mechanisms = _existing(target, name)
     if not dry_run:
@@ -130,8 +130,8 @@ def delete(name: str, dry_run: bool, output: str, target: Target) -> None:
 
 
 def _credentials(target: Target) -> dict[str, dict[str, int]]:
-    from cli.kafka.connecting import run
-    from cli.security.users import credentials
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.security.users import credentials
 
     return run(target, credentials)
 
@@ -144,8 +144,8 @@ def _existing(target: Target, name: str) -> dict[str, int]:
 
 
 def _set(target: Target, name: str, wanted: dict[str, int], password: str) -> None:
-    from cli.kafka.connecting import run
-    from cli.security.users import set_password
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.security.users import set_password
 
     run(target, set_password, name, wanted, password)
 

@@ -19,13 +19,13 @@ from pathlib import Path
 from typing import Final
 
 from cli import variables
-from cli.apply.applying import apply_declarations
-from cli.apply.declarations import Difference
-from cli.apply.file import read_declarations
 from cli.container.settings import INTERNAL_FACTORS, Container
-from cli.errors import Failed, PreconditionFailed
-from cli.target import Target
 from cli.terminal.output import note
+from partitions.tools.apply.applying import apply_declarations
+from partitions.tools.apply.declarations import Difference
+from partitions.tools.apply.file import read_declarations
+from partitions.tools.errors import Failed, PreconditionFailed
+from partitions.tools.target import Target
 from raftlog import launcher
 from raftlog.addresses import join
 

@@ -11,7 +11,6 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from cli.broker_settings import load
-from cli.errors import Invalid
 from cli.variables import (
     APPLY,
     COMMAND_LINE_VARIABLES,
@@ -33,6 +32,7 @@ from metadata.settings.loading import (
     environment_name,
 )
 from metadata.settings.table import ALIASES
+from partitions.tools.errors import Invalid
 from raftlog.addresses import is_loopback, join
 
 DATA: Final = "/var/lib/quorate"

@@ -11,13 +11,13 @@ import trio
 
 from cli.container.decisions import Seat
 from cli.container.settings import Container
-from cli.errors import Invalid
 from cli.workers.endpoints import get
 from metadata.settings.addresses import Endpoint
 from metadata.settings.consistency import ADMIN
 from partitions.ops import http, membership
 from partitions.ops.membership import Membership
 from partitions.server.host.tls import admin_client_context
+from partitions.tools.errors import Invalid
 from raftlog.addresses import split
 
 RESPONSE_S: Final = 30.0

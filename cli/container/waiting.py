@@ -13,13 +13,13 @@ from cli.container import decisions, volume
 from cli.container.decisions import Refusal, Wait
 from cli.container.settings import Container
 from cli.container.survey import PAUSE_S, Survey
-from cli.errors import Failed, Invalid, PreconditionFailed, TimedOut
 from cli.variables import FOUND_IF_EMPTY
 from partitions.ops import health, http, membership
 from partitions.ops.endpoints import Answer, text_answer
 from partitions.ops.membership import Membership
 from partitions.server.host.admin import AdminPort
 from partitions.server.host.tls import BrokerTls
+from partitions.tools.errors import Failed, Invalid, PreconditionFailed, TimedOut
 from raftlog.disk.properties import Properties
 from raftlog.errors import Misconfigured
 from raftlog.host import Complaints, TrioReactor

@@ -16,8 +16,6 @@ from cli.copying import running
 from cli.copying.objects import Location, open_objects
 from cli.copying.scratch import ScratchFile
 from cli.copying.store import BrokersStore, StoreAccess
-from cli.kafka.connecting import security
-from cli.target import Target
 from metadata.input.dates import iso
 from partitions.client import Address, Client, ClientError
 from partitions.client.security.logins import Password
@@ -38,6 +36,8 @@ from partitions.copy.comparison import Comparison
 from partitions.copy.copier import Round
 from partitions.copy.model import CopyError, Damaged, Fault, Selection, Span, Topic
 from partitions.errors import KafkaError
+from partitions.tools.admin.connecting import security
+from partitions.tools.target import Target
 from raftlog.system.memory import trim_heap
 
 Document = dict[str, Any]

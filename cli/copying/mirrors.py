@@ -11,9 +11,6 @@ import msgspec
 import trio
 
 from cli.copying import running
-from cli.errors import Failed
-from cli.kafka.connecting import failure
-from cli.target import Target
 from metadata.input.dates import iso
 from partitions.client import Address, Client, ClientError, imports
 from partitions.copy.cluster.target import RECHECK_S
@@ -23,6 +20,9 @@ from partitions.copy.mirror.following import Mirror, NothingToMirror
 from partitions.copy.mirror.promotion import QUIET_S, Outcome, Promotion
 from partitions.copy.mirror.status import Status, status
 from partitions.copy.model import CopyError, Selection
+from partitions.tools.admin.connecting import failure
+from partitions.tools.errors import Failed
+from partitions.tools.target import Target
 
 Document = dict[str, Any]
 

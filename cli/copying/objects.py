@@ -11,7 +11,6 @@ from typing import Final, NamedTuple, TypeVar
 
 import trio
 
-from cli.errors import Invalid, PreconditionFailed
 from metadata.settings.tiering.url import ObjectStoreUrl, parse_url, plain_endpoint
 from partitions.object_stores.backend import Backend
 from partitions.object_stores.folder import Folder
@@ -21,6 +20,7 @@ from partitions.object_stores.seam import (
     ObjectStoreError,
     ObjectStoreUnavailable,
 )
+from partitions.tools.errors import Invalid, PreconditionFailed
 
 T = TypeVar("T")
 

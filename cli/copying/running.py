@@ -9,17 +9,17 @@ from typing import Any, Final, TypeVar
 
 import trio
 
-from cli import errors
 from cli.copying.starting import keep_buffers
-from cli.kafka.connecting import failure, security
 from cli.logs import configure
-from cli.target import Target
 from cli.terminal.output import note
 from partitions.client import Address, Client, ClientError
 from partitions.client.trio_sockets import TrioSockets, gather
 from partitions.copy import model
 from partitions.copy.copier import Copier
 from partitions.copy.metrics import exposition
+from partitions.tools import errors
+from partitions.tools.admin.connecting import failure, security
+from partitions.tools.target import Target
 from raftlog.errors import Misconfigured
 from raftlog.host import Complaints, TrioReactor
 from raftlog.host.peer_listener import listen

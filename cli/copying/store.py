@@ -11,7 +11,6 @@ from typing import Any, Final, TypeVar
 
 import trio
 
-from cli.errors import Failed, Invalid
 from metadata.host import copying
 from metadata.host.client import RemoteStore, connect
 from metadata.store import snapshots
@@ -20,6 +19,7 @@ from metadata.store.state.machine import StoreMachine
 from partitions.client import Address, Client, ClientError, configs
 from partitions.copy.backup.files import Snapshot
 from partitions.errors import ErrorCode
+from partitions.tools.errors import Failed, Invalid
 from raftlog.addresses import split
 from raftlog.errors import Misconfigured
 

@@ -15,6 +15,6 @@ Rules:
 - Everything is limited: each member, the archive, the time for each broker including name lookups,
   the number of brokers and their total time. What fails or is left out is listed in the manifest,
   and the archive is written anyway.
-- The requests are shared with other commands (`cli.kafka.survey`, `cli.kafka.quorum`,
-  `cli.kafka.log_dirs`, `cli.kafka.configs`, `cli.kafka.groups`); only additional ones are here.
+- The requests are shared with other commands (`partitions.tools.admin`); only additional ones are
+  here.
 """

@@ -8,12 +8,12 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from cli.debug_bundle import redaction
-from cli.kafka import connecting, log_dirs, quorum
-from cli.kafka.cluster_description import describe
-from cli.kafka.configs import BROKER, TOPIC, given
-from cli.kafka.error_codes import code_name
-from cli.kafka.survey import Found, View
 from partitions.client import Client, ClientError, Failure
+from partitions.tools.admin import connecting, log_dirs, quorum
+from partitions.tools.admin.cluster_description import describe
+from partitions.tools.admin.configs import BROKER, TOPIC, given
+from partitions.tools.admin.error_codes import code_name
+from partitions.tools.admin.survey import Found, View
 from raftlog.addresses import Address, join
 
 TOPICS_PER_REQUEST = 100

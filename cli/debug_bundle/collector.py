@@ -13,12 +13,12 @@ from cli.debug_bundle.brokers import ask_all
 from cli.debug_bundle.contents import Contents
 from cli.debug_bundle.locations import Place
 from cli.debug_bundle.metrics import scrape
-from cli.kafka import cluster_description, connecting
-from cli.kafka.health import summarize
-from cli.kafka.survey import ASK_S, View, survey
-from cli.target import Target, step_s
 from cli.terminal.output import note
 from partitions.client import Client, ClientError
+from partitions.tools.admin import cluster_description, connecting
+from partitions.tools.admin.health import summarize
+from partitions.tools.admin.survey import ASK_S, View, survey
+from partitions.tools.target import Target, step_s
 from raftlog.addresses import Address
 
 Found = dict[Address, View | ClientError]

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from cli.errors import Failed
-from cli.kafka import groups
-from cli.kafka.connecting import failure
 from partitions.client import Client, ClientError
+from partitions.tools.admin import groups
+from partitions.tools.admin.connecting import failure
+from partitions.tools.errors import Failed
 
 GROUPS_MAX = 500
 NAME = "cluster/groups.json"

@@ -9,8 +9,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from cli.errors import Invalid, PreconditionFailed
 from metadata.input import files
+from partitions.tools.errors import Invalid, PreconditionFailed
 from raftlog import free_ports
 from raftlog.addresses import Address
 from raftlog.disk.fs import OsFileSystem, replace_file

@@ -10,15 +10,15 @@ import tempfile
 from pathlib import Path
 from typing import Final
 
-from cli.client_settings.client_files import ADDRESSES, read_client_file
 from cli.dev.plan import BrokerPlan, Plan
-from cli.errors import PreconditionFailed
 from cli.offline.first_users import first_users
 from metadata.cluster.access_rules import WILDCARD, Operation, PatternType, Permission, ResourceType
 from metadata.cluster.records import Acl, AclSet, FirstUser
 from metadata.cluster.scram_credentials import Mechanism
 from metadata.input import files
 from metadata.input.text import shell_word
+from partitions.tools.client_settings.client_files import ADDRESSES, read_client_file
+from partitions.tools.errors import PreconditionFailed
 from raftlog import system
 
 ADMIN: Final = "admin"

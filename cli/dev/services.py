@@ -14,10 +14,10 @@ from subprocess import Popen
 from typing import Final
 
 from cli import variables
-from cli.client_settings import registries
 from cli.dev import ports, security
 from cli.dev.plan import HOST, Plan
 from cli.supervision import processes
+from partitions.tools.client_settings import registries
 from raftlog import launcher
 from raftlog.addresses import Address
 

@@ -18,14 +18,14 @@ from cli.dev import controls, ready, security
 from cli.dev.options import Options, broker_command
 from cli.dev.plan import BrokerPlan, Plan
 from cli.dev.services import Service
-from cli.errors import Failed, PreconditionFailed, TimedOut, common_type
 from cli.exits import ExitCode
-from cli.kafka import connecting
 from cli.supervision import processes
 from cli.supervision.kept_process import KeptProcess, how
 from cli.supervision.restarts import RestartPolicy
-from cli.target import Target
 from partitions.client import NO_RETRY, Client, ClientError, Network
+from partitions.tools.admin import connecting
+from partitions.tools.errors import Failed, PreconditionFailed, TimedOut, common_type
+from partitions.tools.target import Target
 from partitions.wire import ApiKey
 from raftlog.addresses import Address
 

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 
 from cli.input.destination import cluster_of
-from cli.target import Target
+from partitions.tools.target import Target
 from raftlog.addresses import Address
 
 if TYPE_CHECKING:
@@ -80,7 +80,7 @@ def _matching(
     incomplete: str,
     names: Callable[[Client, Address], Coroutine[Any, Any, Iterable[str]]],
 ) -> list[str]:
-    from cli.kafka.connecting import ask, complete, connected
+    from partitions.tools.admin.connecting import ask, complete, connected
 
     try:
         cluster = cluster_of(ctx)

@@ -16,9 +16,6 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 import click
 from click.core import ParameterSource
 
-from cli.client_settings import profiles, registries
-from cli.client_settings.registries import RegistrySettings
-from cli.errors import Failed, Invalid, TimedOut, Unreachable
 from cli.input.addresses import KAFKA_PORT, META_PORT, parse_addresses, protocols_in
 from cli.terminal.output import note
 from cli.variables import (
@@ -28,10 +25,13 @@ from cli.variables import (
     PROFILE_VARIABLE,
 )
 from metadata.input.text import printable
+from partitions.tools.client_settings import profiles, registries
+from partitions.tools.client_settings.registries import RegistrySettings
+from partitions.tools.errors import Failed, Invalid, TimedOut, Unreachable
 from raftlog.addresses import Address, InvalidAddress, normal_host
 
 if TYPE_CHECKING:
-    from cli.client_settings.client_files import ClientSettings
+    from partitions.tools.client_settings.client_files import ClientSettings
 
 DESTRUCTIVE: Final = frozenset(
     (
@@ -150,7 +150,7 @@ def other_cluster(
 def _cluster(
     named: list[_Named], layers: list[ClientSettings], profile: profiles.Profile | None, option: str
 ) -> Destination:
-    from cli.client_settings.key_stores import with_contents
+    from partitions.tools.client_settings.key_stores import with_contents
 
     settings = merged([each.settings for each in layers])
     settings.pop(_ADDRESSES, None)
@@ -195,8 +195,8 @@ def typed_settings(ctx: click.Context) -> ClientSettings | None:
     given = _given(ctx, "client_settings")
     if not given:
         return None
-    from cli.client_settings.client_files import translated
     from metadata.input.properties import Property
+    from partitions.tools.client_settings.client_files import translated
 
     return translated([Property(name, text, 0) for name, text in given], "-X", typed=True)
 
@@ -248,15 +248,15 @@ def _profile(ctx: click.Context, *, implied: bool) -> tuple[profiles.Profile | N
 
 
 def _of_file(path: str | Path) -> ClientSettings:
-    from cli.client_settings.client_files import read_client_file
     from metadata.input.files import expanded
+    from partitions.tools.client_settings.client_files import read_client_file
 
     return read_client_file(expanded(path))
 
 
 def _of_profile(profile: profiles.Profile) -> ClientSettings:
-    from cli.client_settings.client_files import translated
     from metadata.input.properties import Property
+    from partitions.tools.client_settings.client_files import translated
 
     given = [Property(name, value, 0) for name, value in profile.settings.items()]
     return translated(given, f"profile {profile.name}")

@@ -11,9 +11,9 @@ from collections.abc import Sequence
 
 import click
 
-from cli.errors import Failed, Invalid
 from cli.input.former_spellings import Spelling
 from metadata.input.text import is_utf8
+from partitions.tools.errors import Failed, Invalid
 
 _SECRETS = (
     *("SECRET", "PEER_SECRET", "ALTERNATE_SECRET", "ALTERNATE_PEER_SECRET"),

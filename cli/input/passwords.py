@@ -7,10 +7,10 @@ from typing import Final
 
 import click
 
-from cli.errors import Invalid
 from cli.input.encoding import not_text
 from metadata.input import files
 from metadata.input.text import is_utf8, printable
+from partitions.tools.errors import Invalid
 
 CHARACTERS_MAX: Final = 1_000
 

@@ -7,7 +7,6 @@ import secrets
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from cli.errors import Failed, Invalid
 from metadata.cluster.decisions import Pipeline, alter_credentials
 from metadata.cluster.errors import MetadataError
 from metadata.cluster.feature_levels import LEVEL_MAX
@@ -20,6 +19,7 @@ from metadata.cluster.scram_credentials import (
     credential,
     salted,
 )
+from partitions.tools.errors import Failed, Invalid
 
 FORM: Final = "SCRAM-SHA-256=[name=USER,password=PASSWORD]"
 _FORM: Final = re.compile(r"(SCRAM-SHA-(?:256|512))=\[(.*)\]", re.DOTALL)

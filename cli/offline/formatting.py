@@ -6,11 +6,11 @@ import secrets
 from pathlib import Path
 from typing import Any
 
-from cli.errors import Invalid, PreconditionFailed
 from metadata.cluster.codec import check_record
 from metadata.cluster.errors import RecordError
 from metadata.cluster.records import ClusterCreated, FirstUser, VotersSet
 from metadata.quorum.first_users import write_first_users
+from partitions.tools.errors import Invalid, PreconditionFailed
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.known_peers import FORMATTING_BYTES
 from raftlog.disk.properties import (

@@ -9,7 +9,6 @@ from pathlib import Path
 from random import SystemRandom
 from typing import NamedTuple
 
-from cli.errors import Invalid, PreconditionFailed
 from cli.offline import recovery_text as text
 from cli.offline.recovery_object_store import object_reader
 from cli.terminal.output import emit_json
@@ -17,6 +16,7 @@ from metadata.input import files
 from metadata.quorum.groups import STORE_GROUP
 from partitions import recover
 from partitions.recover import Bucket, Comparison, Copy, Directory, Forced, Report
+from partitions.tools.errors import Invalid, PreconditionFailed
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.peer_addresses import read_addresses
 from raftlog.errors import Misconfigured

@@ -6,10 +6,10 @@ from pathlib import Path
 from random import SystemRandom
 from typing import Any
 
-from cli.errors import Invalid
 from cli.terminal.output import echo, emit_json
 from partitions.recover.copies import examine, last_image
 from partitions.recover.restoring import NAME_CHARACTERS_MAX, Restoring, plan_restore, restore
+from partitions.tools.errors import Invalid
 from raftlog.disk.fs import OsFileSystem
 
 LISTED_MAX = 10

@@ -8,7 +8,6 @@ from pathlib import Path
 from random import SystemRandom
 from typing import NamedTuple
 
-from cli.errors import PreconditionFailed
 from cli.offline.recovery import read_report, refuse_comparison
 from cli.offline.recovery_text import compared_row
 from cli.terminal.output import echo, emit_json, emit_record
@@ -17,6 +16,7 @@ from partitions import recover
 from partitions.recover import Copy, Directory, Forced, Report
 from partitions.recover.open_peers import image_of
 from partitions.recover.store import NO_COPY, copy_of_store
+from partitions.tools.errors import PreconditionFailed
 from raftlog.core.membership import voters_of
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.peer_addresses import read_addresses

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from cli.errors import Invalid, PreconditionFailed
 from metadata.quorum.groups import STORE_GROUP, directory_of
 from metadata.store.auth import passwords
 from metadata.store.auth.changes import ROOT
@@ -13,6 +12,7 @@ from metadata.store.errors import Refused
 from metadata.store.stale_snapshots import replayed
 from partitions.broker.store_root import FILE_NAME
 from partitions.recover.store import saved_parts
+from partitions.tools.errors import Invalid, PreconditionFailed
 from raftlog.disk.fs import OsFileSystem, replace_file
 from raftlog.errors import CannotSave
 

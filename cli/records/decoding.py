@@ -5,18 +5,18 @@ from __future__ import annotations
 from functools import cache
 from typing import TYPE_CHECKING, Any, Final
 
-from cli.errors import Failed
-from cli.kafka.connecting import run
-from cli.kafka.queues.letters import topic_of
-from cli.kafka.subjects import final_topic
 from cli.records.rendering import HeaderReader
-from cli.schemas.client import RegistryClient
-from cli.schemas.connecting import registry_of
-from cli.schemas.serdes import HEADERS, Decoder, Frame, UnknownSchema, frame_of
-from cli.target import Target
 from cli.terminal.output import note
 from partitions.records import Record
 from partitions.registry.formats import InvalidData
+from partitions.tools.admin.connecting import run
+from partitions.tools.admin.queues.letters import topic_of
+from partitions.tools.admin.subjects import final_topic
+from partitions.tools.errors import Failed
+from partitions.tools.registry_client.client import RegistryClient
+from partitions.tools.registry_client.connecting import registry_of
+from partitions.tools.registry_client.serdes import HEADERS, Decoder, Frame, UnknownSchema, frame_of
+from partitions.tools.target import Target
 
 if TYPE_CHECKING:
     from confluent_kafka import Message

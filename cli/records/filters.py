@@ -13,10 +13,10 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from typing import Final, Protocol
 
-from cli.errors import PreconditionFailed
 from cli.records import readable
 from cli.records.conditions import Condition
 from partitions.records import Record
+from partitions.tools.errors import PreconditionFailed
 from partitions.wire.errors import MalformedFrame
 from partitions.wire.varints import read_uvarint
 

@@ -10,13 +10,13 @@ from contextlib import suppress
 from itertools import islice
 from typing import TYPE_CHECKING, NamedTuple
 
-from cli.kafka import clients
-from cli.kafka.connecting import run
-from cli.kafka.topic_partitions import Place, positions
-from cli.target import Target
 from cli.terminal.output import note
-from cli.terminal.progress import waiting
 from partitions import client as own
+from partitions.tools.admin.connecting import run
+from partitions.tools.admin.topic_partitions import Place, positions
+from partitions.tools.librdkafka import clients
+from partitions.tools.notices import waiting
+from partitions.tools.target import Target
 
 if TYPE_CHECKING:
     from confluent_kafka import Consumer, Message, TopicPartition

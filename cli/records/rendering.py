@@ -7,18 +7,18 @@ import binascii
 import json
 import re
 from collections.abc import Callable
-from operator import methodcaller
 from typing import TYPE_CHECKING, Any
 
-from cli.errors import Failed, Invalid
 from cli.terminal.output import for_terminal
 from metadata.input.text import LAYOUT, printable, printable_json
 from metadata.input.units import ESCAPE, unescape
+from partitions.tools.errors import Failed, Invalid
+from partitions.tools.librdkafka.messages import ask_headers
 
 if TYPE_CHECKING:
     from confluent_kafka import Message
 
-    from cli.target import Target
+    from partitions.tools.target import Target
 
 Printer = Callable[["Message"], bytes]
 Encoder = Callable[[bytes], bytes]
@@ -39,9 +39,6 @@ _KNOWN = (
 )
 FORMAT_HELP = f"{_KNOWN}, \\n \\t \\x1f."
 _TOKEN = re.compile(rf"%.?|{ESCAPE.pattern}", re.DOTALL)
-ask_headers = methodcaller("headers")
-"""For a name that it cannot decode, confluent-kafka sets an exception and returns a broken list.
-Python notices that in this call, but not in a direct one that it has optimized."""
 
 
 def headers_of(message: Message) -> Any:
@@ -70,7 +67,7 @@ def exact_headers(target: Target) -> HeaderReader:
                 return headers_of(message)
             except Failed:
                 failed = message
-        from cli.kafka.fetching import StoredHeaders
+        from partitions.tools.librdkafka.headers import StoredHeaders
 
         stored = stored or StoredHeaders(target)
         return stored.of(message)

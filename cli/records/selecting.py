@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from cli.errors import Invalid
 from cli.records.filters import Filter, InvalidPattern
 from cli.records.rendering import HeaderReader
-from cli.schemas.serdes import frame_of
 from cli.terminal.output import note
 from partitions.records import Record
+from partitions.tools.errors import Invalid
+from partitions.tools.registry_client.serdes import frame_of
 
 if TYPE_CHECKING:
     from confluent_kafka import Message

@@ -15,8 +15,8 @@ import sys
 from collections.abc import Mapping, Sequence
 from typing import Any, TextIO
 
-from cli.errors import Failed, SettingsRefused
 from metadata.input.text import LAYOUT, printable, printable_json
+from partitions.tools.errors import Failed, SettingsRefused
 
 _WRITE_ERRORS = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO)
 

@@ -1,73 +1,15 @@
-"""Messages about waits, progress and unreachable brokers."""
+"""Tells the user when no broker is reachable, and when one is again."""
 
 from __future__ import annotations
 
-import threading
 import time
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
-from typing import TYPE_CHECKING, TypeVar
+from collections.abc import Callable, Iterable
 
 from cli.terminal.output import note
 from raftlog.addresses import Address
 
-if TYPE_CHECKING:
-    from concurrent.futures import Future
-
-SILENT_S = 2.0
-"""Longest wait without a message to the user."""
-PROGRESS_S = 5.0
 LOOK_S = 1.0
 CONNECT_S = 0.5
-CHECK_S = 0.1
-
-Value = TypeVar("Value")
-is_silent = False
-"""Set by a process that serves others: nobody at its terminal waits."""
-
-
-@contextmanager
-def waiting(text: str, after_s: float = SILENT_S) -> Iterator[threading.Timer]:
-    """Print `text` on stderr if the block takes longer than `after_s`."""
-    timer = threading.Timer(after_s, note, (f"quorate: {text}",))
-    timer.daemon = True
-    if not is_silent:
-        timer.start()
-    try:
-        yield timer
-    finally:
-        timer.cancel()
-
-
-def run_in_background(call: Callable[[], Value], check: Callable[[], object]) -> Value:
-    """Run `call` on a separate thread, so that Ctrl-C does not wait for its end; returns its
-    result.
-
-    `check` is called repeatedly, and ends the wait by raising. `call` continues in the background
-    then, so nothing that it uses may be closed before the process ends.
-    """
-    from concurrent.futures import wait
-
-    future = started(call)
-    while not wait([future], CHECK_S).done:
-        check()
-    return future.result()
-
-
-def started(call: Callable[[], Value]) -> Future[Value]:
-    """Run `call` on a thread for which the end of the process does not wait."""
-    from concurrent.futures import Future
-
-    future: Future[Value] = Future()
-
-    def run() -> None:
-        try:
-            future.set_result(call())
-        except BaseException as error:  # re-raised in the caller
-            future.set_exception(error)
-
-    threading.Thread(target=run, daemon=True).start()
-    return future
 
 
 def accepts(address: Address, timeout_s: float = CONNECT_S) -> bool:
@@ -79,25 +21,6 @@ def accepts(address: Address, timeout_s: float = CONNECT_S) -> bool:
     except OSError:
         return False
     return True
-
-
-class Progress:
-    """Reports the progress of long operations on stderr, every few seconds."""
-
-    def __init__(self, noun: str, every_s: float = PROGRESS_S) -> None:
-        self._noun = noun
-        self._every_s = every_s
-        self._began = self._said = time.monotonic()
-        self._last = 0
-
-    def look(self, count: int, more: str = "") -> None:
-        """Call it often; it prints nothing while the count does not change."""
-        now = time.monotonic()
-        if now - self._said < self._every_s or count == self._last:
-            return
-        self._said, self._last = now, count
-        rate = count / max(now - self._began, 1e-9)
-        note(f"quorate: {count} {self._noun} so far, {rate:,.0f}/s{more}")
 
 
 class Reachability:

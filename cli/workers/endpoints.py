@@ -16,12 +16,12 @@ from functools import partial
 
 import trio
 
-from cli import admin_port
 from cli.workers.worker import Worker
 from metadata.settings.addresses import Endpoint
 from partitions.ops import health, http, stopping
 from partitions.ops.endpoints import PATHS, Answer, text_answer
 from partitions.ops.exported_metrics import WORKER_STARTS, WORKER_UP
+from partitions.tools import admin_port
 from raftlog.host.threads import in_thread
 from raftlog.metrics import exposition
 from raftlog.metrics.parsing import families

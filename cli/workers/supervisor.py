@@ -11,7 +11,6 @@ from subprocess import Popen
 import structlog
 import trio
 
-from cli.errors import Failed, Invalid, PreconditionFailed
 from cli.exits import ExitCode
 from cli.supervision import processes
 from cli.supervision.kept_process import FINAL, KeptProcess, how
@@ -24,6 +23,7 @@ from metadata.settings.loading import BrokerSettings
 from partitions.server.host.admin import AdminPort
 from partitions.server.host.shutdown import unless_stopped
 from partitions.server.host.systemd import Notifier
+from partitions.tools.errors import Failed, Invalid, PreconditionFailed
 from raftlog.host import Complaints, TrioReactor
 from raftlog.host.peer_listener import listen
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from cli.errors import PreconditionFailed
 from cli.supervision import processes
 from cli.supervision.kept_process import KeptProcess
 from cli.workers.notifications import Watchdog
 from metadata.settings.addresses import Endpoint, parse_address
 from metadata.settings.loading import BrokerSettings
 from metadata.settings.workers import worker_settings
+from partitions.tools.errors import PreconditionFailed
 from raftlog.disk.properties import FILE_NAME, DirectoryLock
 from raftlog.errors import Misconfigured
 

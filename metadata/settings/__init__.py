@@ -3,8 +3,7 @@
 A `ConfigDef` gives a setting's name, type, default, scope, whether it can change while brokers run,
 and its documentation. The table feeds everything that handles settings: the broker's file,
 environment and flags (`loading`), topics' and brokers' dynamic configurations (the controller
-checks them here), DescribeConfigs (`effective`), and `docs/reference/configuration.md` (`python -m
-metadata.settings.document`).
+checks them here), DescribeConfigs (`effective`), and `docs/reference/configuration.md`.
 
 Rules:
 - A name is Kafka's wherever Kafka has the setting; so is the default, and where it differs

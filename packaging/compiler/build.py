@@ -34,6 +34,8 @@ from raftlog.launcher import VARIABLE, choice, compiled  # noqa: E402
 
 CHECKOUT: Final = Path(compiled.FOLDER).resolve()
 PACKAGES: Final = ("raftlog", "metadata", "partitions", "jepsen")
+TOOLS: Final = ROOT / "partitions" / "tools"
+"""No compiled module imports these, so a build neither copies nor hashes them."""
 RECIPE: Final = ("build.py", "loader.c", "lookups.h", "modules.txt", "translate.py")
 FLAGS: Final = (
     *("-O1", "-fPIC", "-fwrapv", "-fvisibility=hidden", "-DNDEBUG"),
@@ -101,6 +103,7 @@ def _run(command: Sequence[str], folder: Path, reason: str, **variables: str) ->
 
 def _sources() -> list[str]:
     found = [path for name in PACKAGES for path in (ROOT / name).rglob("*.py*")]
+    found = [path for path in found if not path.is_relative_to(TOOLS)]
     return sorted(str(path.relative_to(ROOT)) for path in found if path.suffix in (".py", ".pyi"))
 
 

@@ -5,7 +5,7 @@ format, or OpenMetrics on request), `/livez` and `/readyz`. Sockets and time-out
 `partitions.server.host.admin`; everything here is synchronous.
 
 - `exported_metrics`: every metric's name, type, labels and meaning. A scrape writes only these, and
-  docs/reference/metrics.md is generated from it (`document`).
+  docs/reference/metrics.md is generated from it.
 - `requests`: the counters that sessions keep. Other metrics are plain integers, counted where the
   event happens and read by the scrape.
 - `sources`: the objects that a scrape reads; `collector` makes the rows of all sections, with

@@ -1,6 +1,6 @@
 """The Kafka wire protocol: bytes to messages and back. Sans-I/O.
 
-The schemas of every API and version are data files (`schemas/`, written by `generate` from
+The schemas of every API and version are data files (`schemas/`, generated from
 kio's classes). `messages` makes one class per struct for all versions; `decoding` and
 `encoding` compile, the first time an API and version is met, one flat function each way;
 `frames` decodes requests and encodes responses; `client` does the same for a client.
@@ -18,7 +18,7 @@ default to `()`. Absent tagged structs are None.
 
 Types: every struct is `wire.<schema>.<Struct>`, such as `wire.metadata.MetadataRequest`, in
 annotations and as its constructor. A schema's classes are built when it is first named at run time.
-Type checkers read their fields in `stubs/`, which `stubgen` writes. A request knows its `API_KEY`
+Type checkers read their fields in `stubs/`, which are generated too. A request knows its `API_KEY`
 and the class of its `RESPONSE`.
 
 Struct names that are ambiguous within an API are prefixed: `RequestPartitionData`,

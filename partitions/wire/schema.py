@@ -2,7 +2,7 @@
 
 There is one file per API (and per data schema that is embedded in others' bytes fields). It has
 every struct merged over all versions; each field has its range of versions. The files are written
-by `partitions.wire.generate`, those in `schemas/coordinators` and `schemas/quorate` (our own
+by `docs.generators.wire_schemas`, those in `schemas/coordinators` and `schemas/quorate` (our own
 requests) by hand. They are trusted, unlike the bytes they describe. A field without `versions` is
 in all of them.
 """

@@ -80,7 +80,9 @@ def simulated(
 def send_commands_to(cluster: SimCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     """For the rest of a test."""
     monkeypatch.setenv("QUORATE_BOOTSTRAP", ",".join(map(str, cluster.bootstrap)))
-    monkeypatch.setattr("cli.kafka.connecting.network", lambda target: cluster.network())
+    monkeypatch.setattr(
+        "partitions.tools.admin.connecting.network", lambda target: cluster.network()
+    )
     monkeypatch.setattr("partitions.client.sockets.run", cluster.run)
 
 

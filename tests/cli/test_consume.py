@@ -10,11 +10,11 @@ import pytest
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
 from cli.commands.consume import watched
-from cli.errors import Failed
 from cli.records.ranges import watermarks
 from cli.shared_options import Address, Target
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.progress import Reachability
+from partitions.tools.errors import Failed
 
 PLACE = TopicPartition("t", 0)
 

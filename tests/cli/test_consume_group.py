@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
-from cli.errors import Failed
-from cli.kafka.group_reader import GroupReader
+from cli.records.group_reader import GroupReader
 from cli.shared_options import Address, Target
+from partitions.tools.errors import Failed
 from tests.cli.conftest import Runner
 from tests.cli.mock_cluster import PARTITIONS, MockCluster
 

@@ -12,9 +12,9 @@ import trio.testing
 from cli.container.kubernetes import node_label
 from cli.container.stopping import ALIVE_S, SILENCES_MAX, wait_until_spared
 from cli.container.survey import PAUSE_S, Survey
-from cli.errors import PreconditionFailed
 from partitions.ops.stopping import as_json, ticket_of
 from partitions.replicas.redundancy import Cause, Risk
+from partitions.tools.errors import PreconditionFailed
 from raftlog.disk.tickets import ticket_in
 
 YES = as_json(1, True, []).encode()

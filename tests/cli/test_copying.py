@@ -7,12 +7,12 @@ import json
 import pytest
 
 from cli.copying.objects import Location, in_own_words, open_objects
-from cli.errors import PreconditionFailed
 from cli.exits import ExitCode
 from partitions.copy.cluster.survey import HIDDEN_TOPICS
 from partitions.object_stores import cloud, cloud_errors
-from tests.cli.kafka.test_security import server
+from partitions.tools.errors import PreconditionFailed
 from tests.partitions.copy.kit import Site
+from tests.partitions.tools.admin.test_security import server
 
 
 def test_a_backup_needs_the_parent_of_its_folder(tmp_path):

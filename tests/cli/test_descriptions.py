@@ -8,13 +8,13 @@ from typing import Any
 import pytest
 
 from cli.exits import ExitCode
-from cli.kafka.log_dirs import row, without_copies
-from cli.kafka.quorum import describe, summarize
 from cli.shared_options import Address
 from partitions import wire
 from partitions.client import ClientError, Failure
 from partitions.client.sockets import run
 from partitions.errors import ErrorCode
+from partitions.tools.admin.log_dirs import row, without_copies
+from partitions.tools.admin.quorum import describe, summarize
 from tests.cli.conftest import Runner, answering
 
 Q, D = wire.describe_quorum, wire.describe_log_dirs

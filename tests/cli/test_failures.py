@@ -7,15 +7,15 @@ import shlex
 
 import pytest
 
-from cli import errors
 from cli.exits import ExitCode, exit_code
-from cli.kafka import clients
-from cli.reference import reference
-from cli.target import Target
+from docs.generators.commands import reference
 from partitions import wire
 from partitions.testing import SimCluster
 from partitions.testing.logs import quiet_logs
 from partitions.testing.network import SimConnection
+from partitions.tools import errors
+from partitions.tools.librdkafka import clients
+from partitions.tools.target import Target
 from tests.cli.commands import OF_CLUSTERS
 from tests.cli.conftest import send_commands_to
 from tests.partitions.storage.kit import batch

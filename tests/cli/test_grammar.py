@@ -11,7 +11,7 @@ import pytest
 
 from cli.input.former_spellings import Spelling
 from cli.main import COMMANDS, TASKS, cli
-from cli.reference import reference
+from docs.generators.commands import reference
 from tests.cli.commands import ALL, FORMER_NAMES
 
 ROOT = Path(__file__).parents[2]

@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 
-from cli.errors import error_fields
 from cli.exits import ExitCode
 from cli.input.values import Duration, Moment
 from partitions import wire
@@ -17,6 +16,7 @@ from partitions.client.groups.resets import Goal, Move, move
 from partitions.client.groups.share_consumer import JOINS, LEAVES, heartbeat
 from partitions.errors import ErrorCode
 from partitions.testing import SimCluster
+from partitions.tools.errors import error_fields
 from partitions.wire import ApiKey
 from tests.cli.conftest import Runner
 from tests.cli.simulated_groups import T0, T1, Broker

@@ -117,7 +117,9 @@ def test_overview_lists_every_command(quorate: Runner) -> None:
 def test_the_overview_imports_neither_client_nor_trio() -> None:
     script = (
         "import sys; from cli.main import main; main(['--help']);"
-        "heavy = {'confluent_kafka', 'trio', 'rich', 'partitions'} & set(sys.modules);"
+        "heavy = {'confluent_kafka', 'trio', 'rich'} & set(sys.modules);"
+        "light = {'partitions.tools', 'partitions.tools.errors', 'partitions.tools.notices'};"
+        "heavy |= {name for name in sys.modules if name.startswith('partitions.')} - light;"
         "sys.exit(' '.join(sorted(heavy)) or 0)"
     )
     done = subprocess.run(

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from cli.errors import Failed
 from cli.exits import ExitCode, exit_code
-from cli.security.quotas import parse, shown
+from partitions.tools.errors import Failed
+from partitions.tools.security.quotas import parse, shown
 from tests.cli.conftest import Runner
 
 

@@ -14,6 +14,7 @@ ROOT = Path(__file__).parents[2]
 
 def test_no_documented_variable_is_refused_as_unknown():
     pages = [ROOT / "README.md", *ROOT.glob("docs/**/*.md"), *ROOT.glob("cli/**/*.py")]
+    pages += ROOT.glob("partitions/tools/**/*.py")
     text = "".join(page.read_text() for page in pages)
     variables = set(re.findall(r"\bQUORATE_[A-Z0-9_]*[A-Z0-9]\b", text))
     assert {"QUORATE_SCHEMA_REGISTRY", "QUORATE_META_KEY", "QUORATE_BOOTSTRAP"} <= variables

@@ -10,11 +10,11 @@ from cli.container import decisions, volume
 from cli.container.decisions import Refusal, Seat, Wait
 from cli.container.settings import INTERNAL_FACTORS, read_container
 from cli.container.waiting import Waiting
-from cli.errors import Failed
 from cli.main import main
 from metadata.settings import load_settings
 from metadata.settings.logins import plain_passwords
 from partitions.ops.membership import Membership, of_broker
+from partitions.tools.errors import Failed
 from raftlog.errors import Misconfigured
 
 WAITING = [Membership(node, f"{node:032x}") for node in (1, 2, 3)]

@@ -54,6 +54,18 @@ def test_order_on_a_bad_day(kafka):
     test_order(kafka)
 """,
 }
+LOAD_COMMANDS = """
+import click
+from cli.main import cli
+
+def load(command):
+    context = click.Context(command)
+    assert command.get_help(context)
+    for name in command.list_commands(context) if isinstance(command, click.Group) else ():
+        load(command.get_command(context, name))
+
+load(cli)
+"""
 
 
 def lowest_versions():
@@ -75,7 +87,7 @@ def git_url(folder):
 
 def use(programs, project):
     """Every command loads, three brokers serve clients and the console, and the fixture works."""
-    run(programs / "python", "-m", "cli.reference")
+    run(programs / "python", "-c", LOAD_COMMANDS)
     dev = [programs / "quorate", "dev", "-p0", "--apply=topics.toml", "--stop-with-stdin", "-ojson"]
     with subprocess.Popen(dev, cwd=project, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as nodes:
         ready = json.loads(nodes.stdout.readline())

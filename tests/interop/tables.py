@@ -10,8 +10,8 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from jepsen.systems.kafka import Kafka
-from tests.cli.tables.reading import CHECKS, Topic
 from tests.interop.results import FAILED, PASSED, Result
+from tests.partitions.tools.tables.reading import CHECKS, Topic
 
 NAME = "tables: read_table reads Apache Kafka"
 

@@ -16,11 +16,11 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from cli.kafka import cluster_description, connecting, quorum
 from cli.shared_options import Address
 from cli.supervision import processes
 from partitions.client import Client, ClientError
 from partitions.client.sockets import Sockets, run
+from partitions.tools.admin import cluster_description, connecting, quorum
 from raftlog import boundary
 from tests.live.waiting import wait_for
 

@@ -11,9 +11,9 @@ from urllib.request import Request, urlopen
 import pytest
 
 from raftlog import free_ports, launcher
-from tests.cli.schemas.kit import ORDER, PLACE
 from tests.live.conftest import command
 from tests.live.waiting import wait_for
+from tests.partitions.tools.registry_client.kit import ORDER, PLACE
 
 pytestmark = [pytest.mark.live, pytest.mark.guard]
 

@@ -24,15 +24,15 @@ from confluent_kafka.admin import (
 from kafka.admin import AlterConfigOp, KafkaAdminClient
 from kafka.admin import ConfigResource as PythonResource
 
-from cli.errors import Failed
 from cli.exits import ExitCode, exit_code
-from cli.kafka.configs import BROKER, TOPIC, Change, Owner, alter, describe
-from cli.kafka.connecting import run
 from cli.shared_options import Address, Target
 from partitions import wire
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import Codec, build_batch, parse_header
 from partitions.records import Record as PlainRecord
+from partitions.tools.admin.configs import BROKER, TOPIC, Change, Owner, alter, describe
+from partitions.tools.admin.connecting import run
+from partitions.tools.errors import Failed
 from partitions.wire import ApiKey
 from tests.live.clients import Record
 from tests.live.clients.confluent_client import ConfluentClient

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from cli.kafka.configs import BROKER, Change, Owner, alter
-from cli.kafka.connecting import run
 from cli.shared_options import Target
 from partitions import wire
+from partitions.tools.admin.configs import BROKER, Change, Owner, alter
+from partitions.tools.admin.connecting import run
 from partitions.wire import ApiKey
 from tests.live.clients import Record
 from tests.live.clients.confluent_client import ConfluentClient

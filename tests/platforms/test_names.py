@@ -17,13 +17,13 @@ from click.testing import CliRunner
 from structlog.testing import capture_logs
 
 import metadata
-from cli.kafka import connecting as commands
 from cli.shared_options import Address, target_options
-from cli.target import step_s
 from metadata.host import client_connections
 from metadata.store.errors import Unavailable
 from partitions.client import Client, dialing
 from partitions.server.host.shutdown import unless_stopped
+from partitions.tools.admin import connecting as commands
+from partitions.tools.target import step_s
 from raftlog import free_ports, system
 from raftlog.errors import Misconfigured
 from raftlog.host import PeerAddress, connecting

@@ -78,6 +78,7 @@ def test_guides_and_examples_import_only_public_names() -> None:
     public = {*interface.PUBLIC, *(name for name, _ in interface.public_names())}
     statement = re.compile(r"^ *(from (?:raftlog|metadata|partitions|jepsen)\b.* import .*)", re.M)
     pages = [path for path in (ROOT / "docs").rglob("*") if path.suffix in (".md", ".py")]
+    pages = [page for page in pages if page.parent != ROOT / "docs/generators"]
     imported = {
         f"{node.module}.{alias.name}"
         for page in pages

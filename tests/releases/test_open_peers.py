@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from cli.broker_settings import load
-from cli.errors import Failed
 from partitions.recover.open_peers import may_stay_open
+from partitions.tools.errors import Failed
 from tests.live.conftest import command
 from tests.releases import unpack
 from tests.releases.broker import CLUSTER_ID, Broker

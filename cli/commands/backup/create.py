@@ -13,17 +13,17 @@ from cli.commands.backup.options import (
     rate_option,
     store_options,
 )
-from cli.errors import Denied, Failed, Invalid
 from cli.input.addresses import AddressText
 from cli.input.values import Seconds
 from cli.shared_options import is_given, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, note
+from partitions.tools.errors import Denied, Failed, Invalid
 
 if TYPE_CHECKING:
     from cli.copying.backups import Document
     from cli.copying.objects import Location
     from cli.copying.store import StoreAccess
-    from cli.target import Target
+    from partitions.tools.target import Target
     from raftlog.addresses import Address
 
 SHOWN = ("time", "topics", "partitions", "offsets", "groups", "users", "store", "bytes")

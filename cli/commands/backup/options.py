@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.errors import Invalid
 from cli.input.addresses import AddressList
 from cli.input.paths import UserPath
 from cli.input.values import Amount
@@ -16,6 +15,7 @@ from cli.meta_credentials import Credentials
 from cli.shared_options import Command, passed_as
 from cli.variables import BACKUP_PASSPHRASE_VARIABLE
 from metadata.input import files, units
+from partitions.tools.errors import Invalid
 
 if TYPE_CHECKING:
     from cli.copying.objects import Location

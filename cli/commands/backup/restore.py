@@ -13,16 +13,16 @@ from cli.commands.backup.options import (
     rate_option,
     store_options,
 )
-from cli.errors import Differs, Failed, Invalid
 from cli.input.values import Moment
 from cli.shared_options import Setting, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
+from partitions.tools.errors import Differs, Failed, Invalid
 
 if TYPE_CHECKING:
     from cli.copying.backups import Document
     from cli.copying.objects import Location
     from cli.copying.store import StoreAccess
-    from cli.target import Target
+    from partitions.tools.target import Target
 
 COLUMNS = {
     "topic": "TOPIC",

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.commands.backup.options import location_options, passphrase_option, rate_option
-from cli.errors import Failed, Invalid
 from cli.input.values import Duration
 from cli.shared_options import output_option
 from cli.terminal.output import emit_record, emit_rows, note
+from partitions.tools.errors import Failed, Invalid
 
 if TYPE_CHECKING:
     from cli.copying.objects import Location

@@ -7,10 +7,10 @@ from typing import Any
 import click
 
 from cli.commands.reassign import until_moved
-from cli.errors import TimedOut
 from cli.input.values import Seconds
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows
+from partitions.tools.errors import TimedOut
 
 
 @click.command(epilog="Example: quorate cluster balance --sample 10 --dry-run")
@@ -45,8 +45,8 @@ def balance(
     Exits with 0 when everything has moved, and with 4 when something has not after --wait: run it
     again then.
     """
-    from cli.kafka.connecting import run
-    from cli.kafka.reassignments import balance as balancing
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.reassignments import balance as balancing
 
     plan = run(target, balancing.plan, sample_s)
     document = plan.document()

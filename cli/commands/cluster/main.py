@@ -10,11 +10,11 @@ from cli.commands.cluster.balance import balance
 from cli.commands.cluster.recover import recover
 from cli.commands.cluster.take_over import take_over
 from cli.commands.cluster.wishes import wishes
-from cli.errors import Denied, Failed, Invalid, LoginFailed, error_fields
 from cli.exits import ExitCode, exit_code
 from cli.input.completion import complete_brokers
 from cli.shared_options import Target, dry_run_option, output_option, target_options, wait_option
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
+from partitions.tools.errors import Denied, Failed, Invalid, LoginFailed, error_fields
 
 SOME_PLACES = 20
 SETTLE_S = 2.0
@@ -76,7 +76,7 @@ def health(ctx: click.Context, output: str, target: Target) -> None:
     A partition that moves is healthy while its former replicas are in sync. Topics that you may
     not describe count for the verdict, but are not named.
     """
-    from cli.kafka.health import DEGRADED, OK, UNAVAILABLE, UNKNOWN, verdict
+    from partitions.tools.admin.health import DEGRADED, OK, UNAVAILABLE, UNKNOWN, verdict
 
     word, store, error = UNAVAILABLE, None, error_fields(None)
     notes: dict[str, list[Any]] = {"warnings": [], "unchecked": []}
@@ -111,8 +111,8 @@ def quorum(output: str, target: Target) -> None:
     member, CAUGHT UP the time since that member last had the whole log. `-` means unknown: the
     leader has heard nothing since its election, or the member is still behind.
     """
-    from cli.kafka.connecting import run
-    from cli.kafka.quorum import describe
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.quorum import describe
 
     found = run(target, describe)
     if output == "json":
@@ -136,8 +136,8 @@ def voters() -> None:
 @target_options
 def add(broker: int, output: str, target: Target) -> None:
     """Give a running broker a vote."""
-    from cli.kafka.connecting import run
-    from cli.kafka.voters import change
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.voters import change
 
     run(target, change, broker, vote=True)
     emit_record(output, {"broker": broker, "votes": True})
@@ -154,8 +154,8 @@ def remove(broker: int, wait_s: float, dry_run: bool, output: str, target: Targe
 
     Exits with 4 if the brokers' store still needs it after --wait: keep it running then.
     """
-    from cli.kafka.connecting import run
-    from cli.kafka.voters import change, check_removal, wait_for_store
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.voters import change, check_removal, wait_for_store
 
     if dry_run:
         left = run(target, check_removal, broker)
@@ -176,8 +176,8 @@ def upgrade(dry_run: bool, output: str, target: Target) -> None:
     Until then, the cluster works as in the earlier release, and brokers can return to that one.
     Afterwards they cannot. It is refused as long as a broker of the earlier release is registered.
     """
-    from cli.kafka.cluster_description import raise_level
-    from cli.kafka.connecting import run
+    from partitions.tools.admin.cluster_description import raise_level
+    from partitions.tools.admin.connecting import run
 
     found = run(target, raise_level, validate_only=dry_run)
     if output == "json":
@@ -193,9 +193,9 @@ def upgrade(dry_run: bool, output: str, target: Target) -> None:
 
 def _summary(target: Target) -> dict[str, Any]:
     """What all brokers say. Fails if none responds."""
-    from cli.kafka.connecting import complete, connected
-    from cli.kafka.health import UNAVAILABLE, summarize, verdict
-    from cli.kafka.survey import require_view, survey
+    from partitions.tools.admin.connecting import complete, connected
+    from partitions.tools.admin.health import UNAVAILABLE, summarize, verdict
+    from partitions.tools.admin.survey import require_view, survey
 
     with connected(target) as client:
         now_s = client.network.now_s
@@ -234,7 +234,7 @@ def _emit_quorum(found: dict[str, Any]) -> None:
 
 
 def _store_text(store: dict[str, Any]) -> str:
-    from cli.kafka.store import listed
+    from partitions.tools.admin.store import listed
 
     leader = "no leader" if store["leader"] is None else f"leader {store['leader']}"
     roles = [f"{role} {listed(store[role])}" for role in ("voters", "learners") if store[role]]
@@ -242,8 +242,8 @@ def _store_text(store: dict[str, Any]) -> str:
 
 
 def _emit_table(summary: dict[str, Any]) -> None:
-    from cli.kafka.health import UNSUPPORTED
     from metadata.input.partition_names import not_described, some_of
+    from partitions.tools.admin.health import UNSUPPORTED
 
     apart = ("brokers", "reasons", "warnings", "unchecked", "behind")
     record = {key: value for key, value in summary.items() if key not in apart}

@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cli.errors import Failed, Invalid, PreconditionFailed
 from cli.input.paths import InputFile, UserPath
 from cli.shared_options import dry_run_option, output_option
+from partitions.tools.errors import Failed, Invalid, PreconditionFailed
 
 if TYPE_CHECKING:
     from cli.offline.recovery import GroupSelection

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import click
 
-from cli.errors import Failed
 from cli.shared_options import Target, dry_run_option, output_option, target_options
 from cli.terminal.output import echo, emit_json, note
+from partitions.tools.errors import Failed
 
 
 @click.command("take-over", epilog="Example: quorate cluster take-over --dry-run")
@@ -24,8 +24,8 @@ def take_over(dry_run: bool, force: bool, output: str, target: Target) -> None:
     Exits with 0 when this cluster is the owner, or --dry-run has found that it can become that;
     with 1 when the owner has renewed its token in the last minute, unless --force is given.
     """
-    from cli.kafka.connecting import run
-    from cli.kafka.tiering import stops
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.tiering import stops
 
     found = run(target, stops.take_over, validate_only=dry_run, force=force)
     age_s = None if found.token_age_ms < 0 else found.token_age_ms // 1000

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import click
 
-from cli.errors import Invalid
 from cli.input.completion import complete_brokers, complete_topics
 from cli.shared_options import Target, dry_run_option, output_option, target_options
 from cli.terminal.output import emit_rows, note
+from partitions.tools.errors import Invalid
 
 _SUBJECT = {key: key.upper() for key in ("kind", "broker", "topic", "partition", "brokers")}
 _STATE = {"state": "STATE", "partitions_left": "PARTITIONS LEFT", "problem": "PROBLEM"}
@@ -31,9 +31,9 @@ def list_wishes(output: str, target: Target) -> None:
 
     A topic that you may not describe is shown as (hidden).
     """
-    from cli.kafka.connecting import run
-    from cli.kafka.reassignments.wishes import rows
     from metadata.input.partition_names import HIDDEN, not_described
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.reassignments.wishes import rows
 
     found = run(target, rows)
     emit_rows(output, found, _SUBJECT | _STATE)
@@ -68,8 +68,8 @@ def cancel(
     further replica, and those that it has deleted come back. A partition keeps its present
     assignment, even if that has fewer replicas.
     """
-    from cli.kafka.connecting import run
-    from cli.kafka.reassignments.wishes import cancel as take_back
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.reassignments.wishes import cancel as take_back
 
     subject: int | tuple[str, int]
     if broker is not None and topic is None and partition is None:

@@ -11,9 +11,9 @@ import io
 import re
 from collections.abc import Iterator, Mapping
 
-from cli.errors import Failed
 from metadata.input.files import PLAN, InvalidFile, Source, read_text
 from partitions.client import TopicPartition
+from partitions.tools.errors import Failed
 
 Offsets = dict[str | None, dict[TopicPartition, int]]
 """By group; None in a file without that column."""

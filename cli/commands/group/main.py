@@ -8,24 +8,10 @@ import click
 
 from cli.commands.group.reset import reset_offsets
 from cli.commands.group.selection import groups_argument, selected
-from cli.errors import (
-    Denied,
-    Failed,
-    Incomplete,
-    Invalid,
-    NotFound,
-    TimedOut,
-    common_type,
-    error_fields,
-)
 from cli.exits import ExitCode
 from cli.input.completion import complete_groups, complete_topics
 from cli.input.names import name_argument
 from cli.input.partitions import PartitionSelectionType
-from cli.kafka import groups
-from cli.kafka.connecting import doing, failed_of, failure, retold, run
-from cli.kafka.error_codes import code_name, type_of
-from cli.kafka.topic_partitions import PartitionSelection, why_unlisted
 from cli.shared_options import Target, dry_run_option, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 from metadata.input.partition_names import not_described
@@ -35,6 +21,20 @@ from partitions.client.groups import descriptions, resets
 from partitions.client.groups.descriptions import Kind
 from partitions.client.groups.progress import positions
 from partitions.errors import ErrorCode
+from partitions.tools.admin import groups
+from partitions.tools.admin.connecting import doing, failed_of, failure, retold, run
+from partitions.tools.admin.error_codes import code_name, type_of
+from partitions.tools.admin.topic_partitions import PartitionSelection, why_unlisted
+from partitions.tools.errors import (
+    Denied,
+    Failed,
+    Incomplete,
+    Invalid,
+    NotFound,
+    TimedOut,
+    common_type,
+    error_fields,
+)
 
 STATES = (
     "Stable",

@@ -11,20 +11,20 @@ import click
 
 from cli.commands.group.files import read_csv, to_csv
 from cli.commands.group.selection import groups_argument, require_one_choice, selected
-from cli.errors import Denied, Failed, Incomplete, Invalid, TimedOut, common_type
 from cli.input.completion import complete_topics
 from cli.input.partitions import PartitionSelectionType
 from cli.input.paths import InputFile
 from cli.input.values import Duration, Moment
-from cli.kafka.connecting import doing, run
-from cli.kafka.groups import COORDINATOR, Plan, reset
-from cli.kafka.topic_partitions import PartitionSelection
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import emit_bytes, emit_rows, note
 from metadata.input.files import InvalidFile
 from metadata.input.partition_names import some_of
 from partitions.client import Client, ClientError, TopicPartition
 from partitions.client.groups.resets import Goal
+from partitions.tools.admin.connecting import doing, run
+from partitions.tools.admin.groups import COORDINATOR, Plan, reset
+from partitions.tools.admin.topic_partitions import PartitionSelection
+from partitions.tools.errors import Denied, Failed, Incomplete, Invalid, TimedOut, common_type
 
 _COLUMNS = {"topic": "TOPIC", "partition": "PARTITION", "old": "OFFSET", "new": "NEW OFFSET"}
 

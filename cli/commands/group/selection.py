@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import click
 
-from cli.errors import Incomplete, Invalid
 from cli.input.completion import complete_groups
 from cli.input.names import name_argument
-from cli.kafka.connecting import retold
-from cli.kafka.groups import listing
 from cli.shared_options import Command
 from partitions.client import Client
+from partitions.tools.admin.connecting import retold
+from partitions.tools.admin.groups import listing
+from partitions.tools.errors import Incomplete, Invalid
 
 
 def groups_argument(command: Command) -> Command:

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 
 from cli.commands.jepsen.suite import INVALID, VALID, choice, store_option
-from cli.errors import Invalid
 from cli.shared_options import output_option
 from cli.terminal.output import emit_rows, note
+from partitions.tools.errors import Invalid
 
 if TYPE_CHECKING:
     from jepsen.mutant_matrix import Row

@@ -23,12 +23,12 @@ from cli.commands.jepsen.suite import (
     store_option,
     tell_no_effect,
 )
-from cli.errors import Failed
 from cli.input.paths import InputFile
 from cli.input.values import Seconds
 from cli.shared_options import Number, output_option
 from cli.terminal.output import emit_rows, note
 from metadata.input.files import InvalidFile
+from partitions.tools.errors import Failed
 
 if TYPE_CHECKING:
     from jepsen.checkers.verdict import Verdict
@@ -82,10 +82,10 @@ def _login(path: Path | None, systems: Sequence[str]) -> Login | None:
     """Only the settings of security are used: the others could spoil what a workload checks."""
     if path is None:
         return None
-    from cli.client_settings.client_files import read_client_file
-    from cli.client_settings.key_stores import with_contents
-    from cli.client_settings.security import parse
     from jepsen.systems.brokers import Login
+    from partitions.tools.client_settings.client_files import read_client_file
+    from partitions.tools.client_settings.key_stores import with_contents
+    from partitions.tools.client_settings.security import parse
 
     if list(systems) != ["kafka-compatible"]:
         raise click.UsageError("--client-config is only for --system kafka-compatible.")

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from cli.errors import Failed
 from cli.input.param_type import ParamType
 from cli.input.paths import UserPath
 from cli.terminal.output import emit_record, emit_rows, note
+from partitions.tools.errors import Failed
 
 if TYPE_CHECKING:
     from jepsen.checkers.verdict import Verdict

@@ -11,13 +11,13 @@ import click
 from cli.commands.cluster.recover import locked, machine_errors, place_of
 from cli.commands.meta.connecting import ask
 from cli.commands.meta.keys import encoded
-from cli.errors import NotFound
 from cli.input.passwords import read_password
 from cli.input.paths import InputFile, UserPath
 from cli.records.rendering import json_value
 from cli.shared_options import Members, dry_run_option, members_options, output_option
 from cli.terminal.output import emit_record, emit_rows
 from metadata.input.text import printable
+from partitions.tools.errors import NotFound
 
 if TYPE_CHECKING:
     from metadata import Permission, Store

@@ -5,7 +5,10 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, TypeVar
 
-from cli.errors import (
+from cli.logs import configure
+from cli.shared_options import Members
+from cli.terminal.output import note
+from partitions.tools.errors import (
     AlreadyExists,
     Denied,
     Failed,
@@ -15,10 +18,7 @@ from cli.errors import (
     TimedOut,
     Unreachable,
 )
-from cli.logs import configure
-from cli.shared_options import Members
-from cli.terminal.output import note
-from cli.terminal.progress import waiting
+from partitions.tools.notices import waiting
 
 if TYPE_CHECKING:
     from metadata import Store

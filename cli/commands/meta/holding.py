@@ -14,12 +14,12 @@ import click
 
 from cli.commands.meta.connecting import ask, use
 from cli.commands.meta.keys import document
-from cli.errors import Failed, NotFound, PreconditionFailed
 from cli.input.values import Amount
 from cli.shared_options import Members, members_options, output_option
 from cli.terminal.output import echo, emit_json, emit_record
 from metadata.input.text import printable
 from metadata.input.units import SECONDS
+from partitions.tools.errors import Failed, NotFound, PreconditionFailed
 
 if TYPE_CHECKING:
     from metadata import Held, Store

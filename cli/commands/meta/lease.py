@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.commands.meta.connecting import ask, use
-from cli.errors import NotFound
 from cli.input.values import Amount
 from cli.shared_options import Members, dry_run_option, members_options, output_option
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows
 from metadata.input.units import SECONDS
+from partitions.tools.errors import NotFound
 
 if TYPE_CHECKING:
     from metadata import Store

@@ -9,10 +9,10 @@ from pathlib import Path
 import click
 
 from cli.commands.cluster.recover import locked, machine_errors, place_of
-from cli.errors import Invalid
 from cli.input.former_spellings import also_spelled
 from cli.input.paths import InputFile, UserPath
 from cli.shared_options import dry_run_option, output_option
+from partitions.tools.errors import Invalid
 
 
 @click.command(epilog="Example: quorate meta recover --data-dir /var/lib/store")

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
 
-from cli.errors import Failed, PreconditionFailed
 from cli.input.former_spellings import also_spelled, required
 from cli.input.paths import UserPath
 from cli.input.values import Mebibytes
@@ -35,6 +34,7 @@ from cli.variables import (
     PEER_SECRET_VARIABLE,
     SECRET_VARIABLE,
 )
+from partitions.tools.errors import Failed, PreconditionFailed
 from raftlog.addresses import InvalidAddress, client_url, is_loopback
 
 if TYPE_CHECKING:

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.commands.meta.connecting import use
-from cli.errors import Failed, PreconditionFailed
 from cli.input.former_spellings import also_spelled, required
 from cli.input.paths import InputFile, UserPath
 from cli.logs import configure
@@ -22,6 +21,7 @@ from cli.shared_options import (
     output_option,
 )
 from cli.terminal.output import emit_record
+from partitions.tools.errors import Failed, PreconditionFailed
 
 if TYPE_CHECKING:
     from metadata.store.values import Saved

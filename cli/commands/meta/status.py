@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.commands.meta.connecting import connected, failure
-from cli.errors import Failed, error_fields
 from cli.exits import ExitCode
 from cli.shared_options import Address, Members, members_options, output_option
-from cli.target import step_s
 from cli.terminal.output import emit_rows, note
+from partitions.tools.errors import Failed, error_fields
+from partitions.tools.target import step_s
 
 if TYPE_CHECKING:
     from metadata import Store

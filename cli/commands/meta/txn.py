@@ -19,12 +19,12 @@ import click
 
 from cli.commands.meta.connecting import ask
 from cli.commands.meta.keys import document
-from cli.errors import Invalid
 from cli.exits import ExitCode
 from cli.shared_options import Members, members_options, output_option
 from cli.terminal.output import echo, emit_json, emit_record
 from metadata.input import files
 from metadata.input.text import printable
+from partitions.tools.errors import Invalid
 
 if TYPE_CHECKING:
     from metadata import TxnResult

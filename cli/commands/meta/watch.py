@@ -12,11 +12,11 @@ import click
 
 from cli.commands.meta.connecting import use
 from cli.commands.meta.keys import document, encoded
-from cli.errors import Invalid
 from cli.records.rendering import json_value
 from cli.shared_options import Members, members_options, output_option
 from cli.terminal.output import echo, emit_json
 from metadata.input.text import printable
+from partitions.tools.errors import Invalid
 
 if TYPE_CHECKING:
     from metadata import Event, Store

@@ -11,13 +11,7 @@ import click
 
 from cli.commands.consume import consume_partitions
 from cli.commands.decoding import decode_option, decoding_if
-from cli.errors import Failed
 from cli.input.completion import complete_topics
-from cli.kafka.connecting import complete, connected, run
-from cli.kafka.queues.journal import unsent_letters
-from cli.kafka.queues.letters import origin, topic_of
-from cli.kafka.queues.lookup import Queue, find_queue
-from cli.kafka.queues.replay import Outcome, Replay, require_letters
 from cli.records.ranges import Selection
 from cli.records.rendering import (
     HeaderReader,
@@ -35,9 +29,15 @@ from cli.shared_options import (
     target_options,
 )
 from cli.terminal.output import emit_json, for_terminal, note
-from cli.terminal.progress import Progress
-from cli.words import counted
 from metadata.input.text import hint, printable
+from partitions.tools.admin.connecting import complete, connected, run
+from partitions.tools.admin.queues.journal import unsent_letters
+from partitions.tools.admin.queues.letters import origin, topic_of
+from partitions.tools.admin.queues.lookup import Queue, find_queue
+from partitions.tools.admin.queues.replay import Outcome, Replay, require_letters
+from partitions.tools.errors import Failed
+from partitions.tools.notices import Progress
+from partitions.tools.words import counted
 
 if TYPE_CHECKING:
     from confluent_kafka import Message

@@ -15,24 +15,29 @@ from cli.commands.queue.dead_letters import dead_letters
 from cli.commands.queue.queues import SENT_S, sender
 from cli.commands.queue.settings import settings_options
 from cli.commands.queue.work import require_settings, work
-from cli.errors import AlreadyExists, Failed, Invalid
 from cli.input.completion import complete_topics
 from cli.input.former_spellings import former_name
 from cli.input.paths import InputFile
 from cli.input.values import Separator
-from cli.kafka import configs, delays, two_replicas
-from cli.kafka.connecting import doing, run
-from cli.kafka.groups import COORDINATOR
-from cli.kafka.queues.lookup import PREFIX, all_queues, find_queue, require_queue
-from cli.kafka.queues.settings import OF_DEAD_LETTERS, OPTIONS, all_pauses_ms, of_workers
-from cli.kafka.queues.stats import settings_of
-from cli.kafka.queues.stats import stats as stats_of
 from cli.records.parsing import Headers, Outgoing, Text
 from cli.shared_options import Header, Target, output_option, target_options
 from cli.terminal.output import emit_record, emit_rows, note
-from cli.words import duration
 from partitions.client import Client, topics
 from partitions.errors import ErrorCode
+from partitions.tools.admin import configs, delays, two_replicas
+from partitions.tools.admin.connecting import doing, run
+from partitions.tools.admin.groups import COORDINATOR
+from partitions.tools.admin.queues.lookup import PREFIX, all_queues, find_queue, require_queue
+from partitions.tools.admin.queues.settings import (
+    OF_DEAD_LETTERS,
+    OPTIONS,
+    all_pauses_ms,
+    of_workers,
+)
+from partitions.tools.admin.queues.stats import settings_of
+from partitions.tools.admin.queues.stats import stats as stats_of
+from partitions.tools.errors import AlreadyExists, Failed, Invalid
+from partitions.tools.words import duration
 
 LIMITS_NAMED_MAX = 3
 """So many full partitions of a queue get a note."""

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from cli.commands.produce import BUFFER_KIB, GUARANTEES, require_topic
-from cli.kafka import clients
 from cli.shared_options import Target
+from partitions.tools.librdkafka import clients
 
 SENT_S = 60.0
 

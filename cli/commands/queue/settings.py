@@ -7,8 +7,8 @@ from typing import Any
 import click
 
 from cli.input.values import Seconds
-from cli.kafka.queues.settings import OPTIONS
 from cli.shared_options import Command, Number, passed_as
+from partitions.tools.admin.queues.settings import OPTIONS
 
 
 def _settings(given: dict[str, Any]) -> dict[str, str]:

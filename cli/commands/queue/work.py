@@ -15,18 +15,18 @@ from cli.commands.queue.commands import CommandRunner
 from cli.commands.queue.locks import MessageLocks
 from cli.commands.queue.starting import obstacle
 from cli.commands.queue.worker import QUIET_S, Worker
-from cli.errors import Failed, Invalid, Terminated
 from cli.input.completion import complete_topics
-from cli.kafka.connecting import complete, connected, failure, run, told
-from cli.kafka.queues.lookup import Queue, find_queue
-from cli.kafka.queues.progress import offsets
-from cli.kafka.queues.stats import settings_of
 from cli.shared_options import Target, target_options
 from cli.supervision.user_command import Marks, on_ending_signals
 from cli.terminal.output import note
 from metadata.input.text import hint
 from partitions.client import Client, ClientError
 from partitions.client.groups.share_consumer import ACCEPT, REJECT, RELEASE, ShareConsumer
+from partitions.tools.admin.connecting import complete, connected, failure, run, told
+from partitions.tools.admin.queues.lookup import Queue, find_queue
+from partitions.tools.admin.queues.progress import offsets
+from partitions.tools.admin.queues.stats import settings_of
+from partitions.tools.errors import Failed, Invalid, Terminated
 
 EMPTY_S = 1.0
 """Without a message for so long, the queue may be empty."""

@@ -9,10 +9,10 @@ from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 
 from cli.commands.queue.locks import MessageLocks
 from cli.commands.queue.starting import CannotStart
-from cli.errors import Failed
-from cli.kafka.connecting import complete, told
 from cli.terminal.output import note
 from partitions.client.groups.share_consumer import RELEASE, RENEW, UNUSED, Message, ShareConsumer
+from partitions.tools.admin.connecting import complete, told
+from partitions.tools.errors import Failed
 
 WAIT_S = 0.1
 """Longest time until the end of a command is noticed."""

@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cli.errors import Failed, TimedOut
 from cli.input.completion import complete_topics
 from cli.shared_options import Target, dry_run_option, output_option, target_options, wait_option
 from cli.terminal.output import emit_rows
+from partitions.tools.errors import Failed, TimedOut
 
 if TYPE_CHECKING:
-    from cli.kafka.compaction import ReplicaState
     from partitions.client import Client
+    from partitions.tools.admin.compaction import ReplicaState
 
 COLUMNS = {
     "topic": "TOPIC",
@@ -45,9 +45,9 @@ def compact(
     With --now, exits with 0 when all replicas are compacted, with 1 when one cannot be compacted,
     and with 4 when they are not ready after --wait. They continue then.
     """
-    from cli.kafka.compaction import Watch, request
-    from cli.kafka.connecting import run, security
-    from cli.kafka.topics import partition_rows
+    from partitions.tools.admin.compaction import Watch, request
+    from partitions.tools.admin.connecting import run, security
+    from partitions.tools.admin.topics import partition_rows
 
     now = now and not dry_run
 

@@ -13,7 +13,6 @@ from cli.commands.reassign import reassign
 from cli.commands.topic.compact import compact
 from cli.commands.topic.restore import restore
 from cli.commands.topic.resume import resume
-from cli.errors import Denied, Failed, Incomplete, Invalid, error_fields
 from cli.input.completion import complete_assignments, complete_settings, complete_topics
 from cli.input.names import name_argument
 from cli.shared_options import (
@@ -26,7 +25,8 @@ from cli.shared_options import (
     target_options,
 )
 from cli.terminal.output import echo, emit_json, emit_rows, note
-from cli.words import size
+from partitions.tools.errors import Denied, Failed, Incomplete, Invalid, error_fields
+from partitions.tools.words import size
 
 if TYPE_CHECKING:
     from partitions.client import Client, ClientError
@@ -96,10 +96,10 @@ def create(
     Each topic's outcome is reported, also when others fail. Use one replica or at least three: a
     write needs a majority, so two tolerate no failure.
     """
-    from cli.kafka import topics, two_replicas
-    from cli.kafka.configs import TOPIC, plain_value
-    from cli.kafka.connecting import failure, run
     from partitions.errors import ErrorCode
+    from partitions.tools.admin import topics, two_replicas
+    from partitions.tools.admin.configs import TOPIC, plain_value
+    from partitions.tools.admin.connecting import failure, run
 
     config = {key: plain_value(TOPIC, key, text) for key, text in configs}
     sizes = partitions or -1, replication_factor or -1
@@ -128,8 +128,8 @@ def list_topics(
 
     With patterns, only those whose whole name matches one. `*` and `?` are as in a shell.
     """
-    from cli.kafka.connecting import run
-    from cli.kafka.topics import described
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.topics import described
 
     try:
         wanted = [re.compile(each if regex else fnmatch.translate(each)) for each in patterns]
@@ -172,9 +172,9 @@ def describe(names: tuple[str, ...], offsets: bool, output: str, target: Target)
     With --offsets, exits with 1 when a leader does not respond with its offsets, which are `-`
     then.
     """
-    from cli.kafka.connecting import run
-    from cli.kafka.tiering.states import rows_with_tiers
-    from cli.kafka.topics import add_offsets, add_settings, add_sizes
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.tiering.states import rows_with_tiers
+    from partitions.tools.admin.topics import add_offsets, add_settings, add_sizes
 
     async def described(client: Client) -> list[dict[str, Any]]:
         rows = await rows_with_tiers(client, names)
@@ -271,10 +271,10 @@ def delete(
 
     Each topic's outcome is reported, also when others fail.
     """
-    from cli.kafka import topics
-    from cli.kafka.connecting import run
-    from cli.kafka.topic_partitions import advice_for
     from partitions.errors import ErrorCode
+    from partitions.tools.admin import topics
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.topic_partitions import advice_for
 
     if dry_run:
         errors = run(target, topics.preview_deletion, names)
@@ -298,7 +298,7 @@ def _report(
 ) -> None:
     """Print the outcome of each topic, and fail if one has failed. `harmless`: the outcomes for
     codes that mean that there was nothing to do. `advice` is by topic."""
-    from cli.kafka.connecting import failed_of, failure
+    from partitions.tools.admin.connecting import failed_of, failure
 
     rows, failures = [], []
     for name, error in errors.items():
@@ -349,7 +349,7 @@ def alter(
 ) -> None:
     """Change a topic's settings, all of them or none. `quorate config list --topic` shows them."""
     from cli.commands.config import alter_and_report
-    from cli.kafka.configs import TOPIC, Change, Owner
+    from partitions.tools.admin.configs import TOPIC, Change, Owner
 
     changes = [Change("set", key, value) for key, value in configs]
     changes += [Change("unset", key) for key in deleted]
@@ -372,8 +372,8 @@ def add_partitions(name: str, total: int, output: str, target: Target) -> None:
     Records with the same key may go to another partition than before. Clients see new partitions
     when they next refresh their metadata (metadata.max.age.ms, five minutes by default).
     """
-    from cli.kafka.connecting import run
-    from cli.kafka.topics import grow
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.admin.topics import grow
 
     run(target, grow, name, total)
     rows = [{"topic": name, "partitions": total}]
@@ -403,9 +403,9 @@ def trim(
 
     Each partition's outcome is reported, also when others fail.
     """
-    from cli.kafka import topics
-    from cli.kafka.connecting import failed_of, run
-    from cli.kafka.topic_partitions import PartitionSelection, offsets_failure
+    from partitions.tools.admin import topics
+    from partitions.tools.admin.connecting import failed_of, run
+    from partitions.tools.admin.topic_partitions import PartitionSelection, offsets_failure
 
     if (before is None) is not everything:
         raise Invalid("give --before OFFSET, or --everything")

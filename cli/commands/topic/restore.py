@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cli.errors import Failed, Invalid
 from cli.input.completion import complete_assignments
 from cli.shared_options import Setting, Target, output_option, target_options, wait_option
 from cli.terminal.output import emit_rows, note
+from partitions.tools.errors import Failed, Invalid
 
 if TYPE_CHECKING:
-    from cli.kafka.tiering.states import State
     from partitions.client import Client
+    from partitions.tools.admin.tiering.states import State
 
 LIST_COLUMNS = {
     "topic": "TOPIC",
@@ -89,8 +89,8 @@ def restore(
     lack of its manifest, and with 4 when they are still being copied after --wait. The brokers
     continue then, and the same command waits again.
     """
-    from cli.kafka.configs import TOPIC, plain_value
-    from cli.kafka.connecting import run
+    from partitions.tools.admin.configs import TOPIC, plain_value
+    from partitions.tools.admin.connecting import run
 
     if lists:
         run(target, show_list, source, output)
@@ -104,8 +104,8 @@ def restore(
 
 async def show_list(client: Client, name: str | None, output: str) -> None:
     """Print the topics in the store."""
-    from cli.kafka.tiering.stored import listed
     from partitions.storage.remote.folders import cluster_prefix
+    from partitions.tools.admin.tiering.stored import listed
 
     own = cluster_prefix((await client.metadata([])).cluster_id or "")
     found = await listed(client, name)
@@ -135,8 +135,8 @@ async def bring_back(
     output: str,
 ) -> None:
     """Restore, or go on waiting for that. Without `wait_s`, nothing is changed."""
-    from cli.kafka.tiering import restoring, schema_ids, stored
     from partitions.storage.remote.folders import cluster_prefix
+    from partitions.tools.admin.tiering import restoring, schema_ids, stored
 
     # Once it has begun, the store has a second topic of this name.
     begun = None if "/" in source and not name else await restoring.begun(client, name or source)

@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.errors import Failed, Invalid, TimedOut, Unavailable
 from cli.input.completion import complete_topics
 from cli.input.names import name_argument
 from cli.shared_options import (
@@ -18,6 +17,7 @@ from cli.shared_options import (
     wait_option,
 )
 from cli.terminal.output import emit_rows, note
+from partitions.tools.errors import Failed, Invalid, TimedOut, Unavailable
 
 if TYPE_CHECKING:
     from partitions.client import Client
@@ -61,7 +61,7 @@ def resume(
     1 when a partition has no leader that responds or the cluster is not the owner, also in a dry
     run; with 4 when one is still stopped after --wait.
     """
-    from cli.kafka.connecting import run
+    from partitions.tools.admin.connecting import run
 
     if not (dry_run or discard):
         raise Invalid("give --dry-run to see what is deleted, then --discard")
@@ -72,8 +72,8 @@ async def end_stops(
     client: Client, name: str, partitions: tuple[int, ...], wait_s: float | None, output: str
 ) -> None:
     """Without `wait_s`, nothing is changed."""
-    from cli.kafka.tiering import stops
     from metadata.input.text import hint
+    from partitions.tools.admin.tiering import stops
 
     found, unknown = await stops.stopped(client, name, partitions)
     if refusals := [each.reason for each in found.values() if not each.id]:

@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from cli.kafka.topic_partitions import PartitionSelection
 from cli.offline.dump import compacted, metadata_log, segments, wal_parts
 from cli.offline.dump.lines import Line, plain
 from cli.offline.dump.readonly import ReadOnlyFile, ReadOnlyFileSystem
@@ -28,6 +27,7 @@ from partitions.storage.snapshot_manifest import (
 )
 from partitions.storage.states.log_states import StatesSnapshot
 from partitions.storage.tables.catalog import CATALOG_NAME
+from partitions.tools.admin.topic_partitions import PartitionSelection
 from raftlog.disk.overlay import OverlayFileSystem
 from raftlog.disk.properties import FILE_NAME, read_properties
 from raftlog.disk.segments import SUFFIX as ENTRIES

@@ -9,14 +9,14 @@ from weakref import WeakSet
 
 import trio
 
-from cli.kafka.survey import ASK_S, View
 from cli.servers.console.cache import Cache
 from cli.servers.console.elections import Elections
 from cli.servers.console.health import Watch
 from cli.servers.web.logins import User
-from cli.target import Target, step_s
 from partitions import wire
 from partitions.client import NO_RETRY, Address, Client, ClientError, Failure, Network, Retry
+from partitions.tools.admin.survey import ASK_S, View
+from partitions.tools.target import Target, step_s
 
 T = TypeVar("T")
 R = TypeVar("R", bound=wire.Response)

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cli.kafka.connecting import told
-from cli.kafka.health import DEGRADED, OK, UNAVAILABLE
 from cli.servers.console.health import DOWN, Health
-from cli.words import counted, sentence
 from metadata.input.text import shell_word
+from partitions.tools.admin.connecting import told
+from partitions.tools.admin.health import DEGRADED, OK, UNAVAILABLE
+from partitions.tools.words import counted, sentence
 
 TITLES = {OK: "Healthy", DEGRADED: "Degraded", UNAVAILABLE: "Partly unavailable", DOWN: "Down"}
 

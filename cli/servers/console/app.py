@@ -14,8 +14,6 @@ from starlette.responses import PlainTextResponse, RedirectResponse, Response
 from starlette.staticfiles import StaticFiles
 from starlette.types import Message, Receive, Scope, Send
 
-from cli.errors import Denied, Failed, LoginFailed, NotFound, TimedOut, Unavailable, Unreachable
-from cli.kafka.connecting import failure, told
 from cli.servers.console import guards, login
 from cli.servers.console.health import DOWN
 from cli.servers.console.rendering import FOLDER, Templates, as_json
@@ -25,9 +23,19 @@ from cli.servers.console.site import Site
 from cli.servers.console.views import table
 from cli.servers.console.visit import Visit
 from cli.servers.web.logins import LoginRefused
-from cli.words import sentence
 from partitions.client import ClientError
 from partitions.errors import ErrorCode
+from partitions.tools.admin.connecting import failure, told
+from partitions.tools.errors import (
+    Denied,
+    Failed,
+    LoginFailed,
+    NotFound,
+    TimedOut,
+    Unavailable,
+    Unreachable,
+)
+from partitions.tools.words import sentence
 
 LIVE: Final = "x-live"
 """The header of a page that updates itself."""

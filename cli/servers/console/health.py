@@ -15,13 +15,13 @@ from typing import Any, Final
 
 import trio
 
-from cli.kafka import cluster_description, health, survey
-from cli.kafka.survey import View
 from cli.servers.console.cache import FRESH_S
 from metadata.cluster.access_rules import Operation
 from partitions import wire
 from partitions.client import Address, Client, ClientError, Failure
 from partitions.errors import ErrorCode
+from partitions.tools.admin import cluster_description, health, survey
+from partitions.tools.admin.survey import View
 
 Partition = wire.metadata.MetadataResponsePartition
 
@@ -30,7 +30,7 @@ SLOW_S: Final = 1.5
 """After this time without a response, pages say for whom they wait."""
 ADDRESSES_MAX: Final = 1000
 DOWN: Final = "down"
-"""The verdict when no broker responds; `cli.kafka.health` has the others."""
+"""The verdict when no broker responds; `partitions.tools.admin.health` has the others."""
 
 
 @dataclass(frozen=True)

@@ -12,11 +12,11 @@ from typing import Final
 
 import trio
 
-from cli.admin_port import address_of
-from cli.kafka import broker_metrics
 from cli.servers.console import history
 from cli.servers.console.history import History
 from partitions.client import Address, Client, Network, configs
+from partitions.tools.admin import broker_metrics
+from partitions.tools.admin_port import address_of
 from raftlog.addresses import is_loopback
 from raftlog.host.threads import in_thread
 from raftlog.metrics.parsing import Sample, families

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from typing import Final, NamedTuple
 
-from cli import words
+from partitions.tools import words
 
 WIDTH, HEIGHT = 600, 100
 """Of the drawing, which the page stretches."""

@@ -11,10 +11,10 @@ from typing import Any, Final
 import jinja2
 import msgspec
 
-from cli import words
 from cli.servers.console import advice, plots
 from cli.servers.console.routes import Data, url
 from cli.servers.console.visit import Visit
+from partitions.tools import words
 from raftlog import __version__
 
 FOLDER: Final = Path(__file__).parent

@@ -10,7 +10,6 @@ from typing import Any, Final, TypeVar
 
 from starlette.datastructures import QueryParams
 
-from cli.kafka import cluster_description
 from cli.servers.console import history, paging
 from cli.servers.console.accounts import Account
 from cli.servers.console.cache import FRESH_S
@@ -21,11 +20,12 @@ from cli.servers.console.routes import Refused
 from cli.servers.console.sessions import Session
 from cli.servers.console.site import Site
 from cli.servers.web.logins import User
-from cli.target import Target
 from metadata.cluster.access_rules import Operation
 from partitions import wire
 from partitions.client import ANY, Client, ClientError, Retry
 from partitions.errors import ErrorCode
+from partitions.tools.admin import cluster_description
+from partitions.tools.target import Target
 from raftlog.metrics.parsing import Sample
 
 T = TypeVar("T")

@@ -10,8 +10,6 @@ from typing import Final, TypeVar
 
 import trio
 
-from cli.errors import Failed
-from cli.kafka.connecting import failure
 from cli.servers.registry import app
 from cli.servers.web import server
 from cli.servers.web.logins import Logins
@@ -25,6 +23,8 @@ from partitions.registry.reader import Reader, explained
 from partitions.registry.registry import TIMEOUT_S, Registry
 from partitions.registry.state import State
 from partitions.registry.writer import Writer
+from partitions.tools.admin.connecting import failure
+from partitions.tools.errors import Failed
 from raftlog.host.faults import keep_running
 from raftlog.logs import get_logger
 

@@ -17,13 +17,13 @@ from typing import Final
 
 import trio
 
-from cli.errors import Invalid
-from cli.kafka import connecting
-from cli.target import Target, step_s
 from partitions.client import NO_RETRY, Client, ClientError, Network
 from partitions.client.security import Login, Security
 from partitions.client.security.logins import Bearer, Password
 from partitions.client.trio_sockets import TrioSockets
+from partitions.tools.admin import connecting
+from partitions.tools.errors import Invalid
+from partitions.tools.target import Target, step_s
 
 CHECKED_S: Final = 60.0
 GREETING_S: Final = 3.0

@@ -14,9 +14,9 @@ from typing import Final
 import trio
 
 from cli import parent_exit
-from cli.errors import Failed, Invalid, PreconditionFailed
 from cli.servers.web.listener import Listener
 from metadata.input.certificates import read_pem
+from partitions.tools.errors import Failed, Invalid, PreconditionFailed
 from raftlog.addresses import Address, is_loopback
 from raftlog.boundary import Boundary
 from raftlog.errors import Misconfigured

@@ -1,7 +1,4 @@
-"""The operations behind `quorate cluster status` and the commands that move replicas.
-
-They are under test here, so this module alone imports from `cli`.
-"""
+"""The operations behind `quorate cluster status` and the commands that move replicas."""
 
 from __future__ import annotations
 
@@ -9,11 +6,6 @@ from collections.abc import Awaitable, Callable
 from random import Random
 from typing import Final, TypeVar
 
-from cli import errors
-from cli.kafka import health, survey
-from cli.kafka.queues.lookup import Queue
-from cli.kafka.queues.replay import Replay
-from cli.kafka.reassignments import moving, wishes
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.mistakes import until
 from jepsen.simulated.operator import LEADER_RATE, RATES
@@ -25,6 +17,11 @@ from partitions.testing.cluster import SimCluster
 from partitions.testing.command import Killed, SimCommand
 from partitions.testing.copies import SETTLE_US, Violation, settle
 from partitions.testing.network import US
+from partitions.tools import errors
+from partitions.tools.admin import health, survey
+from partitions.tools.admin.queues.lookup import Queue
+from partitions.tools.admin.queues.replay import Replay
+from partitions.tools.admin.reassignments import moving, wishes
 
 T = TypeVar("T")
 _FAILURES: Final = (ClientError, CopyError, errors.Failed, errors.TimedOut, errors.Unavailable)

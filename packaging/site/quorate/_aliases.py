@@ -17,7 +17,7 @@ MEMBERS = {
     "bad_day": "partitions.testbroker",
     "kafka_broker": "partitions.testbroker",
     "read_table": "cli.read_table",
-    "UnreadableRecord": "cli.tables.options",
+    "UnreadableRecord": "partitions.tools.tables.options",
 }
 LAYERS = ("cli", "jepsen", "partitions", "metadata", "raftlog")
 """Each package needs those after it."""

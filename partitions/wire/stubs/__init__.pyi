@@ -1,4 +1,4 @@
-# Written by `python -m partitions.wire.stubgen`; do not edit.
+# Written by `python -m docs.generators.wire_stubs`; do not edit.
 from . import add_offsets_to_txn as add_offsets_to_txn
 from . import add_partitions_to_txn as add_partitions_to_txn
 from . import add_raft_voter as add_raft_voter

@@ -1,4 +1,4 @@
-# Written by `python -m partitions.wire.stubgen`; do not edit. Versions 0-1.
+# Written by `python -m docs.generators.wire_stubs`; do not edit. Versions 0-1.
 from collections.abc import Sequence
 from partitions.wire.messages import Message, Records, Request, Response
 

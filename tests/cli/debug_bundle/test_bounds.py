@@ -12,10 +12,10 @@ import pytest
 from cli.debug_bundle import brokers
 from cli.debug_bundle.collector import BROKERS_MAX, BundleRequest, collect
 from cli.debug_bundle.contents import Contents
-from cli.kafka.survey import View, survey
 from cli.shared_options import Address, Target
 from partitions.client import Client, ClientError, Failure
 from partitions.client.sockets import Sockets, run
+from partitions.tools.admin.survey import View, survey
 
 FIRST = Address("10.0.0.1", 9092)
 NAMED = 1_000
@@ -39,7 +39,7 @@ def asked(monkeypatch: pytest.MonkeyPatch) -> list[Address]:
     async def silent(*_: Any) -> None:
         raise ClientError("gone", Failure.UNREACHABLE)
 
-    monkeypatch.setattr("cli.kafka.survey.view_of", ask)
+    monkeypatch.setattr("partitions.tools.admin.survey.view_of", ask)
     monkeypatch.setattr("partitions.client.sockets._Connection.open", silent)
     monkeypatch.setattr(
         "cli.debug_bundle.groups.collect", lambda *_: pytest.fail("asked for groups")
@@ -86,7 +86,8 @@ def test_a_fenced_broker_is_asked_though_nobody_names_it(
     fenced = Address("10.0.0.2", 9092)
     monkeypatch.setattr("tests.cli.debug_bundle.test_bounds.NAMED", 1)
     monkeypatch.setattr(
-        "cli.kafka.cluster_description.brokers", AsyncMock(return_value={0: FIRST, 1: fenced})
+        "partitions.tools.admin.cluster_description.brokers",
+        AsyncMock(return_value={0: FIRST, 1: fenced}),
     )
     monkeypatch.setattr("cli.debug_bundle.groups.collect", AsyncMock(return_value=[]))
     missing = bundled(tmp_path, monkeypatch, 10)

@@ -13,17 +13,17 @@ from typing import Any
 import pytest
 import trustme
 
-from cli.client_settings.security import parse
 from cli.debug_bundle import brokers, groups, metrics
-from cli.errors import Failed
-from cli.kafka.configs import BROKER, TOPIC, given
-from cli.kafka.survey import View
 from cli.shared_options import Address
 from partitions import wire
 from partitions.client import ANY, ClientError
 from partitions.client.groups.descriptions import Listed
 from partitions.client.sockets import run
 from partitions.errors import ErrorCode
+from partitions.tools.admin.configs import BROKER, TOPIC, given
+from partitions.tools.admin.survey import View
+from partitions.tools.client_settings.security import parse
+from partitions.tools.errors import Failed
 from tests.cli.conftest import answering
 
 D = wire.describe_configs
@@ -72,8 +72,8 @@ def test_groups_are_described_while_there_is_time(monkeypatch: pytest.MonkeyPatc
     def collected(limit_s: float) -> Any:
         return run(groups.collect(answering(), lambda _, why: missing.append(why), limit_s))
 
-    monkeypatch.setattr("cli.kafka.groups.listing", listing)
-    monkeypatch.setattr("cli.kafka.groups.describe", describe)
+    monkeypatch.setattr("partitions.tools.admin.groups.listing", listing)
+    monkeypatch.setattr("partitions.tools.admin.groups.describe", describe)
     missing: list[str] = []
     found = collected(10)
     assert found[0] == rows[0] | {"lag": 1, "offsets": [{"topic": "t"}]}

@@ -19,7 +19,6 @@ from hypothesis import strategies as st
 
 from cli.dev import directories, ports, ready, security
 from cli.dev import plan as plans
-from cli.errors import Failed
 from cli.exits import ExitCode, exit_code
 from cli.shared_options import Address
 from cli.supervision.restarts import (
@@ -31,6 +30,7 @@ from cli.supervision.restarts import (
     RestartPolicy,
 )
 from metadata.settings.loading import load_settings
+from partitions.tools.errors import Failed
 from raftlog import free_ports
 from raftlog.disk import OsFileSystem, read_properties, replace_properties
 from raftlog.types import ReplicaId

@@ -7,16 +7,16 @@ from contextlib import contextmanager
 
 import pytest
 
-from cli.client_settings import dev_registry
-from cli.client_settings.registries import RegistrySettings
 from cli.commands.dev import _services, welcome
 from cli.dev import directories, services
 from cli.dev import plan as plans
 from cli.dev.options import Options
 from cli.dev.supervisor import Supervisor
 from cli.exits import ExitCode
-from cli.schemas.connecting import _agreed
 from metadata.settings.loading import load_settings
+from partitions.tools.client_settings import dev_registry
+from partitions.tools.client_settings.registries import RegistrySettings
+from partitions.tools.registry_client.connecting import _agreed
 from raftlog import free_ports
 
 

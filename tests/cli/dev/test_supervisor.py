@@ -21,9 +21,9 @@ from cli.dev.options import Options
 from cli.dev.plan import BrokerPlan, Plan
 from cli.dev.services import Service
 from cli.dev.supervisor import Supervisor
-from cli.errors import Failed
 from cli.exits import ExitCode, exit_code
 from cli.supervision import processes
+from partitions.tools.errors import Failed
 from tests.cli import fake_broker
 
 PATIENCE_S = 20.0

@@ -10,9 +10,9 @@ import pytest
 from click.shell_completion import BashComplete
 
 from cli.input import completion
-from cli.kafka import connecting
 from cli.main import COMMANDS, VARIABLE, cli
 from partitions.client import Client, Coordinator, TopicPartition, offsets, topics
+from partitions.tools.admin import connecting
 from tests.cli.conftest import Runner
 from tests.cli.mock_cluster import MockCluster
 

@@ -10,16 +10,16 @@ import click
 import pytest
 from click.shell_completion import ShellComplete
 
-from cli.client_settings import profiles
-from cli.client_settings.client_files import read_client_file
-from cli.errors import Failed
 from cli.exits import ExitCode
 from cli.input.addresses import parse_addresses
 from cli.input.destination import cluster_of
-from cli.kafka import clients
 from cli.main import cli
 from cli.shared_options import Target, target_options
 from metadata.input.files import InvalidFile
+from partitions.tools.client_settings import profiles
+from partitions.tools.client_settings.client_files import read_client_file
+from partitions.tools.errors import Failed
+from partitions.tools.librdkafka import clients
 
 SCRAM = "org.apache.kafka.common.security.scram.ScramLoginModule"
 

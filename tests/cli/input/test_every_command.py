@@ -7,12 +7,12 @@ from pathlib import Path
 import click
 import pytest
 
-from cli.errors import Unreachable
 from cli.exits import ExitCode
 from cli.input.destination import DESTRUCTIVE
 from cli.input.encoding import takes_bytes
 from cli.input.former_spellings import Spelling
-from cli.kafka import clients
+from partitions.tools.errors import Unreachable
+from partitions.tools.librdkafka import clients
 from tests.cli.commands import ALL, OF_CLUSTERS, OF_REGISTRIES, OF_STORES, Command
 
 TLS_HANDSHAKE = b"\x16"

@@ -13,13 +13,13 @@ import click
 import pytest
 import trustme
 
-from cli.client_settings.client_files import read_client_file
 from cli.commands.meta.txn import _words, standard_input
 from cli.input.passwords import read_password
 from jepsen import runs
 from metadata.input.certificates import read_pem
 from metadata.input.settings_files import read_settings
 from metadata.settings import load_settings
+from partitions.tools.client_settings.client_files import read_client_file
 from tests.metadata.input.saving import WAYS, saved
 
 OPERATION = {"type": "ok", "process": 0, "f": "write", "value": "é"}

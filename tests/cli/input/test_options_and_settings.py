@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from cli.client_settings.client_files import read_client_file
 from cli.commands.queue.queues import sender
 from cli.exits import ExitCode
 from cli.input.addresses import parse_addresses
-from cli.kafka import clients
 from cli.shared_options import Target
 from metadata.input.files import InvalidFile
+from partitions.tools.client_settings.client_files import read_client_file
+from partitions.tools.librdkafka import clients
 
 PROVIDERS = (
     "config.providers=file, env,dir,vault\nconfig.providers.vault.class=a.Vault\n"

@@ -12,9 +12,9 @@ from urllib.parse import parse_qsl
 import pytest
 from joserfc import jwk, jwt
 
-from cli.client_settings.security import GRANTS, parse
-from cli.errors import Failed
 from partitions.client import ClientError
+from partitions.tools.client_settings.security import GRANTS, parse
+from partitions.tools.errors import Failed
 from tests.cli.input.test_destination import decided
 
 BEARER = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\n"

@@ -8,9 +8,10 @@ from itertools import combinations
 
 import pytest
 
-from cli.monitoring import alerts, chart
+from cli.monitoring import alerts
 from cli.monitoring.dashboards import DASHBOARDS, for_grafana
 from cli.monitoring.queries import of_job
+from docs.generators import chart
 from partitions.copy.metrics import SECTION
 from partitions.health_causes import OUTAGES, Cause
 from partitions.ops.collector import TABLE

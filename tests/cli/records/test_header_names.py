@@ -7,12 +7,12 @@ from unittest.mock import AsyncMock
 
 from cli.exits import ExitCode
 from cli.input.addresses import parse_addresses
-from cli.kafka import fetching
-from cli.kafka.connecting import run
 from cli.shared_options import Target
 from partitions.client import TopicPartition
 from partitions.client.records import produce
 from partitions.records import Record, build_batch
+from partitions.tools.admin.connecting import run
+from partitions.tools.librdkafka import headers as fetching
 
 
 def store(mock, topic, names=("caf?", "plain", "caf?")):

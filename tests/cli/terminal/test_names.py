@@ -14,11 +14,11 @@ from pathlib import Path
 
 import pytest
 
-from cli.errors import Failed
 from cli.input.shells import _quoted
 from cli.records.rendering import formatter, json_lines
 from cli.terminal.output import echo, emit_bytes, emit_json, note, show_failure, tolerate_any_text
 from metadata.input.text import hint, printable, shell_word
+from partitions.tools.errors import Failed
 from tests.cli.terminal.test_output import FakeMessage
 
 ROOT = Path(__file__).parents[3]
@@ -30,7 +30,6 @@ WRITES = re.compile(
 )
 MAY_WRITE = {
     "terminal/output.py",
-    "reference.py",  # our own texts
     "commands/completion.py",
 }
 

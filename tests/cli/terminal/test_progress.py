@@ -12,12 +12,13 @@ from typing import Any
 import pytest
 
 from cli.commands.produce import Tally, send_all
-from cli.errors import Terminated
 from cli.exits import ExitCode, exit_code
 from cli.shared_options import Address
 from cli.terminal import progress
 from cli.terminal.interrupts import Interrupts
-from cli.terminal.progress import Reachability, waiting
+from cli.terminal.progress import Reachability
+from partitions.tools.errors import Terminated
+from partitions.tools.notices import waiting
 
 LONG_S = 120.0
 PLACES = (Address("127.0.0.1", 1), Address("127.0.0.1", 2))

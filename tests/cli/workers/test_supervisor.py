@@ -11,13 +11,13 @@ from pathlib import Path
 import pytest
 import trio
 
-from cli.errors import Failed
 from cli.exits import ExitCode, exit_code
 from cli.workers import supervisor as supervisors
 from cli.workers.notifications import NotificationSocket
 from cli.workers.supervisor import WorkerSupervisor
 from cli.workers.worker import Worker, make_workers
 from metadata.settings.loading import load_settings
+from partitions.tools.errors import Failed
 from raftlog.disk.properties import FILE_NAME, DirectoryLock
 
 PATIENCE_S = 60.0

@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from docs.generators.settings import document
 from metadata.settings import (
     BROKER_CONFIGS,
     CONFIGS,
@@ -17,7 +18,6 @@ from metadata.settings import (
     broker_definition,
     topic_definition,
 )
-from metadata.settings.document import document
 from metadata.settings.errors import InvalidConfig
 from metadata.settings.loading import environment_name
 from metadata.settings.table import ALIASES
@@ -281,7 +281,7 @@ def test_names_unlike_any_get_no_suggestion() -> None:
 def test_the_documentation_is_up_to_date() -> None:
     page = (ROOT / "docs/reference/configuration.md").read_text(encoding="utf-8")
     assert page == document(), (
-        "run: python -m metadata.settings.document > docs/reference/configuration.md"
+        "run: python -m docs.generators.settings > docs/reference/configuration.md"
     )
     assert all(f"`{d.name}`" in page for d in CONFIGS)
 

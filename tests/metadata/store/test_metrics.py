@@ -10,13 +10,13 @@ from urllib.request import urlopen
 import pytest
 
 import metadata.blocking
+from docs.generators.store_metrics import document
 from metadata.etcd import messages
 from metadata.etcd.gateway.connection import GatewayConnection
 from metadata.etcd.grpc import GrpcConnection
 from metadata.etcd.services.backend import Backend
 from metadata.host.etcd import api_of
 from metadata.store.metrics import collector
-from metadata.store.metrics.document import document
 from metadata.store.metrics.table import SECTIONS
 from metadata.store.operations import Delete, Grant, Put, Range, Txn
 from raftlog import free_ports

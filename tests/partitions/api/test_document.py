@@ -7,24 +7,24 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import metadata.quorum.client
+from docs.generators.apis import ABSENT, BEYOND, WITHIN, document
+from docs.generators.error_meanings import BETWEEN_BROKERS, MEANINGS, TRANSLATED
 from partitions.api import APIS
-from partitions.api.document import ABSENT, BEYOND, WITHIN, document
-from partitions.api.error_meanings import BETWEEN_BROKERS, MEANINGS, TRANSLATED
 from partitions.errors import ErrorCode
 from partitions.wire.schema import load_index
 
 ROOT = Path(__file__).resolve().parents[3]
 NOT_ANSWERING = (
     "partitions/errors.py",
-    "partitions/api/error_meanings.py",
     "partitions/client/",
     "partitions/testing/",
+    "partitions/tools/",
 )
 
 
 def test_the_page_is_up_to_date() -> None:
     page = (ROOT / "docs/reference/apis.md").read_text(encoding="utf-8")
-    assert page == document(), "run: python -m partitions.api.document > docs/reference/apis.md"
+    assert page == document(), "run: python -m docs.generators.apis > docs/reference/apis.md"
 
 
 def test_every_api_of_the_protocol_is_either_served_or_missed() -> None:

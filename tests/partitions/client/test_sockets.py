@@ -12,8 +12,8 @@ from partitions import wire
 from partitions.client import NO_RETRY, Client, ClientError, Failure
 from partitions.client.sockets import Sockets, run
 from partitions.wire.messages import message_classes
-from tests.cli.kafka.test_security import PATIENCE_S, server
 from tests.live.waiting import wait_for
+from tests.partitions.tools.admin.test_security import PATIENCE_S, server
 
 
 def respond(connection: socket.socket) -> None:

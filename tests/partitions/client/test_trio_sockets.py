@@ -15,7 +15,7 @@ from partitions import wire
 from partitions.client import NO_RETRY, Client, ClientError, Failure
 from partitions.client.security import Security
 from partitions.client.trio_sockets import TrioSockets
-from tests.cli.kafka.test_security import AUTHORITY, PATIENCE_S, server, tls
+from tests.partitions.tools.admin.test_security import AUTHORITY, PATIENCE_S, server, tls
 
 ASK = wire.api_versions.ApiVersionsRequest()
 

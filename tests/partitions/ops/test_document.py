@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from partitions.ops.document import document
+from docs.generators.metrics import document
 from partitions.ops.exported_metrics import METRICS, SECTIONS
 
 PAGE = Path(__file__).resolve().parents[3] / "docs/reference/metrics.md"
 
 
 def test_the_page_is_what_the_table_makes() -> None:
-    again = "python -m partitions.ops.document > docs/reference/metrics.md"
+    again = "python -m docs.generators.metrics > docs/reference/metrics.md"
     assert PAGE.read_text(encoding="utf-8") == document(), f"run {again}"
 
 

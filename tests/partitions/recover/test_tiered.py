@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from cli.kafka.tiering import stops
 from partitions.recover.copies import AHEAD_OF_ITS_LOG
 from partitions.testing.network import US
 from partitions.testing.tiering import check_objects
+from partitions.tools.admin.tiering import stops
 from raftlog.errors import Misconfigured
 from tests.partitions.recover.kit import force, look, named, plan_of
 from tests.partitions.tiering.rig import TOPIC, Rig

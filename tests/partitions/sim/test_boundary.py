@@ -6,7 +6,6 @@ import pkgutil
 
 import pytest
 
-from cli.kafka import health, survey
 from partitions.broker import broker
 from partitions.client import (
     Client,
@@ -19,6 +18,7 @@ from partitions.client import (
 from partitions.client.retry import NO_RETRY
 from partitions.records import Record, build_batch
 from partitions.testing import SimCluster
+from partitions.tools.admin import health, survey
 from raftlog import boundary
 from raftlog.boundary import Boundary, watching
 from tests.partitions.sim.test_operations import told

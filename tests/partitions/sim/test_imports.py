@@ -30,7 +30,7 @@ from partitions.replicas.replica import PartitionReplica
 from partitions.testing import SimCluster
 from partitions.testing.copies import check_copies, settle
 from raftlog.testing.reactor import EPOCH_MS
-from tests.cli.kafka.test_tiering import SETTINGS, allow_only, until
+from tests.partitions.tools.admin.test_tiering import SETTINGS, allow_only, until
 from tests.soak import first
 
 PLACE = TopicPartition("t", 0)

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine
 from typing import Any
 
-from cli.kafka import health, survey
 from partitions.client import configs
 from partitions.client.configs import ResourceType
 from partitions.object_stores.seam import ObjectStoreUnavailable
@@ -16,6 +15,7 @@ from partitions.testing.consumer import Consumer
 from partitions.testing.logs import quiet_logs
 from partitions.testing.network import US
 from partitions.testing.tiering import folder_of
+from partitions.tools.admin import health, survey
 
 TOPIC = "t"
 ON = {"remote.storage.enable": "true", "segment.bytes": "1024", "local.retention.bytes": "1"}

@@ -9,8 +9,6 @@ from unittest.mock import patch
 
 import pytest
 
-from cli.errors import Failed
-from cli.kafka.tiering import stops
 from jepsen.mutants import MUTANTS
 from metadata.cluster.feature_levels import LEVEL_FEATURE, LEVEL_MAX, OBJECT_STORE_OWNER
 from metadata.cluster.records import OwnerTokenSet
@@ -23,6 +21,8 @@ from partitions.testing.network import US
 from partitions.testing.object_store import Fate
 from partitions.testing.tiering import check_deleted
 from partitions.tiering.owner_tokens import Token, is_known
+from partitions.tools.admin.tiering import stops
+from partitions.tools.errors import Failed
 from tests.partitions.recover.kit import force, plan_of
 from tests.partitions.tiering.rig import GONE, OFF, TOPIC, Rig
 from tests.partitions.tiering.test_last_copy import require, restart, uploaded

@@ -16,8 +16,8 @@ from kio.schema.index import api_key_map, schema_name_map
 from kio.serial import entity_writer
 from kio.static.primitive import i16, i32
 
+from docs.generators.wire_schemas import entity
 from partitions import wire
-from partitions.wire.generate import entity
 from partitions.wire.schema import Schema, load_schema
 
 _BITS = {"int8": 8, "int16": 16, "int32": 32, "int64": 64}
@@ -53,7 +53,7 @@ def random_instance(cls: Any, random: Random) -> Any:
 
 
 def _random_field(field: dataclasses.Field[Any], random: Random) -> Any:
-    from partitions.wire.generate import _kind
+    from docs.generators.wire_schemas import _kind
 
     kind = _kind(field)
     if kind.nullable and "tag" not in field.metadata and random.random() < 0.3:

@@ -8,22 +8,24 @@ from random import Random
 import pytest
 from kio.schema.index import api_key_map, schema_name_map
 
+from docs.generators import wire_schemas
 from partitions import wire
-from partitions.wire import generate
 from tests.partitions.wire import oracle
 
 _INSTANCES = 3
 
 
 def test_data_files_equal_a_fresh_generation() -> None:
-    directory = Path(generate.__file__).parent / "schemas"
+    directory = Path(wire_schemas.__file__).parent / "schemas"
     found = {path.stem: path.read_text() for path in directory.glob("*.json")}
-    assert found == generate.generate(), "run: python -m partitions.wire.generate"
+    assert found == wire_schemas.generate(), "run: python -m docs.generators.wire_schemas"
 
 
 def test_api_keys_are_those_of_the_schemas() -> None:
     named = {key.value: key.name.lower() for key in wire.ApiKey if not key.is_own}
-    assert named == dict(api_key_map) | {key: name for key, (name, _) in generate.NEW_APIS.items()}
+    assert named == dict(api_key_map) | {
+        key: name for key, (name, _) in wire_schemas.NEW_APIS.items()
+    }
 
 
 @pytest.mark.parametrize("key", sorted(api_key_map))
@@ -37,7 +39,7 @@ def test_frames_are_kio_s_bytes_both_ways(key: int) -> None:
 
 
 def _check(key: int, name: str, version: int, side: str, random: Random) -> None:
-    value = oracle.random_instance(generate.entity(name, version, side), random)
+    value = oracle.random_instance(wire_schemas.entity(name, version, side), random)
     correlation = random.randrange(-(1 << 31), 1 << 31)
     client_id = random.choice((None, "", "rdkafka", "ü" * 100))
     expected = oracle.kio_frame(key, version, side, value, correlation, client_id)
@@ -59,7 +61,7 @@ def test_data_schemas_are_kio_s_bytes_both_ways(name: str) -> None:
     random = Random(name)
     for version in sorted(schema_name_map[name]):
         for _ in range(_INSTANCES):
-            value = oracle.random_instance(generate.entity(name, version, "data"), random)
+            value = oracle.random_instance(wire_schemas.entity(name, version, "data"), random)
             message = oracle.to_message(value, name, "data")
             expected = oracle.kio_bytes(value)
             assert wire.encode_data(message, version) == expected

@@ -9,8 +9,9 @@ from typing import Any
 import pytest
 from kio.schema.index import api_key_map
 
+from docs.generators import wire_schemas
 from partitions import wire
-from partitions.wire import ApiKey, MalformedFrame, UnsupportedApi, generate
+from partitions.wire import ApiKey, MalformedFrame, UnsupportedApi
 from partitions.wire.encoding import compile_encoder
 from partitions.wire.schema import Schema, load_schema
 from partitions.wire.varints import read_uvarint, skip_tags, write_uvarint
@@ -26,7 +27,7 @@ def head(key: int, version: int, *, flexible: bool) -> bytes:
 
 def test_responses_that_are_cut_are_refused() -> None:
     random = Random(1)
-    value = oracle.random_instance(generate.entity("fetch", 16, "response"), random)
+    value = oracle.random_instance(wire_schemas.entity("fetch", 16, "response"), random)
     frame = oracle.kio_frame(1, 16, "response", value, 5, None)[4:]
     for cut in range(len(frame) - 1, 0, -97):
         with pytest.raises(MalformedFrame):

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from docs.generators import wire_stubs
 from partitions import wire
-from partitions.wire import stubgen
 
 ROOT = Path(__file__).parents[3]
 
@@ -41,8 +41,8 @@ send(response, b"")  # arg-type
 
 
 def test_stubs_equal_a_fresh_generation() -> None:
-    found = {path.name: path.read_text() for path in stubgen.STUBS.iterdir()}
-    assert found == stubgen.generate(), "run: python -m partitions.wire.stubgen"
+    found = {path.name: path.read_text() for path in wire_stubs.STUBS.iterdir()}
+    assert found == wire_stubs.generate(), "run: python -m docs.generators.wire_stubs"
 
 
 def test_a_request_knows_its_key_and_its_response() -> None:

@@ -11,18 +11,26 @@ from typing import Final, NamedTuple
 
 import trio
 
-from cli.errors import Failed, NotFound
-from cli.kafka import subjects
-from cli.kafka.queues.letters import topic_of
 from cli.records import readable
-from cli.schemas.client import RegistryClient
-from cli.schemas.connecting import Registry, registry_of
-from cli.schemas.serdes import HEADERS, Decoded, Decoder, Frame, UnknownSchema, encoder, frame_of
 from cli.servers.console.records.chunks import Field, Found
 from cli.servers.console.routes import Refused
 from cli.servers.console.visit import Visit
 from partitions.records import Record
 from partitions.registry.formats import InvalidData
+from partitions.tools.admin import subjects
+from partitions.tools.admin.queues.letters import topic_of
+from partitions.tools.errors import Failed, NotFound
+from partitions.tools.registry_client.client import RegistryClient
+from partitions.tools.registry_client.connecting import Registry, registry_of
+from partitions.tools.registry_client.serdes import (
+    HEADERS,
+    Decoded,
+    Decoder,
+    Frame,
+    UnknownSchema,
+    encoder,
+    frame_of,
+)
 
 KEPT_S: Final = 60.0
 """A user's schemas are asked for again after this time, and so is the right to them."""

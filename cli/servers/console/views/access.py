@@ -7,8 +7,6 @@ from enum import IntEnum
 from functools import partial
 from typing import Final
 
-from cli.errors import Denied
-from cli.security import access_rules, quotas, users
 from cli.servers.console.routes import Data, Done, Refused, Routes, url
 from cli.servers.console.views import forms
 from cli.servers.console.visit import Visit
@@ -21,6 +19,8 @@ from metadata.cluster.access_rules import (
 )
 from metadata.cluster.records import Acl
 from metadata.cluster.scram_credentials import ITERATIONS_USUAL, Mechanism
+from partitions.tools.errors import Denied
+from partitions.tools.security import access_rules, quotas, users
 
 CLUSTER: Final = "kafka-cluster"
 DEFAULT: Final = "(default)"

@@ -6,8 +6,6 @@ from functools import partial
 from typing import Final
 from weakref import WeakKeyDictionary
 
-from cli.kafka.connecting import silent
-from cli.kafka.reassignments import progress
 from cli.servers.console.routes import Data, Done, Refused, Routes, url
 from cli.servers.console.views import forms
 from cli.servers.console.visit import Visit
@@ -16,6 +14,8 @@ from metadata.cluster.decisions.balance import Place
 from partitions import wire
 from partitions.client import Client, topics, transactions
 from partitions.client.transactions import OPEN, Transaction
+from partitions.tools.admin.connecting import silent
+from partitions.tools.admin.reassignments import progress
 
 PARTITIONS_SHOWN: Final = 100
 RATE_S: Final = 5.0

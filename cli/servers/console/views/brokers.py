@@ -6,8 +6,6 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
-from cli.kafka import configs, log_dirs
-from cli.kafka.configs import BROKER, Owner
 from cli.servers.console import history, plots
 from cli.servers.console.health import Health
 from cli.servers.console.plots import Plot
@@ -18,6 +16,8 @@ from cli.servers.console.views.topics import leader_of, ordered_settings, settin
 from cli.servers.console.visit import Visit
 from metadata.cluster.access_rules import Operation
 from partitions.client import Address, Client
+from partitions.tools.admin import configs, log_dirs
+from partitions.tools.admin.configs import BROKER, Owner
 
 routes = Routes()
 

@@ -10,7 +10,6 @@ from typing import Any, Final
 import trio
 
 from cli.dev.controls import COMMANDS, KILL, PAUSE, RESTART, RESUME, START
-from cli.kafka import quorum
 from cli.servers.console.elections import Lead
 from cli.servers.console.health import Health
 from cli.servers.console.routes import Data, Done, Refused, Routes
@@ -19,6 +18,7 @@ from cli.servers.console.visit import Visit
 from metadata.cluster.access_rules import Operation
 from partitions import wire
 from partitions.client import ClientError
+from partitions.tools.admin import quorum
 
 routes = Routes()
 EVERY_S: Final = 1.0

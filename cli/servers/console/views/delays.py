@@ -6,17 +6,17 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
-from cli.kafka import delays, refused_records
-from cli.schemas.serdes import HEADERS
 from cli.servers.console.records import decoding
 from cli.servers.console.records.chunks import Field
 from cli.servers.console.routes import Data, Done, Refused, Routes, url
 from cli.servers.console.views.topics import partitions_of, summary
 from cli.servers.console.visit import Visit
-from cli.words import counted
 from partitions.client import ClientError
 from partitions.client.delays import cancel as cancel_offsets
 from partitions.errors import ErrorCode
+from partitions.tools.admin import delays, refused_records
+from partitions.tools.registry_client.serdes import HEADERS
+from partitions.tools.words import counted
 
 ROOMS_S: Final = 5.0
 """How long the list of rooms is kept: it takes the settings of all topics."""

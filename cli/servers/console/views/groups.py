@@ -6,10 +6,6 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any, Final
 
-from cli.errors import Denied, Failed, TimedOut, Unavailable
-from cli.kafka import groups
-from cli.kafka.groups import LOCKED, REDELIVERED
-from cli.kafka.topic_partitions import PartitionSelection
 from cli.servers.console.routes import Data, Done, Refused, Routes, url
 from cli.servers.console.views import forms, lags
 from cli.servers.console.visit import Visit
@@ -18,6 +14,10 @@ from partitions.client.groups import descriptions
 from partitions.client.groups.descriptions import Kind
 from partitions.client.groups.resets import Goal
 from partitions.errors import ErrorCode
+from partitions.tools.admin import groups
+from partitions.tools.admin.groups import LOCKED, REDELIVERED
+from partitions.tools.admin.topic_partitions import PartitionSelection
+from partitions.tools.errors import Denied, Failed, TimedOut, Unavailable
 
 GOALS: Final = ("earliest", "latest", "time", "offset", "shift")
 

@@ -6,14 +6,14 @@ from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Final
 
-from cli.kafka import groups
-from cli.kafka.connecting import told
 from cli.servers.console.routes import Data, Refused
 from cli.servers.console.visit import Visit
 from partitions.client import Client, ClientError
 from partitions.client.groups import descriptions
 from partitions.client.groups.descriptions import Group, Kind, Listed
 from partitions.client.groups.progress import Progress, progress_of_all
+from partitions.tools.admin import groups
+from partitions.tools.admin.connecting import told
 
 KINDS: Final = {kind.value: kind for kind in Kind}
 ASKED_MAX: Final = 2000

@@ -7,7 +7,6 @@ from typing import Any, Final
 
 import trio
 
-from cli.kafka import log_dirs
 from cli.servers.console import advice, history, plots
 from cli.servers.console.health import Health
 from cli.servers.console.plots import Plot
@@ -15,6 +14,7 @@ from cli.servers.console.routes import Data, Routes
 from cli.servers.console.visit import Visit
 from metadata.cluster.access_rules import Operation
 from partitions.client import Address, Client
+from partitions.tools.admin import log_dirs
 
 routes = Routes()
 DISKS_S: Final = 10.0

@@ -7,14 +7,6 @@ from typing import Final
 
 import trio
 
-from cli.errors import Failed
-from cli.kafka.connecting import told
-from cli.kafka.groups import LOCKED
-from cli.kafka.queues import letters
-from cli.kafka.queues.journal import unsent_letters
-from cli.kafka.queues.lookup import Queue, all_queues
-from cli.kafka.queues.replay import Outcome, Replay
-from cli.kafka.queues.stats import stats
 from cli.servers.console.paging import ordered
 from cli.servers.console.records.chunks import Found
 from cli.servers.console.records.scan import Span
@@ -26,6 +18,14 @@ from cli.servers.console.views.groups import share_counts
 from cli.servers.console.visit import Visit
 from metadata.input.text import printable
 from partitions.client import ClientError, results
+from partitions.tools.admin.connecting import told
+from partitions.tools.admin.groups import LOCKED
+from partitions.tools.admin.queues import letters
+from partitions.tools.admin.queues.journal import unsent_letters
+from partitions.tools.admin.queues.lookup import Queue, all_queues
+from partitions.tools.admin.queues.replay import Outcome, Replay
+from partitions.tools.admin.queues.stats import stats
+from partitions.tools.errors import Failed
 
 PER_PAGE: Final = 20
 """Each queue takes a dozen requests."""

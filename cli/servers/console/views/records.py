@@ -13,9 +13,6 @@ import trio
 from starlette.responses import Response, StreamingResponse
 from starlette.types import Send
 
-from cli.errors import Failed
-from cli.kafka.connecting import told
-from cli.kafka.queues.letters import topic_of
 from cli.records.filters import Filter, InvalidPattern
 from cli.records.rendering import json_value
 from cli.servers.console.records import cursors, decoding, schemas
@@ -32,6 +29,9 @@ from partitions.client import Client, ClientError, TopicPartition, records
 from partitions.client.offsets import EARLIEST, LATEST, MAX_TIMESTAMP, Offset, list_offsets
 from partitions.errors import ErrorCode
 from partitions.records import Codec
+from partitions.tools.admin.connecting import told
+from partitions.tools.admin.queues.letters import topic_of
+from partitions.tools.errors import Failed
 from raftlog.logs import get_logger
 
 log = get_logger()

@@ -11,9 +11,6 @@ from typing import Final, TypeVar
 import msgspec
 import trio
 
-from cli.errors import Invalid, NotFound
-from cli.schemas.client import NO_SUBJECT, Entry, RegistryClient, reasons_in
-from cli.schemas.client import Refused as RegistryRefused
 from cli.servers.console.records import decoding
 from cli.servers.console.records.chunks import Field
 from cli.servers.console.records.schemas import client_of
@@ -21,6 +18,9 @@ from cli.servers.console.routes import Data, Done, Refused, Routes, url
 from cli.servers.console.views import forms
 from cli.servers.console.visit import Visit
 from partitions.registry.formats import LEVELS, TYPES
+from partitions.tools.errors import Invalid, NotFound
+from partitions.tools.registry_client.client import NO_SUBJECT, Entry, RegistryClient, reasons_in
+from partitions.tools.registry_client.client import Refused as RegistryRefused
 
 T = TypeVar("T")
 

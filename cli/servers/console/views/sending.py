@@ -11,7 +11,6 @@ from typing import Final
 import trio
 from starlette.datastructures import QueryParams
 
-from cli.kafka.subjects import final_topic
 from cli.records import readable
 from cli.records.filters import Filter
 from cli.servers.console.records import placing, schemas, sending
@@ -24,6 +23,7 @@ from cli.servers.console.views.topics import partitions_of
 from cli.servers.console.visit import Visit
 from partitions.client import TopicPartition
 from partitions.records import Record
+from partitions.tools.admin.subjects import final_topic
 
 ENCODINGS: Final[Mapping[str, Callable[[str], bytes]]] = {
     "text": lambda text: text.replace("\r\n", "\n").encode(),  # forms have CRLF

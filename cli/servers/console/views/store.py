@@ -16,8 +16,6 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 import trio
 from starlette.responses import Response
 
-from cli.admin_port import address_of
-from cli.kafka.broker_metrics import ANYWHERE
 from cli.servers.console.records import decoding
 from cli.servers.console.records.chunks import Field
 from cli.servers.console.routes import Data, Done, Refused, Routes, url
@@ -32,6 +30,8 @@ from metadata.store.tls import Tls
 from metadata.store.values import KeyValue
 from partitions.client import Address, Client, ClientError, configs
 from partitions.errors import ErrorCode
+from partitions.tools.admin.broker_metrics import ANYWHERE
+from partitions.tools.admin_port import address_of
 from raftlog.errors import Misconfigured
 from raftlog.system.files import secret_file
 

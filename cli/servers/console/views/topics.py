@@ -8,10 +8,6 @@ from functools import partial
 from itertools import accumulate
 from typing import Any, Final, NamedTuple
 
-from cli.kafka import configs, log_dirs, two_replicas
-from cli.kafka.configs import TOPIC, Change, Owner, plain_value
-from cli.kafka.connecting import told
-from cli.kafka.tiering.states import State, states, tiered
 from cli.servers.console import history, plots
 from cli.servers.console.paging import Paged
 from cli.servers.console.plots import Plot
@@ -19,13 +15,17 @@ from cli.servers.console.routes import Data, Done, Refused, Routes, url
 from cli.servers.console.views import forms, lags
 from cli.servers.console.views.overview import brokers
 from cli.servers.console.visit import Visit
-from cli.words import counted
 from metadata.input.units import unit_of
 from partitions import wire
 from partitions.client import ALL_ERRORS, Client, ClientError, TopicPartition, topics
 from partitions.client.configs import describe
 from partitions.client.offsets import EARLIEST, LATEST, list_offsets
 from partitions.errors import ErrorCode
+from partitions.tools.admin import configs, log_dirs, two_replicas
+from partitions.tools.admin.configs import TOPIC, Change, Owner, plain_value
+from partitions.tools.admin.connecting import told
+from partitions.tools.admin.tiering.states import State, states, tiered
+from partitions.tools.words import counted
 
 Partition = wire.metadata.MetadataResponsePartition
 

@@ -14,7 +14,6 @@ from urllib.parse import urlencode
 
 import trio
 
-from cli.security import access_rules
 from cli.servers.console.app import Console
 from cli.servers.console.metrics import Metrics, parsed
 from cli.servers.console.routes import Routes
@@ -27,6 +26,7 @@ from partitions.ops.collector import scrape
 from partitions.records import Record, build_batch
 from partitions.testing import SimCluster
 from partitions.testing.world import node_of
+from partitions.tools.security import access_rules
 from tests.cli.servers.web.kit import PASSWORDS, Reply, call, logins_of
 from tests.live.cluster import Cluster, running
 from tests.partitions.sim.test_operations import sources

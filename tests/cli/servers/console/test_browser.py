@@ -12,12 +12,12 @@ from pathlib import Path
 
 import pytest
 
-from cli.client_settings.client_files import read_client_file
-from cli.client_settings.security import parse
-from cli.security import users
 from partitions.client import Client, Retry, topics
 from partitions.client.security import Security
 from partitions.client.sockets import Sockets, run
+from partitions.tools.client_settings.client_files import read_client_file
+from partitions.tools.client_settings.security import parse
+from partitions.tools.security import users
 from raftlog import system
 from tests.browser import ENTER, PATIENCE_S, TAB
 from tests.cli.servers.console.kit import produce, running_dev

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from cli.kafka import delays
 from partitions.client import TopicPartition, records
 from partitions.records import Record, build_batch
+from partitions.tools.admin import delays
 from tests.cli.servers.console.kit import opened
 from tests.cli.servers.console.subjects import MARKUP, empty_queue
 from tests.cli.servers.console.test_pages import SMALL, done, refused

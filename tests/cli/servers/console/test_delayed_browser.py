@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from cli.kafka import delays
 from partitions.client import TopicPartition, configs, records, topics
 from partitions.client.sockets import run
 from partitions.records import Record, build_batch
+from partitions.tools.admin import delays
 from tests.browser import ENTER
 from tests.cli.servers.console.test_browser import client_of
 

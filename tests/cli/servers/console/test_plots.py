@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from cli import words
 from cli.servers.console import history, plots
 from cli.servers.console.elections import APART_MS, Elections, Lead
 from cli.servers.console.history import History
 from cli.servers.console.plots import Plot
+from partitions.tools import words
 from raftlog.metrics.parsing import Sample
 
 BYTES_IN = "quorate_batch_bytes_in_total"

@@ -11,9 +11,9 @@ import pytest
 from partitions.client.sockets import run
 from partitions.records import Record
 from tests.browser import ENTER
-from tests.cli.kafka.test_replay import letter
 from tests.cli.servers.console.subjects import busy_queue, write
 from tests.cli.servers.console.test_pages_in_browser import OPEN, client  # noqa: F401
+from tests.partitions.tools.admin.test_replay import letter
 
 pytestmark = [pytest.mark.guard, pytest.mark.live]
 

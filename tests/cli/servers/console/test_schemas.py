@@ -10,14 +10,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from cli.client_settings.registries import RegistrySettings
 from cli.servers.console.views.schemas import _editable
 from partitions.client import topics
 from partitions.records import Record
-from tests.cli.schemas.kit import PLACE, TEA, prepared
+from partitions.tools.client_settings.registries import RegistrySettings
 from tests.cli.servers.console.subjects import MARKUP, write
 from tests.cli.servers.console.test_pages import done
 from tests.cli.servers.web.kit import PASSWORDS
+from tests.partitions.tools.registry_client.kit import PLACE, TEA, prepared
 
 
 @pytest.fixture

@@ -6,11 +6,11 @@ from base64 import b64encode
 
 import pytest
 
-from cli.errors import Failed
 from cli.servers.web.logins import CHECKED_S, LoginRefused, Logins
 from cli.shared_options import Address, Target
 from partitions.client import ClientError, topics
 from partitions.errors import ErrorCode
+from partitions.tools.errors import Failed
 from tests.cli.servers.web.kit import PASSWORDS, SECURE, logins_of, started
 
 pytestmark = pytest.mark.usefixtures("quiet")

@@ -11,10 +11,11 @@ import pytest
 import trio
 import trustme
 
-from cli.errors import Failed
-from cli.servers.web import extras, server
+from cli.servers.web import server
 from cli.servers.web.listener import Listener
 from cli.servers.web.running import listening
+from partitions.tools import extras
+from partitions.tools.errors import Failed
 from raftlog.addresses import Address
 from raftlog.boundary import watching
 

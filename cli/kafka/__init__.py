@@ -1,7 +1,0 @@
-"""Requests of the commands to a cluster, over the Kafka protocol.
-
-`connecting` gives a command its client (`partitions.client`), and gives errors their types.
-The other modules are operations by subject: coroutines that take this client, and also run in
-simulation. `survey` queries every broker, and `health` evaluates the answers. Only `clients` and
-`group_reader` use librdkafka, for records.
-"""

@@ -1,0 +1,198 @@
+"""Reads as a member of a consumer group, and commits only printed records."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Any
+
+from cli.terminal.output import note
+from partitions.tools.admin.topic_partitions import Place
+from partitions.tools.librdkafka import clients
+from partitions.tools.librdkafka.messages import arrived
+from partitions.tools.notices import SILENT_S, waiting
+from partitions.tools.target import Target
+
+if TYPE_CHECKING:
+    from confluent_kafka import Consumer, KafkaError, Message, TopicPartition
+
+COMMIT_S = 1.0
+RECORDS_PER_POLL = 1000
+
+Wants = Callable[["Message"], bool]
+"""Whether a record is to be printed."""
+
+
+class GroupReader:
+    """A member of a group. `batches` yields records, `settled` marks them as printed."""
+
+    def __init__(
+        self,
+        group: str,
+        topics: tuple[str, ...],
+        start: str,
+        count: int | None,
+        until_end: bool,
+        commit: bool,
+        wants: Wants | None = None,
+    ) -> None:
+        """`start`: earliest or latest, for partitions without a committed offset."""
+        self.group = group
+        self.topics = topics
+        self.ends = until_end or count is not None
+        self._start = start
+        self._left = count
+        self._wants = wants
+        self._until_end = until_end
+        self._commits = commit
+        self._assigned: set[Place] | None = None
+        self._at_end: set[Place] = set()
+        self._yielded: dict[Place, int] = {}
+        self._printed: dict[Place, int] = {}
+        """Partition -> next offset."""
+        self._sent: dict[Place, int] = {}
+        """Offsets of the last asynchronous commit, whose result is unknown."""
+        self._committed: dict[Place, int] = {}
+        self._when = time.monotonic()
+
+    def settings(self) -> dict[str, Any]:
+        """librdkafka settings of the consumer."""
+        return {
+            "group.id": self.group,
+            "auto.offset.reset": self._start,
+            "enable.auto.commit": False,
+            "enable.auto.offset.store": False,
+            "enable.partition.eof": True,
+            "on_commit": self._on_commit,
+        }
+
+    def has_joined(self) -> bool:
+        """Whether the group has told this member its partitions."""
+        return self._assigned is not None
+
+    def batches(
+        self, client: Consumer, is_record: Callable[[Message], bool]
+    ) -> Iterator[list[Message]]:
+        """Batches of records as they arrive, never more records than still wanted."""
+        client.subscribe([*self.topics], on_assign=self._assign, on_revoke=self._revoke)
+        began, told = time.monotonic(), False
+        while not self._done():
+            wanted = RECORDS_PER_POLL
+            if self._left is not None:
+                wanted = min(wanted, self._left)
+            batch = []
+            for event in arrived(client, wanted):
+                place = (event.topic() or "", event.partition() or 0)
+                if is_record(event):
+                    batch.append(event)
+                    self._at_end.discard(place)
+                    self._yielded[place] = (event.offset() or 0) + 1
+                elif event.error() is not None and self._is_end(event):
+                    self._at_end.add(place)
+            if self._left is not None:
+                self._left -= len(batch)
+            if self._assigned is None and not told and time.monotonic() - began > SILENT_S:
+                told = True
+                note(f"quorate: waiting for group {self.group!r} to assign partitions")
+            yield batch
+            if self._commits and time.monotonic() - self._when > COMMIT_S:
+                self._commit_some(client)
+
+    def matching(self, source: Iterator[list[Message]]) -> Iterator[list[Message]]:
+        """Only the wanted records. The others do not count, and are committed like printed ones."""
+        for batch in source:
+            wanted = batch if self._wants is None else list(filter(self._wants, batch))
+            if self._left is not None:
+                self._left += len(batch) - len(wanted)
+            yield wanted
+
+    def settled(self, source: Iterator[list[Message]]) -> Iterator[list[Message]]:
+        """Pass batches on. When the next one is requested, the previous one was printed."""
+        for batch in source:
+            yield batch
+            self.printed_all()
+
+    def printed_all(self) -> None:
+        """Mark all yielded records as printed."""
+        self._printed = dict(self._yielded)
+
+    def commit_printed(self, client: Consumer, target: Target) -> None:
+        """Commit the remaining offsets, and wait for the result; fails if it fails."""
+        from confluent_kafka import KafkaException
+
+        places = self._places()
+        if not places or not self._commits:
+            return
+        doing = f"the last records were printed; committing them in group {self.group!r}"
+        try:
+            with waiting(f"waiting for group {self.group!r} to commit the printed records"):
+                results = client.commit(offsets=places, asynchronous=False)
+        except KafkaException as error:
+            clients.fail(error.args[0], target, doing)
+        for each in results or ():
+            if each.error is not None:
+                clients.fail(each.error, target, f"{doing}, partition {each.partition}")
+        self._committed.update(self._printed)
+
+    def _commit_some(self, client: Consumer) -> None:
+        """Commit asynchronously: the next commit repeats a failed one."""
+        places = self._places()
+        self._when = time.monotonic()
+        if places and self._printed != self._sent:
+            self._sent = dict(self._printed)
+            client.commit(offsets=places, asynchronous=True)
+
+    def _on_commit(self, error: KafkaError | None, places: list[TopicPartition]) -> None:
+        for each in places if error is None else ():
+            if each.error is None and (each.topic, each.partition) in self._printed:
+                self._committed[each.topic, each.partition] = each.offset
+
+    def _places(self) -> list[TopicPartition]:
+        """Offsets of printed records that are not known to be committed, for assigned
+        partitions."""
+        from confluent_kafka import TopicPartition
+
+        return [
+            TopicPartition(*partition, offset)
+            for partition, offset in sorted(self._printed.items())
+            if self._committed.get(partition) != offset
+        ]
+
+    def _done(self) -> bool:
+        if self._left == 0:
+            return True
+        return self._until_end and self._assigned is not None and self._at_end >= self._assigned
+
+    def _is_end(self, event: Message) -> bool:
+        from confluent_kafka import KafkaError
+
+        error = event.error()
+        return error is not None and error.code() == KafkaError._PARTITION_EOF
+
+    def _assign(self, client: Consumer, places: list[TopicPartition]) -> None:
+        self._assigned = {(place.topic, place.partition) for place in places}
+        self._at_end.clear()
+        if not places:
+            note(
+                f"quorate: group {self.group!r} has more members than partitions: this member "
+                "has none"
+            )
+
+    def _revoke(self, client: Consumer, places: list[TopicPartition]) -> None:
+        """Commit before other members take over. Exceptions must not leave a librdkafka
+        callback."""
+        from confluent_kafka import KafkaException
+
+        try:
+            if self._commits and self._places():
+                client.commit(offsets=self._places(), asynchronous=False)
+        except KafkaException as error:
+            note(
+                f"quorate: the commit before a rebalance failed: {clients.describe(error)}; "
+                "other members read some records again"
+            )
+        for place in places:
+            self._yielded.pop((place.topic, place.partition), None)
+            self._printed.pop((place.topic, place.partition), None)
+            self._committed.pop((place.topic, place.partition), None)
+        self._assigned = None

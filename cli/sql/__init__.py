@@ -1,0 +1,5 @@
+"""The terminal's side of `quorate sql`; `partitions.tools.tables` runs the query.
+
+`startup` prepares the process, and `results` writes what the query returns. Only `startup` can be
+imported without the extra `tables`.
+"""

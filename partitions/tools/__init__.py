@@ -1,0 +1,21 @@
+"""The library behind the commands, the console and `quorate.read_table`: clients of a cluster.
+
+- `admin`: operations on topics, groups, brokers, replicas and queues, and a cluster's health.
+- `security`: operations on users, ACLs and quotas, and the check of a cluster's security.
+- `apply`: makes a cluster have the topics, queues and schemas that a file declares.
+- `tables`: topics as Arrow tables, and queries on them.
+- `registry_client`: requests to a schema registry, and records in its formats.
+- `librdkafka`: the producers and consumers of records.
+- `client_settings`: profiles, and the files of Java's and librdkafka's clients.
+
+A `target` says which cluster an operation uses, and `errors` has the ways in which it can fail.
+
+Rules:
+
+- Nothing here prints, or knows of click. Results are returned, and `notices` passes warnings and
+  progress to the program's callback.
+- This folder and `partitions.server` never import each other.
+- Every command imports `errors` and `notices`, so these import nothing of ours.
+
+Start reading at `admin.connecting`.
+"""

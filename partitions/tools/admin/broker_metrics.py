@@ -1,0 +1,66 @@
+"""What brokers say on their admin ports."""
+
+from __future__ import annotations
+
+import ssl
+import time
+from collections.abc import Iterable, Mapping
+from typing import NamedTuple
+
+from partitions.client import Client
+from partitions.client.dialing import dial, left_s
+from partitions.client.security.tls import encrypted
+from partitions.tools import admin_port
+from partitions.tools.admin import cluster_description
+from partitions.tools.admin.configs import BROKER, Owner, describe
+from partitions.tools.admin_port import BODY_BYTES_MAX, Response, address_of
+from raftlog.addresses import Address
+from raftlog.metrics.parsing import Sample, families
+
+ANYWHERE = ("", "0.0.0.0", "::")
+
+
+class AdminPort(NamedTuple):
+    """Where a broker's metrics are."""
+
+    address: Address | None
+    """None: it has no admin.listener."""
+    settings: Mapping[str, str]
+    """All settings of the broker, by name."""
+
+
+async def admin_ports(client: Client, brokers: Iterable[int]) -> dict[int, AdminPort]:
+    """The admin port of each broker. Raises Failed."""
+    found, there = {}, await cluster_description.brokers(client)
+    for broker in sorted(brokers):
+        rows = await describe(client, Owner(BROKER, str(broker)))
+        settings = {str(row["name"]): str(row["value"]) for row in rows}
+        port = address_of(settings.get("admin.listener"))
+        if port is not None and port.host in ANYWHERE:
+            port = Address(there[broker].host, port.port)
+        found[broker] = AdminPort(port, settings)
+    return found
+
+
+def samples(port: Address, limit_s: float, tls: ssl.SSLContext | None) -> list[Sample]:
+    """The metrics of a broker. Raises OSError."""
+    page = get(port, "/metrics", time.monotonic() + limit_s, tls).body
+    return [sample for family in families(page) for sample in family.samples()]
+
+
+def get(
+    port: Address,
+    path: str,
+    deadline: float,
+    tls: ssl.SSLContext | None,
+    bytes_max: int = BODY_BYTES_MAX,
+) -> Response:
+    """As `admin_port.get`. With `tls`, HTTPS is tried if the port has no HTTP."""
+    try:
+        with dial(port, left_s(deadline)) as plain:
+            return admin_port.get(plain, str(port), path, deadline, bytes_max=bytes_max)
+    except ConnectionError:
+        if tls is None:
+            raise
+    with dial(port, left_s(deadline)) as plain, encrypted(plain, port.host, tls) as secure:
+        return admin_port.get(secure, str(port), path, deadline, bytes_max=bytes_max)

@@ -1,0 +1,50 @@
+"""The list of the registered brokers."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from partitions.client import ANY, Address, Client, ClientError, Failure
+from partitions.errors import ErrorCode
+from partitions.tools.admin import quorum
+from partitions.tools.admin.cluster_description import describe, levels
+from partitions.tools.admin.connecting import ask, ask_each, failure
+from partitions.tools.admin.survey import ASK_S
+from partitions.tools.target import step_s
+
+
+async def listed(client: Client) -> list[dict[str, Any]]:
+    """A row for each broker, by id. Where `role` is None, `unknown` has the kind of the failure."""
+    brokers = sorted((await describe(client)).brokers, key=lambda each: each.broker_id)
+    limit_s = step_s(ASK_S, client.timeout_s)
+    said = await ask(client, await client.locate(ANY), limit_s, quorum.describe)
+    addresses = {each.broker_id: Address(each.host, each.port) for each in brokers}
+    down = {each.broker_id for each in brokers if each.is_fenced}
+    if isinstance(said, ClientError) and said.code is not ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+        # Without a controller, nobody fences a dead broker.
+        unfenced = {node: at for node, at in addresses.items() if node not in down}
+        answers = await ask_each(client, unfenced, limit_s, levels)
+        down |= {node for node, answer in answers.items() if _is_silence(answer)}
+    return [
+        {
+            "id": each.broker_id,
+            "address": str(addresses[each.broker_id]),
+            "rack": each.rack,
+            "state": "down" if each.broker_id in down else "up",
+            **_role(each.broker_id, said),
+        }
+        for each in brokers
+    ]
+
+
+def _is_silence(answer: object) -> bool:
+    silent = Failure.UNREACHABLE, Failure.NO_RESPONSE
+    return isinstance(answer, ClientError) and answer.failure in silent
+
+
+def _role(node: int, said: dict[str, Any] | ClientError) -> dict[str, Any]:
+    if isinstance(said, ClientError):
+        return {"role": None, "unknown": {"role": failure(said).kind}}
+    if node == said["leader"]:
+        return {"role": "controller"}
+    return {"role": "voter" if node in quorum.voters(said) else "broker"}

@@ -1,0 +1,102 @@
+"""The brokers, topics and feature level of the cluster, as one broker knows them."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from metadata.cluster.feature_levels import LEVEL_FEATURE, LEVEL_MAX
+from partitions import wire
+from partitions.client import ANY, CONTROLLER, Address, Client, Destination
+from partitions.errors import ErrorCode
+from partitions.tools.admin.connecting import ask_each, silent
+from partitions.tools.errors import Failed, Unavailable
+
+UPDATE_TIMEOUT_MS = 30_000
+FEATURES_VERSIONS = range(3, 4)
+"""Of ApiVersions."""
+
+
+async def metadata(client: Client, to: Destination = ANY) -> wire.metadata.MetadataResponse:
+    """The running brokers and all topics, without the leaders that the broker has only guessed:
+    those without an epoch."""
+    response = await client.metadata(None, to)
+    parts = [part for topic in response.topics for part in topic.partitions]
+    guessed = [part for part in parts if part.leader_epoch < 0 <= part.leader_id]
+    for part in guessed:
+        part.leader_id, part.error_code = -1, ErrorCode.LEADER_NOT_AVAILABLE.value
+    if guessed:
+        up = await running(client, to) | {part.leader_id for part in parts}
+        response.brokers = [broker for broker in response.brokers if broker.node_id in up]
+    return response
+
+
+async def running(client: Client, to: Destination = ANY) -> frozenset[int]:
+    """The ids of the running brokers."""
+    return frozenset([broker.node_id for broker in (await client.metadata([], to)).brokers])
+
+
+async def describe(
+    client: Client, to: Destination = ANY
+) -> wire.describe_cluster.DescribeClusterResponse:
+    """The registered brokers, also fenced ones."""
+    request = wire.describe_cluster.DescribeClusterRequest(include_fenced_brokers=True)
+    return await client.request(to, request)
+
+
+async def brokers(client: Client, to: Destination = ANY) -> dict[int, Address]:
+    """The addresses of all brokers, running or not, by node id."""
+    found = (await describe(client, to)).brokers
+    return {each.broker_id: Address(each.host, each.port) for each in found}
+
+
+class Levels(NamedTuple):
+    """The cluster's feature level, and the highest one that the queried broker supports."""
+
+    present: int
+    highest: int
+
+
+async def levels(client: Client, to: Destination = ANY) -> Levels | None:
+    """None if the broker has no feature levels: it runs the first release, or is no quorate."""
+    request = wire.api_versions.ApiVersionsRequest(
+        client_software_name="quorate-cli", client_software_version="1"
+    )
+    response = await client.request(to, request, version=FEATURES_VERSIONS)
+    present = {each.name: each.max_version_level for each in response.finalized_features}
+    highest = {each.name: each.max_version for each in response.supported_features}
+    if LEVEL_FEATURE not in present or LEVEL_FEATURE not in highest:
+        return None
+    return Levels(present[LEVEL_FEATURE], highest[LEVEL_FEATURE])
+
+
+async def _highest_of_all(client: Client) -> Levels:
+    """Fails if a broker that does not respond may support more than the others."""
+    found = await levels(client)
+    if found is None:
+        raise Failed(
+            f"{await client.locate(ANY)}: this broker runs an earlier release: upgrade all brokers "
+            "first"
+        )
+    addresses = await brokers(client)
+    answers = await ask_each(client, addresses, client.timeout_s, levels)
+    known = [found, *(each for each in answers.values() if isinstance(each, Levels))]
+    found = Levels(max(each.present for each in known), max(each.highest for each in known))
+    if found.present == found.highest < LEVEL_MAX and (unknown := silent(addresses, answers)):
+        raise Unavailable(
+            f"the brokers that respond support no feature level above the cluster's, "
+            f"{found.present}, but the release of another one is unknown: {unknown[0].reason}"
+        )
+    return found
+
+
+async def raise_level(client: Client, *, validate_only: bool) -> Levels:
+    """Raise the level to the highest one that any broker supports; the levels before that."""
+    found = await _highest_of_all(client)
+    update = wire.update_features.FeatureUpdateKey(
+        feature=LEVEL_FEATURE, max_version_level=found.highest
+    )
+    request = wire.update_features.UpdateFeaturesRequest(
+        timeout=UPDATE_TIMEOUT_MS, feature_updates=[update], validate_only=validate_only
+    )
+    await client.request(CONTROLLER, request, version=range(1, 3), idempotent=True)
+    return found

@@ -1,0 +1,171 @@
+"""How far a topic's replicas are compacted."""
+
+from __future__ import annotations
+
+import ssl
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass
+from datetime import UTC, datetime
+from typing import Any
+
+from metadata.input.text import hint
+from partitions import wire
+from partitions.client import Client, ClientError, Node, compaction
+from partitions.errors import ErrorCode
+from partitions.tools.admin.broker_metrics import AdminPort, admin_ports, samples
+from partitions.tools.admin.configs import TOPIC, Owner, describe
+from partitions.tools.errors import Failed
+from partitions.tools.notices import note
+
+LOOK_S = 0.5
+SETTLE_S = 2.0
+"""Until then, the reason of an earlier failure may still be there."""
+DISABLED = "log.cleaner.enable is false on this broker"
+NOT_RUNNING = "unknown: this broker is not running"
+PREFIX = "quorate_partition_"
+_METRICS = (
+    "dirty_ratio",
+    "compacted_timestamp_seconds",
+    "compaction_request_timestamp_seconds",
+    "uncleanable",
+)
+_Told = Sequence[wire.describe_compaction.CompactedReplica] | str
+"""A broker's replicas, or why it tells nothing."""
+
+
+@dataclass
+class ReplicaState:
+    """The compaction of one replica."""
+
+    topic: str
+    partition: int
+    broker: int
+    dirty_ratio: float | None = None
+    """Share of the bytes that were never compacted; None: unknown."""
+    compacted: str | None = None
+    """When the last compaction ended, since the broker's start."""
+    requested_ms: int = 0
+    """The last request that was carried out."""
+    error: str | None = None
+    """Why it cannot be compacted, or why nothing is known."""
+
+    def take(self, told: wire.describe_compaction.CompactedReplica) -> None:
+        """Take over what the broker says."""
+        self.dirty_ratio = round(told.dirty_ratio, 3)
+        self.requested_ms, self.error = told.completed_time, told.failure
+        if told.ended_time:
+            ended = datetime.fromtimestamp(told.ended_time / 1000, UTC)
+            self.compacted = ended.isoformat(timespec="seconds")
+
+    def row(self) -> dict[str, Any]:
+        """The columns of `quorate topic compact`."""
+        return {name: value for name, value in asdict(self).items() if name != "requested_ms"}
+
+
+class Watch:
+    """Asks the brokers of a topic's replicas."""
+
+    def __init__(
+        self,
+        client: Client,
+        topic: str,
+        replicas: Sequence[tuple[int, int]],
+        tls: ssl.SSLContext | None,
+    ) -> None:
+        """`replicas`: (partition, broker) of each. `tls` is for the admin ports of brokers of
+        earlier releases, which only tell this in their metrics."""
+        self._client, self._topic, self._replicas, self._tls = client, topic, replicas, tls
+        self._ports: dict[int, AdminPort] = {}
+
+    async def look(self) -> list[ReplicaState]:
+        """The current state of every replica."""
+        states = [ReplicaState(self._topic, *where) for where in self._replicas]
+        running = await self._client.brokers()
+        for broker in sorted({each.broker for each in states}):
+            mine = {each.partition: each for each in states if each.broker == broker}
+            told = await self._ask(broker) if broker in running else NOT_RUNNING
+            if isinstance(told, str):
+                for state in mine.values():
+                    state.error = told
+                continue
+            for each in told:
+                if each.partition in mine:
+                    mine[each.partition].take(each)
+        return states
+
+    async def _ask(self, broker: int) -> _Told:
+        try:
+            told = await compaction.replicas(self._client, Node(broker), self._topic)
+        except ClientError as error:
+            if error.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+                raise
+            is_off = error.code is ErrorCode.POLICY_VIOLATION
+            return error.reason if is_off else f"unknown: {error}"
+        if told is not None:
+            return told
+        if broker not in self._ports:
+            self._ports |= await admin_ports(self._client, [broker])
+        return self._from_metrics(self._ports[broker])
+
+    def _from_metrics(self, port: AdminPort) -> _Told:
+        if port.address is None:
+            return "unknown: this broker has no admin.listener"
+        if port.settings.get("log.cleaner.enable", "true") != "true":
+            return DISABLED
+        try:
+            found = samples(port.address, self._client.timeout_s, self._tls)
+        except OSError as error:
+            return f"unknown: {port.address} does not respond: {str(error) or 'timeout'}"
+        told: dict[int, wire.describe_compaction.CompactedReplica] = {}
+        for metric, labels, value in found:
+            name = metric.removeprefix(PREFIX)
+            if name not in _METRICS or labels.get("topic") != self._topic:
+                continue
+            number = int(labels["partition"])
+            new = wire.describe_compaction.CompactedReplica(partition=number)
+            each = told.setdefault(number, new)
+            if name == "dirty_ratio":
+                each.dirty_ratio = value
+            elif name == "compacted_timestamp_seconds":
+                each.ended_time = round(value * 1000)
+            elif name == "compaction_request_timestamp_seconds":
+                each.completed_time = round(value * 1000)
+            else:
+                each.failure = labels.get("reason", "")
+        return list(told.values())
+
+    async def wait(self, requested_ms: int, wait_s: float) -> list[ReplicaState]:
+        """Look until all replicas have carried out a request or failed, or `wait_s` have passed.
+
+        Progress is printed on stderr.
+        """
+        network = self._client.network
+        began, told = network.now_s(), -1
+        while True:
+            states = await self.look()
+            left = [each for each in states if each.requested_ms < requested_ms]
+            if len(left) != told:
+                told = len(left)
+                note(f"quorate: {len(states) - told} of {len(states)} replicas are compacted")
+            took_s = network.now_s() - began
+            hopeless = took_s >= SETTLE_S and all(each.error for each in left)
+            if not left or hopeless or took_s >= wait_s:
+                return states
+            await network.sleep(LOOK_S)
+
+
+async def request(client: Client, topic: str, states: Sequence[ReplicaState]) -> int:
+    """Ask all brokers to compact a topic; returns the time of the request.
+
+    It is later than the last compaction, also if the clock here is late.
+    """
+    owner = Owner(TOPIC, topic)
+    policy = {row["name"]: row["value"] for row in await describe(client, owner)}["cleanup.policy"]
+    if "compact" not in str(policy):
+        raise Failed(
+            f"topic {topic} is not compacted: its cleanup.policy is {policy}. "
+            f"{hint('quorate topic alter', topic, options='--config cleanup.policy=compact')} "
+            "changes that"
+        )
+    latest = max([each.requested_ms for each in states], default=0)
+    return await compaction.request(client, topic, latest)

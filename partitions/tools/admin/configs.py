@@ -1,0 +1,146 @@
+"""Describes and changes settings of a running cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Any, NamedTuple
+
+from partitions import wire
+from partitions.client import ANY, Address, Client, ClientError, Destination, configs
+from partitions.client.configs import Operation, ResourceType
+from partitions.errors import ErrorCode
+from partitions.tools.admin.cluster_description import brokers
+from partitions.tools.admin.connecting import doing
+from partitions.tools.errors import Failed, NotFound
+
+TOPIC, BROKER, GROUP = ResourceType.TOPIC, ResourceType.BROKER, ResourceType.GROUP
+
+SOURCES = {1: "topic", 2: "broker", 3: "cluster", 4: "file", 5: "default", 8: "group"}
+"""Sources of values (DescribeConfigs' config_source)."""
+TYPES = {
+    1: "boolean",
+    2: "string",
+    3: "int",
+    4: "short",
+    5: "long",
+    6: "double",
+    7: "list",
+    8: "class",
+    9: "password",
+}
+
+
+class Owner(NamedTuple):
+    """The owner of settings: a topic, a group, a broker, or all brokers (an empty name)."""
+
+    kind: ResourceType
+    name: str
+
+    def __str__(self) -> str:
+        if self.kind == TOPIC:
+            return f"topic {self.name}"
+        if self.kind == GROUP:
+            return f"group {self.name}"
+        return f"broker {self.name}" if self.name else "the cluster"
+
+    @property
+    def is_one_broker(self) -> bool:
+        """Only that broker knows the settings of its file."""
+        return self.kind == BROKER and bool(self.name)
+
+
+ALL_BROKERS = Owner(BROKER, "")
+
+
+class Change(NamedTuple):
+    """One setting to change; `operation` is set, unset, append or subtract."""
+
+    operation: str
+    name: str
+    value: str | None = None
+
+
+def plain_value(kind: ResourceType, name: str, text: str) -> str:
+    """A setting's value without units, as brokers take it. They also judge names and ranges."""
+    from metadata.settings import table
+    from metadata.settings.errors import InvalidConfig
+
+    look_up = {TOPIC: table.topic_definition, GROUP: table.group_definition}
+    try:
+        definition = look_up.get(kind, table.broker_definition)(name)
+    except InvalidConfig:
+        return text
+    try:
+        return definition.plain(text, name)
+    except InvalidConfig as error:
+        raise Failed(error.message) from error
+
+
+async def describe(client: Client, owner: Owner) -> list[dict[str, Any]]:
+    """Every setting of `owner` with value, source, type, documentation and synonyms."""
+    with doing(f"describing {owner}", takes="a broker that serves clients"):
+        to = await _address(client, owner) if owner.is_one_broker else ANY
+        found = await configs.describe(client, owner.kind, [owner.name], to=to, in_detail=True)
+    return [_row(entry) for _, entry in sorted(found.get(owner.name, {}).items())]
+
+
+async def given(
+    client: Client, kind: ResourceType, names: Iterable[str], to: Destination
+) -> dict[str, list[dict[str, Any]]]:
+    """Settings that are not defaults, of several owners at once: rows of name, value and source.
+
+    Secret values are None. A topic that was deleted in the meantime has none.
+    """
+    gone = [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
+    return {
+        name: [
+            {key: row[key] for key in ("name", "value", "source")}
+            for row in map(_row, entries.values())
+            if row["source"] != "default"
+        ]
+        for name, entries in (await configs.describe(client, kind, names, None, to, gone)).items()
+    }
+
+
+async def alter(
+    client: Client, owner: Owner, changes: Sequence[Change], *, validate_only: bool = False
+) -> None:
+    """Change settings, all or none; Failed has the refused one and the reason."""
+    edits = {owner.name: [(c.name, Operation[c.operation.upper()], c.value) for c in changes]}
+    with doing(f"changing {owner}"):
+        try:
+            await configs.edit(client, owner.kind, edits, validate_only=validate_only)
+        except ClientError as error:
+            if error.code is not ErrorCode.INVALID_REQUEST or not owner.is_one_broker:
+                raise
+            # There is no such broker; or it is one of Apache Kafka, which checks its own settings.
+            to = await _address(client, owner)
+            await configs.edit(client, owner.kind, edits, to, validate_only=validate_only)
+
+
+def _row(entry: wire.describe_configs.DescribeConfigsResourceResult) -> dict[str, Any]:
+    return {
+        "name": entry.name,
+        "value": entry.value,
+        "source": SOURCES.get(entry.config_source, str(entry.config_source)),
+        "type": TYPES.get(entry.config_type, "unknown"),
+        "read_only": entry.read_only,
+        "given": [
+            {"name": s.name, "value": s.value, "source": SOURCES.get(s.source, str(s.source))}
+            for s in entry.synonyms
+        ],
+        "documentation": entry.documentation,
+    }
+
+
+def no_broker(broker: int, there: Iterable[int]) -> Failed:
+    """The error for an unknown broker id."""
+    ids = ", ".join(map(str, sorted(there)))
+    return NotFound(f"there is no broker {broker}; the brokers of this cluster are {ids}")
+
+
+async def _address(client: Client, broker: Owner) -> Address:
+    found = await brokers(client)
+    if int(broker.name) not in found:
+        raise no_broker(int(broker.name), found)
+    return found[int(broker.name)]

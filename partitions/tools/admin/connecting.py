@@ -1,0 +1,236 @@
+"""Gives an operation its client, and turns the client's errors into subclasses of `Failed`.
+
+    rows = run(target, operation, name)  # awaits operation(client, name)
+
+An operation is a coroutine, so it also runs in simulation. `--timeout` is its `client.timeout_s`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager, suppress
+from functools import lru_cache
+from typing import Any, Concatenate, Final, ParamSpec, TypeVar
+
+from partitions import wire
+from partitions.client import NO_RETRY, Address, Client, ClientError, Failure, Network, sockets
+from partitions.client.security import Security
+from partitions.errors import ErrorCode
+from partitions.tools.admin.error_codes import type_of
+from partitions.tools.errors import Failed, TimedOut, Unreachable, common_type
+from partitions.tools.notices import note, waiting
+from partitions.tools.target import Target, step_s
+
+K = TypeVar("K")
+T = TypeVar("T")
+P = ParamSpec("P")
+Work = Callable[[Client, Address], Coroutine[Any, Any, T]]
+"""Requests to the broker at one address."""
+
+CLIENT_ID: Final = "quorate-cli"
+GREETING_S: Final = 1.0
+"""A bootstrap address that is silent for this long is tried after the others."""
+WHY_SILENT: Final = (
+    "that has just started waits for a majority of the voters: its log says so. Peer and admin "
+    "listeners never respond to clients"
+)
+"""Possible reasons why an address accepts connections but does not respond."""
+ADVICE: Final[Mapping[int, str]] = {
+    ErrorCode.OFFSET_OUT_OF_RANGE: "`quorate topic describe TOPIC --offsets` shows the valid range",
+    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: "`quorate topic list` lists the topics",
+    ErrorCode.TOPIC_ALREADY_EXISTS: "with --if-not-exists this is not an error",
+    ErrorCode.NON_EMPTY_GROUP: "stop its consumers first (one that was killed counts until its "
+    "session.timeout.ms has passed); `quorate group describe GROUP --members` shows them",
+    ErrorCode.GROUP_ID_NOT_FOUND: "`quorate group list` lists the groups",
+    ErrorCode.INCONSISTENT_GROUP_PROTOCOL: "the group is of another type, or its members have "
+    "other assignors; `quorate group list` shows its type",
+}
+"""Advice for error codes whose message from the broker has none."""
+ADVERTISED: Final = "do the brokers advertise addresses that you can reach?"
+_TIMED_OUT: Final = (
+    ErrorCode.REQUEST_TIMED_OUT,
+    ErrorCode.NOT_CONTROLLER,
+    ErrorCode.LEADER_NOT_AVAILABLE,
+    ErrorCode.COORDINATOR_NOT_AVAILABLE,
+)
+"""The cluster has not found a leader or a majority in time."""
+
+
+# --- the client
+
+
+def run(
+    target: Target,
+    operation: Callable[Concatenate[Client, P], Coroutine[Any, Any, T]],
+    /,
+    *args: P.args,
+    **kwargs: P.kwargs,
+) -> T:
+    """The result of an operation with a new client. Raises Failed."""
+    with connected(target) as client:
+        complete(greet(client))
+        return complete(operation(client, *args, **kwargs))
+
+
+@contextmanager
+def connected(target: Target) -> Iterator[Client]:
+    """A client for several operations. Its errors leave the block as Failed."""
+    client = Client(network(target), target.bootstrap, timeout_s=target.timeout_s)
+    try:
+        with closing(client):
+            yield client
+    except ClientError as error:
+        raise failure(error) from error
+
+
+def complete(work: Coroutine[Any, Any, T]) -> T:
+    """Run an operation of a client that `connected` has made."""
+    return sockets.run(work)
+
+
+def network(target: Target) -> Network:
+    """Sockets with the client's settings. Raises Invalid if one is wrong."""
+    return sockets.Sockets(
+        dict(target.client_settings).get("client.id", CLIENT_ID),
+        security(target),
+        lookup_s=target.timeout_s,
+        on_slow_lookup=lambda host: note(f"quorate: waiting for the name server to resolve {host}"),
+        doubts_settings=True,
+    )
+
+
+@lru_cache(maxsize=1)
+def security(target: Target) -> Security:
+    """What the client's settings ask for. Raises Invalid if one is wrong."""
+    if not target.client_settings:
+        return Security()
+    from partitions.tools.client_settings.security import parse
+
+    return parse(dict(target.client_settings), target.timeout_s)
+
+
+async def greet(client: Client) -> None:
+    """Find a broker that serves, so that a wrong address or login is told before anything is
+    changed. One that hangs, or whose machine is off, must not take the whole time limit."""
+    addresses = client.routes.in_turn()
+    with waiting(f"waiting for a response from {','.join(map(str, addresses))}"):
+        if len(addresses) > 1:
+            for _ in range(addresses.index(await _responding(client, addresses))):
+                client.routes.rotate()
+        await client.brokers()
+
+
+async def _responding(client: Client, addresses: Sequence[Address]) -> Address:
+    """Each address gets a moment. If that is too short for all, they get the time limit at once."""
+    request = wire.api_versions.ApiVersionsRequest()
+    limit_s = min(step_s(GREETING_S, client.timeout_s), client.timeout_s / len(addresses))
+    for address in addresses:
+        with suppress(ClientError):
+            await client.send(address, request, version=0, timeout_s=limit_s)
+            return address
+    errors = []
+    found = await client.gather({at: client.send(at, request, version=0) for at in addresses})
+    for address, response in found.items():
+        if not isinstance(response, ClientError):
+            return address
+        errors.append(response)
+    raise ClientError.of_all(errors)
+
+
+# --- single brokers, which may be down
+
+
+async def ask(client: Client, address: Address, limit_s: float, work: Work[T]) -> T | ClientError:
+    """The result of `work` with a client that never retries, and waits `limit_s` for a response."""
+    with closing(Client(client.network, [address], timeout_s=limit_s, retry=NO_RETRY)) as single:
+        try:
+            return await work(single, address)
+        except ClientError as error:
+            return error
+
+
+async def ask_each(
+    client: Client, addresses: Mapping[K, Address], limit_s: float, work: Work[T]
+) -> dict[K, T | ClientError]:
+    """`ask` several brokers at once."""
+    return await client.gather({k: ask(client, at, limit_s, work) for k, at in addresses.items()})
+
+
+def silent(addresses: Mapping[int, Address], answers: Mapping[int, object]) -> list[Failed]:
+    """The brokers that did not answer, with addresses and reasons."""
+    return [
+        retold(answer, f"broker {node} at {addresses[node]}: {told(answer)}")
+        for node, answer in sorted(answers.items())
+        if isinstance(answer, ClientError)
+    ]
+
+
+# --- errors
+
+
+@contextmanager
+def doing(
+    text: str, takes: str = "a majority of the voters", *, down: type[Failed] = Unreachable
+) -> Iterator[None]:
+    """Name the work of the block in its errors, and during a long wait. `takes`: what the cluster
+    needs for a response. See `failure` for `down`."""
+    try:
+        with waiting(f"{text}: waiting for the response; it takes {takes}"):
+            yield
+    except ClientError as error:
+        raise failure(error, text, down=down) from error
+
+
+def told(error: ClientError) -> str:
+    """The reason, and the name of the broker's code, as listed in docs/reference/apis.md."""
+    is_code = error.failure is Failure.ERROR_CODE
+    return f"{error.reason} [{error.code.name}]" if is_code else error.reason
+
+
+def failure(error: ClientError, doing: str = "", *, down: type[Failed] = Unreachable) -> Failed:
+    """What went wrong and what to do. `down` is the type for a particular broker, such as a leader,
+    that cannot be connected to."""
+    if error.causes and not error.unknown:
+        return nobody_responds(error.causes)
+    kind, advice = type_of(error.code), ADVICE.get(error.code, "")
+    if error.unknown and error.failure is not Failure.ERROR_CODE:
+        kind, advice = TimedOut, timeout_advice(unknown=True)
+    elif error.failure is Failure.UNREACHABLE:
+        kind, advice = down, f"is it running, and {ADVERTISED}"
+    elif error.failure is Failure.NO_RESPONSE or error.code in _TIMED_OUT:
+        kind, advice = TimedOut, timeout_advice(unknown=error.unknown)
+    elif error.unknown:
+        advice = "it may still be applied"
+    text = f"{told(error)} ({error.address})" if error.address else told(error)
+    return kind(f"{doing}: {text}" if doing else text, advice)
+
+
+def retold(error: ClientError | Failed, reason: str) -> Failed:
+    """A failure of the same kind as `error`, in other words."""
+    return common_type([failure(error) if isinstance(error, ClientError) else error])(reason)
+
+
+def timeout_advice(*, unknown: bool) -> str:
+    """`unknown`: the request is a change that may have been made."""
+    still = "it may still be applied. " if unknown else ""
+    return f"{still}Raise --timeout, or see `quorate cluster status`"
+
+
+def nobody_responds(errors: Sequence[ClientError]) -> Failed:
+    """The failure when none of several addresses has responded."""
+    reasons = ", ".join(f"{each.address} ({told(each)})" for each in errors)
+    if responded := [e for e in errors if e.failure in (Failure.SETTINGS, Failure.ERROR_CODE)]:
+        return type_of(responded[0].code)(f"no broker can be queried: {reasons}")
+    if any(each.failure is Failure.NO_RESPONSE for each in errors):
+        return TimedOut(f"connected, but no broker responds: {reasons}", f"one {WHY_SILENT}")
+    return Unreachable(
+        f"cannot reach the cluster: {reasons}", "is it running, and is --bootstrap right?"
+    )
+
+
+def failed_of(failures: list[Failed], asked: int) -> Failed:
+    """Combine failures into one: the message of a single one, otherwise their number."""
+    if asked == 1:
+        return failures[0]
+    kind = common_type(failures) if len(failures) == asked else Failed
+    return kind(f"{len(failures)} of {asked} failed; the outcomes say why")

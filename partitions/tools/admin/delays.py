@@ -1,0 +1,246 @@
+"""Waiting rooms: finds and creates them, and tells what waits in them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, Final, NamedTuple
+
+from metadata.input.text import hint
+from metadata.settings.delays import DELAY_MAX, DELAY_TARGET, DELAY_TARGET_ID
+from partitions import wire
+from partitions.client import ALL_ERRORS, Client, ClientError, configs, delays, results, topics
+from partitions.client.configs import ResourceType
+from partitions.errors import ErrorCode
+from partitions.tools.admin.connecting import doing
+from partitions.tools.admin.topic_partitions import why_unlisted
+from partitions.tools.errors import AlreadyExists, Failed, NotFound
+
+ROOM_PREFIX: Final = "delay."
+"""With the target's name, the usual name of its room."""
+TOPICS_PER_REQUEST: Final = 500
+LEADERS: Final = "the leaders of its partitions"
+"""What a response about a room takes."""
+_SIZE_LIMIT: Final = "max.message.bytes"
+
+
+class Room(NamedTuple):
+    """A topic whose records are delivered to its target when they are due."""
+
+    name: str
+    partitions: int
+    target: str
+    target_partitions: int | None
+    """None if the target is gone, or the user may not describe it."""
+    is_orphan: bool = False
+    """Its target was deleted, and another topic has that name now."""
+    max_ms: int | None = None
+    """None if the user may not read its settings."""
+
+
+class Waiting(NamedTuple):
+    """A record in a room. Records sort in the order of their times."""
+
+    due_ms: int
+    room: str
+    partition: int
+    offset: int
+    key: bytes | None
+    value: bytes | None
+    headers: list[tuple[bytes, bytes | None]]
+
+
+async def all_rooms(client: Client, likely: Iterable[str] = ()) -> list[Room]:
+    """The rooms whose settings the user may read. Of the `likely` topics and their usual rooms,
+    the leaders are asked too, which only takes the right to describe them."""
+    listed = {x.name: x for x in (await client.metadata()).topics if x.name and x.partitions}
+    names = sorted(name for name in listed if not name.startswith("__"))
+    keys = [DELAY_TARGET, DELAY_TARGET_ID, DELAY_MAX]
+    settings: dict[str, dict[str, str]] = {}
+    for at in range(0, len(names), TOPICS_PER_REQUEST):
+        some = names[at : at + TOPICS_PER_REQUEST]
+        said = await configs.describe(client, ResourceType.TOPIC, some, keys, accept=ALL_ERRORS)
+        settings |= {name: {k: v.value or "" for k, v in own.items()} for name, own in said.items()}
+    for name in [prefix + each for each in likely for prefix in ("", ROOM_PREFIX)]:
+        if name in listed and not settings.get(name):
+            settings[name] = {DELAY_TARGET: await _target_of(client, name)}
+    found = []
+    for name, own in sorted(settings.items()):
+        if own.get(DELAY_TARGET):
+            target, bound = listed.get(own[DELAY_TARGET]), own.get(DELAY_TARGET_ID)
+            room = Room(
+                name=name,
+                partitions=len(listed[name].partitions),
+                target=own[DELAY_TARGET],
+                target_partitions=None if target is None else len(target.partitions),
+                is_orphan=bool(target and bound and bound != target.topic_id.hex()),
+                max_ms=int(own[DELAY_MAX]) if own.get(DELAY_MAX) else None,
+            )
+            found.append(room)
+    return found
+
+
+async def _target_of(client: Client, name: str) -> str:
+    """Empty if the topic is no room."""
+    try:
+        return (await delays.describe(client, name, 0)).target
+    except ClientError as error:
+        if error.code in (ErrorCode.INVALID_TOPIC_EXCEPTION, ErrorCode.UNSUPPORTED_VERSION):
+            return ""
+        raise
+
+
+def belonging_to(rooms: Sequence[Room], name: str) -> list[Room]:
+    """The topic itself if it is a room, or else the rooms that deliver to it, the usual one
+    first."""
+    own = [each for each in rooms if each.name == name]
+    before = [each for each in rooms if each.target == name]
+    return own or sorted(before, key=lambda x: (x.is_orphan, x.name != ROOM_PREFIX + name))
+
+
+async def rooms_of(client: Client, name: str) -> list[Room]:
+    """See `belonging_to`. Fails if there are none, and no such topic either."""
+    found = belonging_to(await all_rooms(client, [name]), name)
+    if not found:
+        await _described(client, name)
+    return found
+
+
+async def required_rooms(client: Client, name: str) -> list[Room]:
+    """The same, and at least one."""
+    if found := await rooms_of(client, name):
+        return found
+    raise NotFound(
+        f"topic {name} is no waiting room, and has none that you may see",
+        f"{hint('quorate delay create', name)} creates one",
+    )
+
+
+async def _described(client: Client, name: str) -> wire.metadata.MetadataResponseTopic:
+    for each in (await client.metadata()).topics:
+        if each.name == name and each.partitions:
+            return each
+    raise await why_unlisted(client, name)
+
+
+async def create(
+    client: Client, target: str, name: str, settings: dict[str, str], if_not_exists: bool
+) -> tuple[Room, bool]:
+    """A room with the partitions, replicas and size limit of its target; and whether it is new."""
+    parts = (await _described(client, target)).partitions
+    of_target = await configs.describe(
+        client, ResourceType.TOPIC, [target], [_SIZE_LIMIT], accept=ALL_ERRORS
+    )
+    copied = {key: each.value for key, each in of_target.get(target, {}).items() if each.value}
+    own = {**copied, "cleanup.policy": "delete", DELAY_TARGET: target, **settings}
+    replicas = min(len(each.replica_nodes) for each in parts)
+    with doing(f"creating the waiting room {name!r}"):
+        made = await topics.create_all(client, [name], len(parts), replicas, own, idempotent=True)
+        if (error := made[name]) is None:
+            return Room(name, len(parts), target, len(parts)), True
+        if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
+            raise error
+    there = [x for x in await all_rooms(client, [name]) if (x.name, x.target) == (name, target)]
+    if not there:
+        raise AlreadyExists(
+            f"there is a topic {name} already, which is no waiting room of {target}",
+            f"{hint('quorate delay create', target, options='--room NAME')} takes another name",
+        )
+    require_bound(there[0])
+    if not if_not_exists:
+        raise AlreadyExists(f"{target} has the waiting room {name} already")
+    return there[0], False
+
+
+async def checks_schemas(client: Client, topic: str) -> bool:
+    """Does the topic refuse records without its schemas, as far as the user may know?"""
+    keys = [f"confluent.{field}.schema.validation" for field in ("key", "value")]
+    said = await configs.describe(client, ResourceType.TOPIC, [topic], keys, accept=ALL_ERRORS)
+    return any(each.value == "true" for each in said.get(topic, {}).values())
+
+
+def require_bound(room: Room) -> None:
+    """Fails if the room would never deliver to the topic that has its target's name."""
+    if room.is_orphan:
+        setting = f"{DELAY_TARGET}={room.target}"
+        raise Failed(
+            f"the waiting room {room.name} belongs to a topic {room.target} that was deleted",
+            f"{hint('quorate config set --topic', room.name, setting)} gives its records to the "
+            f"new one, and {hint('quorate topic delete', room.name)} drops them",
+        )
+
+
+async def states(client: Client, room: Room) -> list[dict[str, Any]]:
+    """A row for each partition."""
+    asked = {n: delays.describe(client, room.name, n) for n in range(room.partitions)}
+    return [
+        {
+            "room": room.name,
+            "partition": number,
+            "waiting": said.waiting,
+            "overdue": said.overdue,
+            "next_due_ms": None if said.next_due_time < 0 else said.next_due_time,
+            "refused": said.refused_count,
+            "problem": said.problem,
+            "latest_refused": [
+                {"offset": each.offset, "due_ms": each.due_time, "reason": each.reason}
+                for each in said.refused
+            ],
+        }
+        for number, said in sorted(results(await client.gather(asked)).items())
+    ]
+
+
+def totals(rows: Sequence[dict[str, Any]]) -> dict[str, Any]:
+    """The sum of some rows of `states`."""
+    times = [row["next_due_ms"] for row in rows if row["next_due_ms"] is not None]
+    return {
+        **{name: sum(row[name] for row in rows) for name in ("waiting", "overdue", "refused")},
+        "next_due_ms": min(times, default=None),
+        "problem": next((row["problem"] for row in rows if row["problem"]), None),
+    }
+
+
+async def scan(
+    client: Client,
+    room: str,
+    partition: int,
+    take: Callable[[list[Waiting]], bool],
+    page_records: int = delays.PAGE_RECORDS,
+) -> None:
+    """Give `take` the records of a partition in pages, in the order of their delivery, for as long
+    as it returns True."""
+    after = (-1, -1)
+    while True:
+        page = await delays.describe(client, room, partition, page_records, after)
+        records = [
+            Waiting(
+                *(each.due_time, room, partition, each.offset, each.key, each.value),
+                [(header.key, header.value) for header in each.headers],
+            )
+            for each in page.records
+        ]
+        if not take(records) or page.after_offset < 0:
+            return
+        after = (page.after_due_time, page.after_offset)
+
+
+async def next_due(
+    client: Client, places: Iterable[tuple[str, int]], limit: int, key: bytes | None = None
+) -> list[Waiting]:
+    """The first `limit` records of these partitions of rooms; with `key`, of those that have it."""
+    found: list[Waiting] = []
+
+    def take(page: list[Waiting]) -> bool:
+        found.extend(each for each in page if key is None or each.key == key)
+        found[:] = sorted(found, key=lambda each: each[:4])[:limit]
+        return not (page and len(found) == limit and page[-1][:4] >= found[-1][:4])
+
+    size = min(limit, delays.PAGE_RECORDS) if key is None else delays.PAGE_RECORDS
+    for room, partition in places:
+        await scan(client, room, partition, take, size)
+    return found
+
+
+def places_of(rooms: Iterable[Room]) -> list[tuple[str, int]]:
+    """All their partitions."""
+    return [(room.name, number) for room in rooms for number in range(room.partitions)]

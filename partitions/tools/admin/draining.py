@@ -1,0 +1,124 @@
+"""The remaining leaderships of a draining broker, and the wait for them to move."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from typing import NamedTuple
+
+from partitions.client import Client, ClientError, Network
+from partitions.errors import ErrorCode
+from partitions.tools.admin import quorum
+from partitions.tools.admin.cluster_description import brokers, metadata
+from partitions.tools.admin.configs import BROKER, Change, Owner, alter, no_broker
+from partitions.tools.admin.log_dirs import require_all_topics_visible
+from partitions.tools.errors import Denied, Unavailable
+from partitions.tools.notices import note
+
+LOOK_S = 0.2
+
+
+class Leaderships(NamedTuple):
+    """The leaderships of a broker, as one broker of the cluster knows them."""
+
+    controller: bool
+    """Whether the broker leads the metadata quorum."""
+    partitions: tuple[str, ...]
+    """The partitions that it leads, as `topic-number`."""
+    single: tuple[str, ...] = ()
+    """Those of them without another replica, whose leadership cannot move."""
+
+    @property
+    def nothing(self) -> bool:
+        """Whether the broker is drained."""
+        return not self.partitions and not self.controller
+
+    @property
+    def stuck(self) -> bool:
+        """Whether none of the remaining leaderships can move."""
+        return bool(self.partitions) and self.partitions == self.single and not self.controller
+
+    def __str__(self) -> str:
+        count = len(self.partitions)
+        text = f"{count} partition{'' if count == 1 else 's'}"
+        return f"{text} and the metadata quorum" if self.controller else text
+
+
+async def set_draining(
+    client: Client, broker: int, *, on: bool = True, dry_run: bool = False
+) -> None:
+    """Tell a broker to give up its leaderships, and the others to give it nothing new."""
+    name = "broker.drain.enable"
+    change = Change("set", name, "true") if on else Change("unset", name)
+    await alter(client, Owner(BROKER, str(broker)), [change], validate_only=dry_run)
+
+
+async def drain(
+    client: Client, broker: int, wait_s: float, *, dry_run: bool = False
+) -> Leaderships:
+    """Drain a running broker; returns what it still leads after at most `wait_s`, or with `dry_run`
+    what it leads now."""
+    up = await client.brokers()
+    if broker not in up:
+        there = await brokers(client)
+        if broker not in there:
+            raise no_broker(broker, there)
+        running = ", ".join(map(str, sorted(up)))
+        raise Unavailable(
+            f"broker {broker} is not running, so it leads nothing; running brokers: {running}"
+        )
+    await set_draining(client, broker, dry_run=dry_run)
+    listed = {topic.name or "" for topic in (await client.metadata()).topics}
+    try:
+        await require_all_topics_visible(client, listed)
+    except Denied as error:
+        state = "" if dry_run else " is draining, but it"
+        raise Denied(
+            f"broker {broker}{state} may lead more: {error.reason}", error.advice
+        ) from None
+    if dry_run:
+        return await look(client, broker)
+    return await wait_until_drained(client.network, broker, lambda: look(client, broker), wait_s)
+
+
+async def look(client: Client, broker: int) -> Leaderships:
+    """The leaderships of `broker`, as any broker knows them."""
+    answer = await metadata(client)
+    led = {
+        f"{topic.name}-{part.partition_index}": part.replica_nodes
+        for topic in answer.topics
+        for part in topic.partitions
+        if part.leader_id == broker
+    }
+    return Leaderships(
+        await _leads_quorum(client, broker),
+        tuple(sorted(led)),
+        tuple(sorted(name for name, replicas in led.items() if len(replicas) == 1)),
+    )
+
+
+async def _leads_quorum(client: Client, broker: int) -> bool:
+    """True also if the leader is unknown: the leadership may be moving."""
+    try:
+        return bool((await quorum.describe(client))["leader"] == broker)
+    except ClientError as error:
+        if error.code is ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+            raise
+        return True
+
+
+async def wait_until_drained(
+    network: Network, broker: int, ask: Callable[[], Awaitable[Leaderships]], wait_s: float
+) -> Leaderships:
+    """Poll until `broker` leads nothing that can move, or `wait_s` have passed.
+
+    Progress is printed on stderr.
+    """
+    due, told = network.now_s() + wait_s, ""
+    while True:
+        leads = await ask()
+        if str(leads) != told and not leads.nothing:
+            told = str(leads)
+            note(f"quorate: broker {broker} leads {told}")
+        if leads.nothing or leads.stuck or network.now_s() >= due:
+            return leads
+        await network.sleep(LOOK_S)

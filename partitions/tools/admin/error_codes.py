@@ -1,0 +1,43 @@
+"""The error codes that brokers send: their names, and the types of their failures."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from partitions.client import ClientError
+from partitions.errors import ErrorCode
+from partitions.tools.errors import (
+    AlreadyExists,
+    Denied,
+    Failed,
+    LoginFailed,
+    NotFound,
+    Unavailable,
+)
+
+_TYPES: Final[dict[int, type[Failed]]] = {
+    **{code: Denied for code in ErrorCode if code.name.endswith("AUTHORIZATION_FAILED")},
+    ErrorCode.SASL_AUTHENTICATION_FAILED: LoginFailed,
+    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: NotFound,
+    ErrorCode.UNKNOWN_TOPIC_ID: NotFound,
+    ErrorCode.GROUP_ID_NOT_FOUND: NotFound,
+    ErrorCode.TRANSACTIONAL_ID_NOT_FOUND: NotFound,
+    ErrorCode.RESOURCE_NOT_FOUND: NotFound,
+    ErrorCode.BROKER_ID_NOT_REGISTERED: NotFound,
+    ErrorCode.TOPIC_ALREADY_EXISTS: AlreadyExists,
+}
+
+
+def type_of(code: int) -> type[Failed]:
+    """The type of the failure that a broker reports with this code."""
+    if code in _TYPES:
+        return _TYPES[code]
+    return Unavailable if ClientError.of(code).retriable else Failed
+
+
+def code_name(code: int) -> str:
+    """Kafka's name of an error code; later releases may have unknown ones."""
+    try:
+        return ErrorCode(code).name
+    except ValueError:
+        return f"error {code}"

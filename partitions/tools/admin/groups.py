@@ -1,0 +1,329 @@
+"""Groups for the commands, the console and the debug bundle: a document for each, and resets."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from typing import Any
+
+from metadata.input.text import hint
+from partitions import wire
+from partitions.client import NO_RETRY, Client, ClientError, Leader, TopicPartition, by_topic
+from partitions.client.groups import descriptions, resets
+from partitions.client.groups.descriptions import Group, Kind, Listed, Member, sources_of
+from partitions.client.groups.progress import Progress, positions, progress, progress_of_all
+from partitions.client.groups.resets import Goal, Move
+from partitions.client.sockets import Sockets
+from partitions.errors import ErrorCode
+from partitions.tools.admin.broker_metrics import admin_ports, samples
+from partitions.tools.admin.connecting import doing, failure, silent, told
+from partitions.tools.admin.error_codes import code_name, type_of
+from partitions.tools.admin.topic_partitions import PartitionSelection, existing, offsets_failure
+from partitions.tools.errors import Failed, NotFound, TimedOut, common_type
+from partitions.tools.target import step_s
+
+Document = dict[str, Any]
+Plan = Goal | Mapping[TopicPartition, Goal]
+"""For all partitions of a group, or for each."""
+
+
+LOCKED, REDELIVERED, BACKOFF = "locked", "redelivered", "backoff"
+METRICS_S = 3.0
+"""Time limit of one admin port."""
+COORDINATOR = "its coordinator and the leaders of its partitions"
+"""What a response about a group takes."""
+
+
+class NoSuchGroup(NotFound):
+    """There is no group of that name, of any kind."""
+
+
+async def listing(client: Client) -> tuple[list[Listed], list[Failed]]:
+    """All groups by name, and the brokers that did not answer, with the reasons."""
+    found, failures = await descriptions.list_groups(client)
+    return found, silent(client.routes.brokers, failures)
+
+
+async def lags(client: Client, listed: Sequence[Listed]) -> dict[str, int | Failed | None]:
+    """The total lag of each group, or why it is unknown; None if no partition counts. Nothing is
+    asked twice, so that a missing leader does not hold up a list."""
+    client.retry = NO_RETRY
+    kinds = {each.group: Kind.SHARE if each.type == Kind.SHARE else Kind.CLASSIC for each in listed}
+    found: dict[str, int | Failed | None] = {}
+    described = await descriptions.describe_listed(client, listed)
+    for name, own in (await progress_of_all(client, kinds, described)).items():
+        if isinstance(own, ClientError):
+            found[name] = failure(own)
+        elif own.failures:
+            found[name] = offsets_failure(*next(iter(own.failures.items())))
+        else:
+            found[name] = own.lag
+    return found
+
+
+async def describe(client: Client, name: str, *, with_locks: bool = True) -> Document:
+    """The whole of one group of any kind; fails when it does not exist.
+
+    `failures` has the partitions whose end offset is unknown, with the reasons, and `error_kind` is
+    their kind. `with_locks`: ask the admin ports for a share group's locked records, which blocks.
+    """
+    with doing(f"describing group {name!r}", COORDINATOR, down=TimedOut):
+        group = await descriptions.describe(client, name)
+        if group is None:
+            raise NoSuchGroup(f"no such group: {name}", "`quorate group list` lists the groups")
+        head = {"group": name, "type": group.kind.value, "state": group.state}
+        if group.streams is not None:
+            return head | await _of_streams(client, group, group.streams)
+        found = await progress(client, group)
+        offsets = _offset_rows(group, found)
+        if group.kind is Kind.SHARE:
+            offsets = await _share_rows(client, group, found, with_locks)
+        return {
+            **head,
+            "assignor": group.assignor or None,
+            "coordinator": group.coordinator,
+            **_progress(found, offsets),
+            "members": [_member_row(member) for member in group.members],
+        }
+
+
+def _progress(found: Progress, offsets: list[Document]) -> Document:
+    failures = [offsets_failure(*each) for each in found.failures.items()]
+    return {
+        "lag": found.lag,
+        "offsets": offsets,
+        "hidden_partitions": found.hidden,
+        "failures": [each.message for each in failures],
+        "error_kind": common_type(failures).kind if failures else None,
+    }
+
+
+def _offset_rows(group: Group, found: Progress) -> list[Document]:
+    owners = {
+        partition: {"member": member.id, "client_id": member.client_id, "host": member.host}
+        for member in group.members
+        for partition in member.assignment
+    }
+    nobody = dict.fromkeys(("member", "client_id", "host"))
+    return [
+        partition._asdict()
+        | {"offset": each.offset, "end": each.end, "lag": each.lag}
+        | {**owners.get(partition, nobody), "metadata": each.metadata}
+        for partition, each in found.partitions.items()
+    ]
+
+
+def _identity(member: Member) -> Document:
+    return {
+        "member": member.id,
+        "instance_id": member.instance_id or None,
+        "client_id": member.client_id,
+        "host": member.host,
+    }
+
+
+def _member_row(member: Member) -> Document:
+    assignment = by_topic(sorted(member.assignment))
+    return _identity(member) | {"partitions": len(member.assignment), "assignment": assignment}
+
+
+# --- share groups
+
+
+async def _share_rows(
+    client: Client, group: Group, found: Progress, with_locks: bool
+) -> list[Document]:
+    """`locked` and `redelivered` are None if the leader's admin port does not tell them."""
+    asks = with_locks and group.members
+    counts = await record_counts(client, group.name, found.partitions) if asks else {}
+    return [
+        partition._asdict()
+        | {"offset": each.offset, "end": each.end, "lag": each.lag}
+        | {LOCKED: None if group.members else 0, REDELIVERED: None}
+        | counts.get(partition, {})
+        for partition, each in found.partitions.items()
+    ]
+
+
+async def record_counts(
+    client: Client,
+    group: str,
+    partitions: Iterable[TopicPartition],
+    kinds: Sequence[str] = (LOCKED, REDELIVERED),
+) -> dict[TopicPartition, dict[str, int]]:
+    """How many records of these kinds there are, from the metrics of the leaders that have just
+    told the partitions' offsets, as far as they answer."""
+    leaders = filter(None, [client.routes.known.get(Leader(*each)) for each in partitions])
+    found: dict[TopicPartition, dict[str, int]] = {}
+    try:
+        ports = await admin_ports(client, {leader.node for leader in leaders})
+    except (Failed, ClientError):  # the client may not ask for brokers' settings
+        return found
+    tls = client.network.security.tls if isinstance(client.network, Sockets) else None
+    names = {f"quorate_share_group_{name}_records": name for name in kinds}
+    for address, _ in ports.values():
+        try:
+            said = samples(address, step_s(METRICS_S, client.timeout_s), tls) if address else ()
+        except OSError:
+            continue
+        for metric, labels, value in said:
+            if metric in names and labels["group"] == group:
+                partition = TopicPartition(labels["topic"], int(labels["partition"]))
+                found.setdefault(partition, {})[names[metric]] = int(value)
+    return found
+
+
+# --- streams groups
+
+
+async def _of_streams(
+    client: Client, group: Group, about: wire.streams_group_describe.DescribedGroup
+) -> Document:
+    """Members have tasks in place of partitions."""
+    sources = {topic for part in group.subtopologies for topic in sources_of(part)}
+    changelogs = {t.name for part in group.subtopologies for t in part.state_changelog_topics}
+    topics = (await client.metadata(sorted(sources | changelogs))).topics
+    sizes = {topic.name: len(topic.partitions) for topic in topics}
+    hidden = {x.name for x in topics if x.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED}
+    missing = {name for name in sources | changelogs if not sizes.get(name) and name not in hidden}
+    read = [TopicPartition(topic, n) for topic in sources for n in range(sizes.get(topic, 0))]
+    found = await progress(client, group, read)
+    return {
+        "problem": "; ".join(_problems(group, about, missing)) or None,
+        "epoch": about.group_epoch,
+        "assignment_epoch": about.assignment_epoch,
+        "topology_epoch": None if about.topology is None else about.topology.epoch,
+        "coordinator": group.coordinator,
+        **_progress(found, _offset_rows(group, found)),
+        "members": list(map(_worker_row, group.members, about.members)),
+        "topology": [_subtopology_row(part) for part in group.subtopologies],
+    }
+
+
+def _problems(
+    group: Group, about: wire.streams_group_describe.DescribedGroup, missing: Collection[str]
+) -> Iterator[str]:
+    """What an operator has to change. Only members get the broker's own words, and they stop soon
+    without source topics."""
+    if sources := group.source_topics.intersection(missing):
+        yield f"missing source topics: {', '.join(sorted(sources))}"
+    elif group.state == "NotReady" and missing:
+        yield f"missing internal topics: {', '.join(sorted(missing))}"
+    elif group.state == "NotReady":
+        yield "numbers of partitions do not match: the application's log says of which topics"
+    epochs = [each.topology_epoch for each in about.members]
+    if old := [epoch for epoch in epochs if about.topology and epoch < about.topology.epoch]:
+        yield f"{len(old)} of {len(about.members)} members have an old topology: restart them"
+
+
+def _subtopology_row(part: wire.streams_group_describe.Subtopology) -> Document:
+    return {
+        "subtopology": part.subtopology_id,
+        "source_topics": list(part.source_topics),
+        "repartition_sources": [topic.name for topic in part.repartition_source_topics],
+        "repartition_sinks": list(part.repartition_sink_topics),
+        "changelogs": [topic.name for topic in part.state_changelog_topics],
+    }
+
+
+def _worker_row(member: Member, about: wire.streams_group_describe.Member) -> Document:
+    return _identity(member) | {
+        "process": about.process_id,
+        "epoch": about.member_epoch,
+        "active": _by_subtopology(about.assignment.active_tasks),
+        "standby": _by_subtopology(about.assignment.standby_tasks),
+        "warmup": _by_subtopology(about.assignment.warmup_tasks),
+    }
+
+
+def _by_subtopology(
+    tasks: Sequence[wire.streams_group_describe.TaskIds],
+) -> Mapping[str, list[int]]:
+    return {each.subtopology_id: sorted(each.partitions) for each in tasks}
+
+
+# --- resetting offsets
+
+
+async def reset(
+    client: Client,
+    name: str,
+    wanted: Sequence[PartitionSelection],
+    plan: Plan,
+    execute: bool,
+    *,
+    whole_topics: bool = False,
+) -> list[dict[str, Any]]:
+    """Move the offsets of one group, or only plan it; a row for each partition.
+
+    Without `wanted`, the partitions with committed offsets move, as in Kafka's tool. With
+    `whole_topics` the others of these topics do too, unless there is no offset to shift.
+    """
+    group = await descriptions.describe(client, name)
+    if group is not None and group.state != "Empty":
+        raise _active(group)
+    kind = Kind.CLASSIC if group is None else group.kind
+    current = {at: each.offset for at, each in (await positions(client, name, kind)).items()}
+    if isinstance(plan, Goal):
+        chosen = await existing(client, wanted) if wanted else _all_topics(name, group, current)
+        if whole_topics and not wanted and plan.kind != "shift":
+            names = sorted({each.topic for each in chosen})
+            chosen = await existing(client, [PartitionSelection(each, ()) for each in names])
+        plan = dict.fromkeys(chosen, plan)
+    else:
+        await existing(client, [PartitionSelection(topic, (number,)) for topic, number in plan])
+    planned = await resets.plan(client, plan, current)
+    moves = {at: _required(at, planned[at]) for at in sorted(planned)}
+    offsets = {at: move.new for at, move in moves.items()}
+    codes = await resets.set_offsets(client, name, kind, offsets) if execute else {}
+    errors = {
+        at: code_name(code) if kind is Kind.SHARE else told(ClientError.of(code))
+        for at, code in codes.items()
+        if code
+    }
+    kinds = {at: type_of(code).kind for at, code in codes.items() if code}
+    about = {"new_group": group is None and not current, "group": name}
+    return [
+        at._asdict()
+        | move._asdict()
+        | {"error": errors.get(at), "error_kind": kinds.get(at)}
+        | about
+        for at, move in moves.items()
+    ]
+
+
+def _active(group: Group) -> Failed:
+    count = len(group.members)
+    members = f", with {count} member{'s' if count != 1 else ''}" if count else ""
+    users = "the instances of the application" if group.kind is Kind.STREAMS else "its consumers"
+    return Failed(
+        f"group {group.name!r} is {group.state}{members}: its offsets can be reset only while it "
+        f"has no members. Stop {users} first",
+        f"{hint('quorate group describe', group.name, options='--members')} shows them",
+    )
+
+
+def _all_topics(
+    name: str, group: Group | None, current: Mapping[TopicPartition, int]
+) -> list[TopicPartition]:
+    """Without repartition topics: what they have was made from the old offsets."""
+    sources = group.source_topics if group is not None and group.kind is Kind.STREAMS else None
+    found = [each for each in current if sources is None or each.topic in sources]
+    if not found:
+        raise NotFound(
+            f"group {name!r} has committed nothing in the topics that you may describe",
+            "name a topic with --topic, or see `quorate group list`",
+        )
+    return found
+
+
+def _required(at: TopicPartition, move: Move | ClientError | None) -> Move:
+    if move is None:
+        raise Failed(
+            f"{at.topic} {at.partition}: there is no committed offset to shift",
+            "leave the partition out, or use --to-offset",
+        )
+    if isinstance(move, Move):
+        return move
+    if move.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+        raise NotFound(f"{at.topic} has no partition {at.partition} any more")
+    raise offsets_failure(at, move)

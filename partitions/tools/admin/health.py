@@ -1,0 +1,394 @@
+"""Evaluates the health of the cluster from the answers of its brokers; pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from metadata.cluster.feature_levels import STORE_MEMBERS
+from metadata.cluster.racks import has_majority_in_one_rack
+from metadata.input.partition_names import HIDDEN, in_order, some_of
+from partitions import wire
+from partitions.client import ClientError
+from partitions.client.cluster import QUORUM_TOPIC, STORE_TOPIC
+from partitions.tools.admin import store
+from partitions.tools.admin.connecting import told
+from partitions.tools.admin.survey import TELLS_LAG, TELLS_OUTAGES, Found, View
+from raftlog.addresses import Address
+
+Partitions = list[tuple[str, wire.metadata.MetadataResponsePartition]]
+"""With the names of their topics."""
+OK, DEGRADED, UNAVAILABLE = "ok", "degraded", "unavailable"
+UNKNOWN = "unknown"
+"""The verdict when no broker lets this user ask."""
+QUORUMS = {QUORUM_TOPIC: "the metadata quorum", STORE_TOPIC: "the store"}
+DENIED, UNSUPPORTED = "denied", "unsupported"
+"""Why something could not be checked."""
+OUT_OF_SERVICE = (
+    "damaged or out of reach (its log says which, and the cure), or lost with a former directory"
+)
+
+
+def verdict(summary: Mapping[str, Any]) -> str:
+    """One word for a summary.
+
+    unavailable: something does not work, for example writes to one partition, groups, or new
+    topics. degraded: everything works, but a broker, a disk or a replica is missing or behind, the
+    object store fails, or a broker has lately contained an exception.
+    """
+    store_is_down = summary.get("store") and summary["store"]["leader"] is None
+    is_denied = any(each["cause"] == DENIED for each in summary.get("unchecked", ()))
+    fails_clients = summary["leaderless"] or summary.get("outages")
+    if (summary["controller"] is None and not is_denied) or fails_clients or store_is_down:
+        return UNAVAILABLE
+    return OK if summary["healthy"] else DEGRADED
+
+
+def summarize(found: Found) -> dict[str, Any]:
+    """The document of `cluster status`, from at least one view. `reasons` is empty when healthy.
+
+    Topics and partitions are as the controller sees them, or else the first broker that answered.
+    Those that the user may not describe count too, as partitions of the topic `HIDDEN`.
+    """
+    brokers = _addresses(found)
+    views = {n: v for n, a in sorted(brokers.items()) if isinstance(v := found.get(a), View)}
+    misdirected = _misdirected(brokers, views)
+    views = {node: view for node, view in views.items() if node not in misdirected}
+    main = _most_reliable(views, found)
+    voters = next((view.voters for view in [*views.values(), *_all(found)] if view.voters), None)
+    partitions = [(t.name or "", p) for t in main.topics for p in t.partitions]
+    partitions += [(HIDDEN, p) for p in main.hidden]
+    rows = [_row(node, brokers[node], found, main, partitions) for node in sorted(brokers)]
+    gone = _gone(brokers, voters, partitions)
+    rows += [_absent(node, partitions) for node in gone]
+    rows += [_unknown(address) for address in _nobodys(found, brokers, gone)]
+    leaderless = _leaderless(main, rows, partitions)
+    for row in rows:
+        if row["id"] in misdirected:
+            row.update(reachable=False, reason=misdirected[row["id"]])
+    outages = _outages(views, rows, partitions, set(leaderless))
+    missing = _incomplete(views, partitions)
+    behind = _behind(views, partitions)
+    # Leaders miss a dead broker's replicas before its session ends, and the metadata only then.
+    lags = [each for view in views.values() for each in view.lagging or ()]
+    lagging = {f"{t}-{n}" for t, n, nodes in lags if nodes and t not in QUORUMS}
+    down = {row["id"] for row in rows if row["reason"]}
+    missed = {f"{t}-{n}" for t, n, nodes in lags if down.intersection(nodes) and t not in QUORUMS}
+    unchecked = _unchecked(main, views)
+    reasons = [
+        *_quorum_lost(main, views, rows, voters),
+        *(f"{_name(row)}: {row['reason']}" for row in rows if row["reason"]),
+        *_wrongly_advertised(found, brokers),
+        *_disagreements(views),
+        *_out_of_service(rows, partitions),
+        *_count(leaderless, "without a leader"),
+        *outages,
+        *dict.fromkeys(text for view in views.values() for text in view.degradations),
+        *_count([*missed.union(missing)], "without all replicas"),
+        *(f"broker {n} has not caught up with {_groups(each)}" for n, each in behind.items()),
+        *(
+            f"broker {n}: {view.tiering_problem}"
+            for n, view in views.items()
+            if view.tiering_problem
+        ),
+        *(f"broker {n}: {fault}" for n, view in views.items() for fault in view.faults),
+        *store.problems(store_views(found), voters, follows=store_follows(found)),
+    ]
+    return {
+        "cluster_id": main.cluster_id,
+        "controller": main.controller,
+        "healthy": not reasons,
+        "reasons": reasons,
+        "outages": outages,
+        "warnings": [
+            *(each["text"] for each in unchecked),
+            *dict.fromkeys(text for view in views.values() for text in view.warnings),
+            *_crowded_racks(main, voters or (), partitions),
+        ],
+        "unchecked": unchecked,
+        "voters": None if voters is None else list(voters),
+        "feature_level": None if main.levels is None else main.levels._asdict(),
+        "topics": len(main.topics) + main.hidden_topics,
+        "hidden_topics": main.hidden_topics,
+        "partitions": len(partitions),
+        "leaderless": in_order(leaderless),
+        "under_replicated": in_order(lagging.union(missing)),
+        "behind": sorted(behind),
+        "brokers": rows,
+        "store": store.document(store.best(store_views(found))),
+    }
+
+
+def is_quorate(view: View) -> bool:
+    """False for Apache Kafka."""
+    return bool(view.levels) or view.draining is not None
+
+
+def _leaderless(main: View, rows: list[dict[str, Any]], partitions: Partitions) -> list[str]:
+    """Without a controller, brokers go on naming the last leaders of partitions that have lost
+    their majority."""
+    is_outdated = is_quorate(main) and main.controller not in {row["id"] for row in rows} - {None}
+    down = {row["id"] for row in rows if row["reason"] and is_outdated}
+    return [
+        f"{topic}-{p.partition_index}"
+        for topic, p in partitions
+        if p.leader_id < 0 or 2 * len(down.intersection(p.replica_nodes)) >= len(p.replica_nodes)
+    ]
+
+
+def _misdirected(brokers: Mapping[int, Address], views: Mapping[int, View]) -> dict[int, str]:
+    """The brokers at whose advertised address clients may find another one, with a reason."""
+    reasons = {}
+    for node, view in views.items():
+        sharing = [other for other, at in brokers.items() if at == brokers[node] and other != node]
+        if view.node not in (None, node):
+            reasons[node] = f"broker {view.node} responds there; correct advertised.listeners"
+        elif view.node is None and sharing:
+            reasons[node] = f"broker {sharing[0]} has the same advertised.listeners"
+    return reasons
+
+
+def _outages(
+    views: Mapping[int, View],
+    rows: list[dict[str, Any]],
+    partitions: Partitions,
+    leaderless: set[str],
+) -> list[str]:
+    """What fails for clients in spite of a leader: what brokers say, and what none sees alone."""
+    unreachable = {row["id"] for row in rows if row["reason"]}
+    stalled = {node for node, view in views.items() if view.stores_nothing}
+    failing: dict[str, list[str]] = {}
+    for topic, p in partitions if unreachable or stalled else ():
+        if (name := f"{topic}-{p.partition_index}") in leaderless:
+            continue
+        own = stalled.intersection(p.replica_nodes)
+        if p.leader_id in unreachable:
+            failing.setdefault("the leader is out of reach", []).append(name)
+        elif own and 2 * len(own.union(p.offline_replicas)) >= len(p.replica_nodes):
+            failing.setdefault("no majority of the replicas can store a write", []).append(name)
+    said = dict.fromkeys(text for view in views.values() for text in view.outages)
+    return [*said, *(f"{cause}: {some_of(names)}" for cause, names in failing.items())]
+
+
+def _incomplete(views: Mapping[int, View], partitions: Partitions) -> list[str]:
+    """The partitions that lack a replica. A leader's own word on lag is newer than `isr`."""
+    telling = {node for node, view in views.items() if view.lagging is not None}
+    return [
+        f"{topic}-{p.partition_index}"
+        for topic, p in partitions
+        if len(p.isr_nodes) < len(p.replica_nodes)
+        and (p.offline_replicas or p.leader_id not in telling)
+    ]
+
+
+def _behind(views: Mapping[int, View], partitions: Partitions) -> dict[int, list[tuple[str, int]]]:
+    """For each running broker, the groups whose leaders say that it has not caught up. Replicas
+    that are out of service have a reason of their own."""
+    offline = {(t, p.partition_index): p.offline_replicas for t, p in partitions}
+    found: dict[int, list[tuple[str, int]]] = {}
+    for view in views.values():
+        for topic, number, nodes in view.lagging or ():
+            for node in views.keys() & nodes:
+                if node not in offline.get((topic, number), ()):
+                    found.setdefault(node, []).append((topic, number))
+    return dict(sorted(found.items()))
+
+
+def _groups(groups: list[tuple[str, int]]) -> str:
+    quorums = [QUORUMS[topic] for topic, _ in groups if topic in QUORUMS]
+    count = len(groups) - len(quorums)
+    partitions = [f"{count} partition{'' if count == 1 else 's'}"] if count else []
+    return " and ".join([*partitions, *quorums])
+
+
+def _unchecked(main: View, views: Mapping[int, View]) -> list[dict[str, str]]:
+    """What is unknown, which does not count as missing."""
+    if main.is_denied:
+        text = (
+            "the controller, the store, disks and the lag of replicas were not checked: this user "
+            "lacks DESCRIBE on the cluster"
+        )
+        return [{"cause": DENIED, "text": text}]
+    found = []
+    for level, what in (TELLS_LAG, "the lag of replicas"), (TELLS_OUTAGES, "the room for writes"):
+        if older := [n for n, v in views.items() if v.levels and v.levels.highest < level]:
+            text = f"{what} was not checked where brokers {store.listed(older)} lead"
+            found.append({"cause": UNSUPPORTED, "text": f"{text}: they run an earlier release"})
+    return found
+
+
+def _crowded_racks(main: View, voters: tuple[int, ...], partitions: Partitions) -> list[str]:
+    """Groups that lose their majority with one rack."""
+    crowded = [
+        f"{topic}-{p.partition_index}"
+        for topic, p in partitions
+        if main.racks and has_majority_in_one_rack(p.replica_nodes, main.racks)
+    ]
+    cure = "`quorate cluster balance` spreads them where there are enough racks"
+    found = [f"{each}; {cure}" for each in _count(crowded, "with a majority in one rack")]
+    if has_majority_in_one_rack(voters, main.racks):
+        cure = "`quorate cluster voters` gives the votes to other brokers"
+        found.append(f"the metadata quorum has a majority in one rack; {cure}")
+    return found
+
+
+def store_views(found: Found) -> dict[int, store.StoreView]:
+    """The embedded store as each broker sees it that has to do with it."""
+    answers = {node: found.get(address) for node, address in _addresses(found).items()}
+    return {n: v.store for n, v in sorted(answers.items()) if isinstance(v, View) and v.store}
+
+
+def store_follows(found: Found) -> bool:
+    """Whether the cluster's feature level lets the store follow the voters."""
+    return any(view.levels and view.levels.present >= STORE_MEMBERS for view in _all(found))
+
+
+def _addresses(found: Found) -> dict[int, Address]:
+    """Every broker that any answer names."""
+    brokers: dict[int, Address] = {}
+    for view in _all(found):
+        brokers.update(view.brokers)
+    return brokers
+
+
+def _all(found: Found) -> list[View]:
+    return [view for view in found.values() if isinstance(view, View)]
+
+
+def _most_reliable(views: Mapping[int, View], found: Found) -> View:
+    """The view of the controller, else of a broker that knows the controller, else any."""
+    known = [*views.values(), *_all(found)]
+    own = [view for node, view in views.items() if view.controller == node]
+    return next(iter([*own, *(view for view in known if view.controller is not None), *known]))
+
+
+def _row(
+    node: int, address: Address, found: Found, main: View, partitions: Partitions
+) -> dict[str, Any]:
+    answer = found.get(address)
+    view = answer if isinstance(answer, View) else None
+    reason = f"down or unreachable, {told(answer)}" if isinstance(answer, ClientError) else None
+    return {
+        "id": node,
+        "address": str(address),
+        "reachable": view is not None,
+        "reason": reason,
+        "controller": node == main.controller,
+        "names_controller": None if view is None else view.controller,
+        "draining": None if view is None else view.draining,
+        "leads": sum(p.leader_id == node for _, p in partitions),
+        "replicas": sum(node in p.replica_nodes for _, p in partitions),
+    }
+
+
+def _gone(
+    brokers: Mapping[int, Address],
+    voters: tuple[int, ...] | None,
+    partitions: Partitions,
+) -> list[int]:
+    """Voters and brokers with replicas that no broker lists."""
+    holders = {node for _, p in partitions for node in p.replica_nodes}
+    return sorted(holders.union(voters or ()) - set(brokers))
+
+
+def _absent(node: int, partitions: Partitions) -> dict[str, Any]:
+    replicas = sum(node in p.replica_nodes for _, p in partitions)
+    return {
+        **_unknown(None),
+        "id": node,
+        "reason": "down" if replicas else "down, or never started",
+        "leads": sum(p.leader_id == node for _, p in partitions),
+        "replicas": replicas,
+    }
+
+
+def _nobodys(found: Found, brokers: Mapping[int, Address], gone: list[int]) -> list[Address]:
+    """Bootstrap addresses that do not answer, and belong to no broker that has a row."""
+    known = {*brokers.values(), *(v.registered.get(node) for v in _all(found) for node in gone)}
+    silent = [address for address, answer in found.items() if isinstance(answer, ClientError)]
+    return [each for each in silent if each not in known]
+
+
+def _unknown(address: Address | None) -> dict[str, Any]:
+    return {
+        "id": None,
+        "address": None if address is None else str(address),
+        "reachable": False,
+        "reason": "unreachable, and no broker that is listed has this address",
+        "controller": False,
+        "names_controller": None,
+        "draining": None,
+        "leads": None,
+        "replicas": None,
+    }
+
+
+def _name(row: Mapping[str, Any]) -> str:
+    parts = [] if row["id"] is None else [f"broker {row['id']}"]
+    return " at ".join([*parts, *([row["address"]] if row["address"] else [])])
+
+
+def _quorum_lost(
+    main: View,
+    views: Mapping[int, View],
+    rows: list[dict[str, Any]],
+    voters: tuple[int, ...] | None,
+) -> list[str]:
+    if main.controller is not None or main.is_denied:
+        return []
+    wanted = [row["id"] for row in rows if row["id"] is not None] if voters is None else voters
+    reachable = sum(node in views for node in wanted)
+    what = "brokers" if voters is None else "voters"
+    return [
+        f"no controller: {reachable} of {len(wanted)} {what} reachable; nothing can be created "
+        "or changed, and this is the last known state"
+    ]
+
+
+def _wrongly_advertised(found: Found, brokers: Mapping[int, Address]) -> list[str]:
+    """Addresses that answer but are not advertised, while a broker is unreachable."""
+    listed = set(brokers.values())
+    if not any(isinstance(found.get(address), ClientError) for address in listed):
+        return []
+    return [
+        f"{address} responds, but no broker advertises it: are the advertised.listeners of the "
+        "unreachable ones right?"
+        for address, answer in found.items()
+        if isinstance(answer, View) and address not in listed
+    ]
+
+
+def _disagreements(views: Mapping[int, View]) -> list[str]:
+    """Contradictions between brokers, which are normal for a moment after a change."""
+    reasons = []
+    said = {node: view.controller for node, view in views.items()}
+    if len(set(said.values())) > 1:
+        parts = (f"{n} says {'none' if c is None else c}" for n, c in said.items())
+        reasons.append(f"brokers disagree on the controller: {', '.join(parts)}")
+    lists = {node: sorted(view.brokers) for node, view in views.items()}
+    if len({tuple(each) for each in lists.values()}) > 1:
+        parts = (f"{n} lists {','.join(map(str, each))}" for n, each in lists.items())
+        reasons.append(f"brokers disagree on the list of brokers: {'; '.join(parts)}")
+    if len({view.cluster_id for view in views.values()}) > 1:
+        parts = (f"{n} belongs to {view.cluster_id}" for n, view in views.items())
+        reasons.append(f"brokers belong to different clusters: {', '.join(parts)}")
+    if len({view.voters for view in views.values() if view.voters}) > 1:
+        parts = (f"{n} has {view.voters}" for n, view in views.items() if view.voters)
+        reasons.append(f"brokers were formatted with different voters: {', '.join(parts)}")
+    return reasons
+
+
+def _out_of_service(rows: list[dict[str, Any]], partitions: Partitions) -> list[str]:
+    """Running brokers with replicas that are out of service."""
+    reasons = []
+    for row in rows:
+        count = sum(row["id"] in p.offline_replicas for _, p in partitions)
+        if row["reachable"] and count:
+            replicas = f"{count} replica{'' if count == 1 else 's'}"
+            reasons.append(f"{_name(row)}: {replicas} out of service: {OUT_OF_SERVICE}")
+    return reasons
+
+
+def _count(places: list[str], what: str) -> list[str]:
+    noun = "partition" if len(places) == 1 else "partitions"
+    return [f"{len(places)} {noun} {what}"] if places else []

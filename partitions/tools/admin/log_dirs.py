@@ -1,0 +1,128 @@
+"""The data directories of all brokers: replicas and free space."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable, Mapping
+from typing import Any
+
+from metadata.cluster.decisions.balance import Place
+from partitions import wire
+from partitions.client import Client, ClientError, by_topic
+from partitions.errors import ErrorCode
+from partitions.tools.admin.cluster_description import brokers
+from partitions.tools.admin.connecting import ask_each, failure, told
+from partitions.tools.admin.error_codes import code_name, type_of
+from partitions.tools.admin.survey import ASK_S
+from partitions.tools.admin.topic_partitions import why_unlisted
+from partitions.tools.errors import Denied
+from partitions.tools.target import step_s
+from raftlog.addresses import Address
+
+_UNKNOWN = -1
+
+
+async def collect(client: Client, topics: Iterable[str]) -> list[dict[str, Any]]:
+    """One row per broker, by id; only replicas of `topics`, unless it is empty."""
+    wanted, addresses = set(topics), await brokers(client)
+    answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), ask)
+    return [row(node, addresses[node], answers[node], wanted) for node in sorted(answers)]
+
+
+async def require_all_topics_visible(client: Client, listed: Container[str]) -> None:
+    """Raise Denied if the running brokers hold topics that the user may not describe. Work on all
+    partitions of a broker would leave them out, and look complete."""
+    addresses = await client.brokers()
+    answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), ask)
+    held = {topic for answer in answers.values() for topic, _ in sizes(answer)}
+    if unlisted := sorted(topic for topic in held if topic not in listed):
+        why = await why_unlisted(client, *unlisted)
+        if isinstance(why, Denied):  # others are just being created or deleted
+            raise Denied(
+                f"the brokers have topics that you may not describe, such as {unlisted[0]}",
+                "this takes the right DESCRIBE on all topics",
+            )
+
+
+def without_copies(rows: Iterable[Mapping[str, Any]], topics: Iterable[str]) -> list[str]:
+    """Those of `topics` without any replica; empty unless every broker has answered."""
+    rows = list(rows)
+    held = {copy["topic"] for row in rows for copy in row["partitions"]}
+    return [] if any(row["reason"] for row in rows) else [t for t in topics if t not in held]
+
+
+async def ask(
+    client: Client, address: Address, places: Iterable[Place] | None = None
+) -> wire.describe_log_dirs.DescribeLogDirsResponse:
+    """These replicas of one broker, or all. The size of the answer is limited by their number."""
+    request = wire.describe_log_dirs.DescribeLogDirsRequest(topics=None)
+    if places is not None:
+        request.topics = [
+            wire.describe_log_dirs.DescribableLogDirTopic(topic=name, partitions=numbers)
+            for name, numbers in by_topic(places).items()
+        ]
+    return await client.send(address, request)
+
+
+def sizes(answer: wire.describe_log_dirs.DescribeLogDirsResponse | ClientError) -> dict[Place, int]:
+    """Bytes of each replica on one broker; empty without an answer."""
+    if isinstance(answer, ClientError):
+        return {}
+    return {
+        (topic.name, part.partition_index): part.partition_size
+        for result in answer.results
+        for topic in result.topics
+        for part in topic.partitions
+    }
+
+
+def row(
+    node: int,
+    address: Address,
+    answer: wire.describe_log_dirs.DescribeLogDirsResponse | ClientError,
+    wanted: set[str],
+) -> dict[str, Any]:
+    """A broker's row. `reason` is the error if it did not answer, else None."""
+    silent = {"id": node, "address": str(address), "directory": None, "replicas": None}
+    silent |= {"bytes": None, "total_bytes": None, "free_bytes": None, "offline": None}
+    if isinstance(answer, ClientError):
+        return {
+            **silent,
+            "partitions": [],
+            "reason": f"unreachable, {told(answer)}",
+            "error_kind": failure(answer).kind,
+        }
+    if answer.error_code or not answer.results:
+        code = answer.error_code or ErrorCode.UNKNOWN_SERVER_ERROR
+        why = {"reason": code_name(code), "error_kind": type_of(code).kind}
+        return {**silent, "partitions": [], **why}
+    results = answer.results  # a broker of Apache Kafka may have several directories
+    code = next((each.error_code for each in results if each.error_code), 0)
+    partitions: list[dict[str, Any]] = [
+        {
+            "topic": topic.name,
+            "partition": part.partition_index,
+            "bytes": part.partition_size,
+            "offline": part.offset_lag == _UNKNOWN,
+        }
+        for result in results
+        for topic in result.topics
+        if not wanted or topic.name in wanted
+        for part in topic.partitions
+    ]
+    return {
+        "id": node,
+        "address": str(address),
+        "directory": ",".join(each.log_dir for each in results),
+        "replicas": len(partitions),
+        "bytes": sum(each["bytes"] for each in partitions),
+        "total_bytes": _sum([each.total_bytes for each in results]),
+        "free_bytes": _sum([each.usable_bytes for each in results]),
+        "offline": sum(each["offline"] for each in partitions),
+        "partitions": partitions,
+        "reason": code_name(code) if code else None,
+        "error_kind": type_of(code).kind if code else None,
+    }
+
+
+def _sum(sizes: list[int]) -> int | None:
+    return None if _UNKNOWN in sizes else sum(sizes)

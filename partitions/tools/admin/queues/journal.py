@@ -1,0 +1,164 @@
+"""Remembers which dead letters were sent back, in the committed offsets of a group.
+
+A trim cannot say that: it stops at the first letter that stays. An offset's metadata lists the
+letters that are left, and the batch that is being sent. A replay is the group's static member, so a
+later replay takes over at once, and the earlier one can note nothing more. Each page of a long list
+has a group of its own, GROUP:PAGE.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Final, TypeVar
+
+from partitions import wire
+from partitions.client import Client, ClientError, Coordinator, TopicPartition, offsets
+from partitions.errors import ErrorCode
+from partitions.records.dead_letters import REPLAY_GROUP
+from partitions.tools.admin.queues.unsent import Note, Unsent, decode_note, page_name, surviving
+from partitions.tools.admin.topic_partitions import PartitionSelection, existing, positions
+from partitions.tools.errors import Denied, Failed
+
+R = TypeVar("R", bound=wire.Response)
+
+SESSION_MS: Final = 120_000
+_NAME: Final = "replay"
+_TAKEN_OVER: Final = (
+    ErrorCode.FENCED_INSTANCE_ID,
+    ErrorCode.UNKNOWN_MEMBER_ID,
+    ErrorCode.ILLEGAL_GENERATION,
+)
+
+
+def journal_right(topic: str) -> str:
+    """Name the right that the journal of this dead-letter topic takes."""
+    return f"READ on the groups with the prefix {REPLAY_GROUP}{topic}"
+
+
+def _denied(topic: str) -> Denied:
+    return Denied(f"to remember which letters it has sent, a replay needs {journal_right(topic)}")
+
+
+async def _texts(client: Client, group: str) -> dict[TopicPartition, offsets.Committed] | None:
+    """Return the offsets of a group that have notes, or None if the user may not describe it."""
+    try:
+        committed = await offsets.committed(client, group)
+    except ClientError as error:
+        if error.code is not ErrorCode.GROUP_AUTHORIZATION_FAILED:
+            raise
+        return None
+    return {place: each for place, each in committed.items() if each.metadata}
+
+
+async def _chain(client: Client, place: TopicPartition, text: str, *, exact: bool) -> list[Note]:
+    """Return the pages to which this note leads, and the note, oldest first."""
+    group, notes = REPLAY_GROUP + place.topic, list[Note]()
+    while note := decode_note(text):
+        notes.insert(0, note)
+        if not note.previous_page:
+            return notes
+        texts = await _texts(client, f"{group}:{note.previous_page}")
+        if texts is None and exact:
+            raise _denied(place.topic)
+        text = texts[place].metadata or "" if texts and place in texts else ""
+        if page_name(text) != note.previous_page:
+            break
+    if exact:
+        raise Failed(
+            f"the offsets of the groups {group}* are not as a replay has left them",
+            "delete these groups; then all dead letters count as not sent",
+        )
+    return notes
+
+
+async def unsent_letters(
+    client: Client, topic: str, *, exact: bool = False
+) -> dict[TopicPartition, Unsent]:
+    """Letters count as not sent if their notes cannot be read. With `exact`, a journal of which
+    only a part can be read is an error."""
+    places = await existing(client, [PartitionSelection(topic, ())])
+    texts = await _texts(client, REPLAY_GROUP + topic) or {}
+    notes = {
+        at: surviving(await _chain(client, at, each.metadata or "", exact=exact), each.offset)
+        for at, each in texts.items()
+        if at in places
+    }
+    firsts = (await positions(client, dict.fromkeys(places, offsets.EARLIEST))).required()
+    ends = (await positions(client, dict.fromkeys(places, offsets.LATEST))).required()
+    return {at: Unsent(firsts[at], ends[at], notes.get(at, ())) for at in places}
+
+
+class Journal:
+    """Writes the notes about one topic of dead letters."""
+
+    def __init__(self, client: Client, topic: str) -> None:
+        self._client = client
+        self._topic, self._group = topic, REPLAY_GROUP + topic
+        self._member = offsets.Committer()
+
+    async def open(self) -> None:
+        """Exclude all earlier replays."""
+        joining = wire.join_group.JoinGroupRequest(
+            group_id=self._group,
+            session_timeout=SESSION_MS,
+            rebalance_timeout=100,  # Nobody else is waited for.
+            member_id="",
+            group_instance_id=_NAME,
+            protocol_type=_NAME,
+            protocols=[wire.join_group.JoinGroupRequestProtocol(name=_NAME, metadata=b"")],
+        )
+        joined = await self._ask(self._group, joining, range(5, 10))
+        self._member = offsets.Committer(joined.member_id, joined.generation_id, _NAME)
+        syncing = wire.sync_group.SyncGroupRequest(
+            group_id=self._group,
+            generation_id=joined.generation_id,
+            member_id=joined.member_id,
+            group_instance_id=_NAME,
+            assignments=[],
+        )
+        await self._ask(self._group, syncing, range(3, 5))
+
+    async def write(self, place: TopicPartition, unsent: Unsent) -> None:
+        """Commit a note. Its pages are stored before it, and needless ones are cleared after it."""
+        former_pages = set(unsent.pages)
+        *pages, newest = unsent.take_notes()
+        for text in pages:
+            await self._commit(place, unsent.end, text, page_name(text))
+        await self._commit(place, unsent.reach, newest)
+        for page in sorted(former_pages.difference(unsent.pages)):
+            await self.clear(place, page)
+
+    async def clear(self, place: TopicPartition, page: str = "") -> None:
+        """Remove a note. Brokers let a group without notes expire."""
+        await self._commit(place, -1, "", page)
+
+    async def _commit(self, place: TopicPartition, offset: int, text: str, page: str = "") -> None:
+        group = f"{self._group}:{page}" if page else self._group
+        member = offsets.Committer() if page else self._member
+        request = offsets.commit_request(group, {place: offset}, member)
+        request.topics[0].partitions[0].committed_metadata = text
+        await self._ask(group, request, range(7, 10))
+
+    async def close(self) -> None:
+        """Leave the group, which would otherwise happen when the session ends."""
+        member = wire.leave_group.MemberIdentity(
+            member_id=self._member.member, group_instance_id=_NAME
+        )
+        with suppress(ClientError):
+            request = wire.leave_group.LeaveGroupRequest(group_id=self._group, members=[member])
+            await self._client.send(Coordinator(self._group), request, version=range(3, 6))
+
+    async def _ask(self, group: str, request: wire.Request[R], versions: range) -> R:
+        try:
+            return await self._client.request(
+                Coordinator(group), request, version=versions, wait_s=5, idempotent=True
+            )
+        except ClientError as error:
+            if error.code is ErrorCode.GROUP_AUTHORIZATION_FAILED:
+                raise _denied(self._topic) from None
+            if error.code in _TAKEN_OVER:
+                text = (
+                    "another replay of these dead letters has taken over, or this one has stalled"
+                )
+                raise Failed(text, "a repetition sends no letter twice") from None
+            raise

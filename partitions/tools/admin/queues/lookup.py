@@ -1,0 +1,127 @@
+"""Finds queues by the settings of share groups, and by what these groups read."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection
+from typing import Final, NamedTuple
+
+from metadata.settings import ConfigSource
+from partitions.client import Client, ClientError, configs, results
+from partitions.client.groups import progress
+from partitions.client.groups.descriptions import Kind, describe, list_groups
+from partitions.errors import ErrorCode
+from partitions.tools.admin.topic_partitions import creation_advice, why_unlisted
+from partitions.tools.errors import Invalid, NotFound
+from raftlog.time_slices import slices
+
+PREFIX: Final = "dlq."
+"""A new queue's topic for dead letters is named with it."""
+LETTERS: Final = "errors.deadletterqueue.topic.name"
+_SETTINGS_AT_ONCE: Final = 500
+_GROUPS_AT_ONCE: Final = 20
+
+
+class Queue(NamedTuple):
+    """A topic, as one share group works on it."""
+
+    name: str
+    """The topic's name, or TOPIC:GROUP where that would not tell the group."""
+    topic: str
+    group: str
+    letters: str | None
+    """The topic of the dead letters, if it exists."""
+
+
+async def letter_topics(client: Client, groups: Collection[str]) -> dict[str, str]:
+    """Return the dead-letter topic of each group that has one, and whose settings may be read."""
+    found = {}
+    hidden = (ErrorCode.GROUP_AUTHORIZATION_FAILED, ErrorCode.INVALID_REQUEST)
+    for some in slices(sorted(groups), _SETTINGS_AT_ONCE):
+        said = await configs.describe(
+            client, configs.ResourceType.GROUP, some, [LETTERS], accept=hidden
+        )
+        for group, own in said.items():
+            if LETTERS in own and (topic := own[LETTERS].value):
+                found[group] = topic
+    return found
+
+
+async def _setting_sources(client: Client, group: str) -> set[int]:
+    hidden = (ErrorCode.GROUP_AUTHORIZATION_FAILED,)
+    said = await configs.describe(client, configs.ResourceType.GROUP, [group], accept=hidden)
+    return {entry.config_source for entry in said.get(group, {}).values()}
+
+
+async def hides_settings(client: Client, group: str) -> bool:
+    """Does the user lack DESCRIBE_CONFIGS on this group?"""
+    return not await _setting_sources(client, group)
+
+
+async def topics_read_by(client: Client, group: str) -> set[str]:
+    """A group that has read nothing yet, or is hidden, is meant for the topic of its name."""
+    try:
+        places = list(await progress.positions(client, group, Kind.SHARE))
+        described = await describe(client, group, [Kind.SHARE])
+    except ClientError as error:
+        if error.code is not ErrorCode.GROUP_AUTHORIZATION_FAILED:
+            raise
+        return {group}
+    if described is not None:
+        places += [place for member in described.members for place in member.assignment]
+    return {place.topic for place in places} or {group}
+
+
+async def all_queues(client: Client, topics: Collection[str]) -> list[Queue]:
+    """Return the queues among these existing topics, in order."""
+    shared = {each.group for each in (await list_groups(client))[0] if each.type == Kind.SHARE}
+    letters = await letter_topics(client, {*shared, *topics})
+    read = {group: {group} for group in letters}
+    for some in slices(sorted(shared & letters.keys()), _GROUPS_AT_ONCE):
+        read |= results(await client.gather({x: topics_read_by(client, x) for x in some}))
+    pairs = sorted((topic, group) for group in read for topic in read[group] if topic in topics)
+    readers = Counter(topic for topic, _ in pairs)
+    return [
+        Queue(
+            topic if topic == group or readers[topic] == 1 else f"{topic}:{group}",
+            topic,
+            group,
+            letters[group] if letters[group] in topics else None,
+        )
+        for topic, group in pairs
+    ]
+
+
+async def find_queue(client: Client, name: str) -> Queue:
+    """A group of the topic's name comes first, if it has settings. A topic that no group with dead
+    letters reads gets the names of `quorate queue create`."""
+    topic, _, group = name.partition(":")
+    topics = await require_queue(client, topic)
+    chosen = group or topic
+    letters = (await letter_topics(client, [chosen])).get(chosen)
+    if letters is None and not group:
+        queues = []
+        if ConfigSource.DYNAMIC_GROUP not in await _setting_sources(client, topic):
+            queues = [each for each in await all_queues(client, topics) if each.topic == topic]
+        if len(queues) > 1:
+            names = ", ".join(each.name for each in queues)
+            raise Invalid(f"several groups work on {topic}: name one of {names}")
+        if queues:
+            return queues[0]
+        letters = PREFIX + topic
+    if letters is None:
+        raise NotFound(f"no such queue: {name}", "`quorate queue list` lists the queues")
+    return Queue(name, topic, chosen, letters if letters in topics else None)
+
+
+async def require_queue(client: Client, *names: str) -> set[str]:
+    """The names of all topics. Fails if one of `names` is not among them."""
+    topics = {topic.name for topic in (await client.metadata()).topics if topic.name}
+    for name in names:
+        if name not in topics:
+            why = await why_unlisted(client, name)
+            if not isinstance(why, NotFound):
+                raise why
+            advice = creation_advice("quorate queue create", name, topics)
+            raise NotFound(f"no such queue: {name}", advice)
+    return topics

@@ -1,0 +1,134 @@
+"""Decides where a dead letter goes back to, and with which message.
+
+Whoever may write to the dead-letter topic can write any header. So a destination only counts if a
+group with this dead-letter topic reads it. A user who may not look that up can only send letters
+from dlq.X back to the queue X that they have named.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from partitions.client import Client, ClientError, TopicPartition
+from partitions.client.records import fetch
+from partitions.errors import ErrorCode, KafkaError
+from partitions.records import Record, iter_records, with_visibility
+from partitions.tools.admin.connecting import told
+from partitions.tools.admin.queues import letters
+from partitions.tools.admin.queues.lookup import (
+    Queue,
+    all_queues,
+    hides_settings,
+    letter_topics,
+    topics_read_by,
+)
+
+
+class Stays(Exception):
+    """The text says why a letter is not sent back."""
+
+
+class OutOfReach(Stays):
+    """The letter's topic is hidden, unread, unreadable or closed to it, which may change."""
+
+
+class Return(NamedTuple):
+    """A message on its way back."""
+
+    letter: int
+    """The offset of its dead letter."""
+    place: TopicPartition
+    message: Record
+
+
+class Page(NamedTuple):
+    """The records of one fetch, by offset. None stands for one that cannot be decoded."""
+
+    records: dict[int, Record | None]
+    offsets: range
+
+
+async def read_page(client: Client, place: TopicPartition, first: int, *, committed: bool) -> Page:
+    """Read from this offset on."""
+    part = await fetch(client, place, first, committed=committed)
+    aborted = [(each.first_offset, each.producer_id) for each in part.aborted_transactions or ()]
+    found: dict[int, Record | None] = {}
+    end = first
+    for header, batch, is_shown in with_visibility(part.records or b"", aborted):
+        end = header.next_offset
+        try:
+            if is_shown:
+                found |= {x.offset: x for x in iter_records(batch, errors="surrogateescape")}
+        except KafkaError:
+            found |= dict.fromkeys(range(header.base_offset, end)[: len(batch)])
+    return Page({at: each for at, each in found.items() if at >= first}, range(first, end))
+
+
+class Origins:
+    """The places from which the letters of one topic can have come."""
+
+    def __init__(self, client: Client, topic: str) -> None:
+        self._client = client
+        self._topic = topic
+        self._partitions: dict[str, int] = {}
+        self._read: set[str] = set()
+        self._page: tuple[TopicPartition, Page] | None = None
+        self._unreadable: dict[TopicPartition, str] = {}
+
+    async def look_up(self, queue: Queue) -> None:
+        """Ask what the groups read. The queue's own counts also if no broker lists it now."""
+        client, group = self._client, queue.group
+        self._partitions = {
+            x.name or "": len(x.partitions) for x in (await client.metadata()).topics
+        }
+        queues = await all_queues(client, self._partitions)
+        self._read = {each.topic for each in queues if each.letters == self._topic}
+        if await letter_topics(client, [group]) == {group: self._topic}:
+            self._read |= await topics_read_by(client, group)
+        elif await hides_settings(client, group):
+            self._read.add(queue.topic)
+        self._read.discard(self._topic)
+
+    async def of(self, letter: Record | None) -> Return:
+        """Return where the letter goes, or raise Stays."""
+        if letter is None:
+            raise Stays("it cannot be decoded")
+        topic, about = letters.topic_of(letter.headers), letters.origin(letter.headers)
+        if not topic:
+            raise Stays("its headers name no topic")
+        if topic not in self._partitions:
+            raise OutOfReach(f"its topic {topic} is deleted, or hidden from you")
+        if topic not in self._read:
+            raise OutOfReach(
+                f"no group reads {topic} with dead letters in {self._topic}, "
+                "or you lack DESCRIBE or DESCRIBE_CONFIGS on that group"
+            )
+        place = TopicPartition(topic, _number(about.partition, "partition"))
+        if place.partition >= self._partitions[topic]:
+            raise Stays(f"{topic} has no partition {place.partition}")
+        message = letters.message_in(letter)
+        if message is None:
+            message = await self._original(place, _number(about.offset, "offset"))
+            if message is None or message.timestamp > letter.timestamp:  # The topic was replaced.
+                raise Stays(f"it has no copy, and its message cannot be found in {topic} any more")
+        return Return(letter.offset, place, message._replace(offset=-1, timestamp=-1))
+
+    async def _original(self, place: TopicPartition, offset: int) -> Record | None:
+        if place in self._unreadable:
+            raise OutOfReach(self._unreadable[place])
+        if self._page is None or self._page[0] != place or offset not in self._page[1].offsets:
+            try:
+                self._page = place, await read_page(self._client, place, offset, committed=False)
+            except ClientError as error:
+                if error.code is ErrorCode.OFFSET_OUT_OF_RANGE:
+                    return None
+                reason = f"it has no copy, and {place.topic} cannot be read: {told(error)}"
+                self._unreadable[place] = reason
+                raise OutOfReach(reason) from None
+        return self._page[1].records.get(offset)
+
+
+def _number(text: bytes, what: str) -> int:
+    if not text.isdigit() or len(text) > 18:
+        raise Stays(f"its headers name no {what}")
+    return int(text)

@@ -1,0 +1,85 @@
+"""Sums up the state of a queue."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from partitions.client import Client
+from partitions.client.groups.descriptions import Kind, describe
+from partitions.tools.admin import configs, delays
+from partitions.tools.admin.groups import BACKOFF, LOCKED, record_counts
+from partitions.tools.admin.queues.journal import unsent_letters
+from partitions.tools.admin.queues.lookup import Queue
+from partitions.tools.admin.queues.progress import RecordCounter, backlogs, offsets
+
+
+async def settings_of(client: Client, name: str) -> dict[str, dict[str, Any]]:
+    """The settings of a queue's workers, by name."""
+    rows = await configs.describe(client, configs.Owner(configs.GROUP, name))
+    return {row["name"]: row for row in rows}
+
+
+async def stats(
+    client: Client,
+    queue: Queue,
+    *,
+    rooms: Sequence[delays.Room] = (),
+    with_locks: bool = True,
+    counted_bytes: int | None = None,
+) -> dict[str, Any]:
+    """Done messages were accepted or have a dead letter, and expired ones were deleted before that.
+    `rooms`: those of the cluster. `with_locks`: ask the admin ports for the messages that are
+    locked or in backoff, which blocks. `counted_bytes`: how much is read to count messages, in
+    place of the usual."""
+    partitions = await offsets(client, queue)
+    said = await backlogs(client, queue.group, partitions)
+    group = await describe(client, queue.group, [Kind.SHARE])
+    workers = 0 if group is None else len(group.members)
+    settings = await settings_of(client, queue.group)
+    isolation = settings.get("share.isolation.level", {}).get("value")
+    counter = RecordCounter(
+        client, committed=isolation == "read_committed", bytes_max=counted_bytes
+    )
+    ahead = {at: await counter.count(at, each.start, each.end) for at, each in partitions.items()}
+    left = sum(min(ahead[at], each.open) for at, each in said.items())
+    expired = sum(min(each.expired, partitions[at].first) for at, each in said.items())
+    before = [x.first + await counter.count(at, x.first, x.start) for at, x in partitions.items()]
+    may_pause = left and settings.get("share.redelivery.backoff.ms", {}).get("value", "0") != "0"
+    counts = {}
+    if with_locks and (workers or may_pause):
+        counts = await record_counts(client, queue.group, partitions, (LOCKED, BACKOFF))
+    counts = {place: each for place, each in counts.items() if place in partitions}
+    locked = [each[LOCKED] for each in counts.values() if LOCKED in each]
+    pausing = [each[BACKOFF] for each in counts.values() if BACKOFF in each]
+    own = [room for room in rooms if room.target == queue.topic and not room.is_orphan]
+    delayed = delays.totals([row for room in own for row in await delays.states(client, room)])
+    return {
+        "queue": queue.name,
+        "open": left,
+        "locked": sum(locked) if locked or not workers else None,
+        "done": sum(before) + sum(ahead.values()) - left - expired,
+        "expired": expired,
+        "dead": await _dead(client, queue.letters, counted_bytes) if queue.letters else None,
+        "workers": workers,
+        "backoff": min(left, sum(pausing)) if pausing or not may_pause else None,
+        "delayed": delayed["waiting"],
+        "overdue": delayed["overdue"],
+        "full": any(each.limit for each in said.values()),
+        "limits": [
+            {"partition": at.partition, "reason": each.limit}
+            for at, each in said.items()
+            if each.limit
+        ],
+        "topic": queue.topic,
+        "group": queue.group,
+    }
+
+
+async def _dead(client: Client, topic: str, counted_bytes: int | None) -> int:
+    """Count the letters that no replay has sent."""
+    counter, total = RecordCounter(client, bytes_max=counted_bytes), 0
+    for place, unsent in (await unsent_letters(client, topic)).items():
+        *stayed, newest = unsent.spans()
+        total += sum(map(len, stayed)) + await counter.count(place, newest.start, newest.stop)
+    return total

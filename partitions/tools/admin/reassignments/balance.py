@@ -1,0 +1,221 @@
+"""Where replicas are to go: to balance the cluster, or to empty a broker."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from metadata.cluster.decisions.balance import (
+    Load,
+    Member,
+    Nodes,
+    Place,
+    Share,
+    balance,
+    evacuate,
+    has_majority,
+)
+from partitions.client import Address, Client, ClientError
+from partitions.tools.admin import log_dirs
+from partitions.tools.admin.cluster_description import brokers
+from partitions.tools.admin.connecting import ask_each
+from partitions.tools.admin.reassignments import moving
+from partitions.tools.admin.reassignments.moving import Layout
+from partitions.tools.admin.survey import ASK_S, DRAINING, own_settings
+from partitions.tools.errors import Failed
+from partitions.tools.notices import note
+from partitions.tools.target import step_s
+
+_MEASURES = ("replicas", "bytes", "leaders", "traffic")
+_FREE_MIN, _WAL_PART = "log.dirs.free.bytes.min", "wal.part.bytes"
+
+
+class Situation(NamedTuple):
+    """The brokers, and their partitions with sizes and traffic."""
+
+    members: tuple[Member, ...]
+    partitions: Mapping[Place, Load]
+
+
+class Seen(NamedTuple):
+    """A broker that has answered."""
+
+    is_draining: bool
+    sizes: Mapping[Place, int]
+    room_bytes: int | None = None
+    """The free space above its minimum, if it tells that."""
+
+
+def situation(
+    there: Layout, seen: Mapping[int, Seen], before: Mapping[int, Seen], sample_s: float
+) -> Situation:
+    """What the brokers' answers mean, by node; `before` are those of `sample_s` earlier."""
+    live = {node for node, each in there.nodes.items() if each.is_live and node in seen}
+    sizes, former = _sizes(seen), _sizes(before)
+
+    def load(place: Place, nodes: tuple[int, ...]) -> Load:
+        size = sizes.get(place, 0)
+        grown = max(0, size - former.get(place, size))  # it shrinks when segments are deleted
+        rate = round(grown / sample_s) if sample_s else 0
+        return Load(
+            nodes, size, rate, is_fixed=place in there.leaving or not has_majority(nodes, live)
+        )
+
+    return Situation(
+        tuple(_members(there, seen)),
+        {place: load(place, nodes) for place, nodes in there.replicas.items()},
+    )
+
+
+def without(broker: int, there: Layout, seen: Mapping[int, Seen]) -> dict[Place, Nodes]:
+    """New nodes for the partitions of a broker. Fails if one has no other place."""
+    members = [
+        each._replace(share=Share.NOTHING) if each.node == broker else each
+        for each in _members(there, seen)
+    ]
+    sizes = _sizes(seen)
+    loads = {place: Load(nodes, sizes.get(place, 0)) for place, nodes in there.replicas.items()}
+    plan = evacuate(members, loads)
+    for place, nodes in sorted(there.replicas.items()):
+        if broker in plan.get(place, nodes):
+            raise Failed(
+                f"{place[0]}-{place[1]} has a replica on every other broker that is running, is "
+                "not drained and has room: add a broker first, or reduce the replicas with "
+                "`quorate topic reassign`"
+            )
+    return plan
+
+
+async def require_room(client: Client, plan: Mapping[Place, Sequence[int]], there: Layout) -> None:
+    """Fail if an operator's plan gives a broker more than its disk can take."""
+    seen = await ask_all(client)
+    sizes = _sizes(seen)
+    for node, room in sorted(_rooms(there, seen).items()):
+        new = [at for at in plan if node in plan[at] and node not in there.replicas[at]]
+        needed = sum(sizes.get(place, 0) for place in new if place not in seen[node].sizes)
+        if needed > max(0, room):
+            raise Failed(
+                f"broker {node} would get {needed} bytes, and has room for {max(0, room)} above "
+                f"{_FREE_MIN}; nothing was moved"
+            )
+
+
+def _rooms(there: Layout, seen: Mapping[int, Seen]) -> dict[int, int]:
+    """What the known disks can take when the present moves have ended."""
+    rooms = {node: each.room_bytes for node, each in seen.items() if each.room_bytes is not None}
+    sizes = _sizes(seen)
+    for place in there.leaving:
+        for node in rooms.keys() & there.replicas.get(place, ()):
+            rooms[node] -= sizes.get(place, 0) - seen[node].sizes.get(place, 0)
+    return rooms
+
+
+def _members(there: Layout, seen: Mapping[int, Seen]) -> Iterator[Member]:
+    """Brokers that are down, drained or full keep what they have."""
+    rooms = _rooms(there, seen)
+    for node, each in there.nodes.items():
+        is_fair = each.is_live and node in seen and not seen[node].is_draining
+        share = Share.FAIR if is_fair and rooms.get(node, 0) >= 0 else Share.PRESENT
+        yield Member(node, each.host, each.rack, share, rooms.get(node))
+
+
+async def ask_all(client: Client) -> dict[int, Seen]:
+    """The brokers that answer."""
+    addresses = await brokers(client)
+
+    async def ask(single: Client, address: Address) -> Seen:
+        answer = await log_dirs.ask(single, address)
+        nodes = [node for node in addresses if addresses[node] == address]
+        own = await own_settings(single, address, nodes, (DRAINING, _FREE_MIN, _WAL_PART))
+        free = log_dirs.row(nodes[0], address, answer, set())["free_bytes"]
+        minimum = max(int(own.get(_FREE_MIN) or 0), 2 * int(own.get(_WAL_PART) or 0))
+        # A disk that was full only takes writes again at an eighth above its minimum.
+        room = None if free is None else free - minimum - minimum // 8
+        return Seen(own.get(DRAINING) == "true", log_dirs.sizes(answer), room)
+
+    answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), ask)
+    return {node: each for node, each in answers.items() if not isinstance(each, ClientError)}
+
+
+def _sizes(seen: Mapping[int, Seen]) -> dict[Place, int]:
+    """The largest replica of each partition: others may be behind."""
+    found: dict[Place, int] = {}
+    for each in seen.values():
+        for place, size in each.sizes.items():
+            found[place] = max(size, found.get(place, 0))
+    return found
+
+
+class Plan(NamedTuple):
+    """New replicas of some partitions."""
+
+    situation: Situation
+    changes: Mapping[Place, tuple[int, ...]]
+
+    def document(self) -> dict[str, Any]:
+        """What changes, in total, by broker, and by partition."""
+        present = {place: load.replicas for place, load in self.situation.partitions.items()}
+        before, after = self._loads(present), self._loads({**present, **self.changes})
+        copied = [
+            self.situation.partitions[place].size_bytes
+            for place, nodes in self.changes.items()
+            for node in nodes
+            if node not in present[place]
+        ]
+        return {
+            "partitions_to_change": len(self.changes),
+            "replicas_to_copy": len(copied),
+            "bytes_to_copy": sum(copied),
+            "brokers": [
+                {"id": node, "before": before[node], "after": after[node]}
+                for node in sorted(before)
+            ],
+            "partitions": [
+                {"topic": place[0], "partition": place[1], "before": present[place], "after": nodes}
+                for place, nodes in sorted(self.changes.items())
+            ],
+        }
+
+    def _loads(self, replicas: Mapping[Place, tuple[int, ...]]) -> dict[int, dict[str, int]]:
+        found = {each.node: dict.fromkeys(_MEASURES, 0) for each in self.situation.members}
+        for place, nodes in replicas.items():
+            load = self.situation.partitions[place]
+            for node in nodes:
+                own = found.setdefault(node, dict.fromkeys(_MEASURES, 0))
+                own["replicas"] += 1
+                own["bytes"] += load.size_bytes
+                own["traffic"] += load.bytes_per_s
+                own["leaders"] += node == nodes[0]
+        return found
+
+
+async def plan(client: Client, sample_s: float) -> Plan:
+    """How to balance the cluster. With `sample_s`, brokers are asked twice: traffic is how much
+    partitions grow."""
+    before = await ask_all(client) if sample_s else {}
+    await client.network.sleep(sample_s)
+    seen = await ask_all(client)
+    found = situation(await moving.layout(client), seen, before, sample_s)
+    return Plan(found, balance(found.members, found.partitions))
+
+
+async def carry_out(client: Client, plan: Plan, batch: int, wait_s: float) -> int:
+    """Change `batch` partitions at a time until the time is up; how many have changed. Those that
+    cannot end hold up no others."""
+    now_s = client.network.now_s
+    due, places = now_s() + wait_s, sorted(plan.changes)
+    begun: set[Place] = set()
+    for start in range(0, len(places), batch):
+        some = places[start : start + batch]
+        if len(places) > batch:
+            note(f"quorate: partitions {start + 1} to {start + len(some)} of {len(places)}")
+        await moving.reassign(client, {place: plan.changes[place] for place in some})
+        begun.update(some)
+        if len(begun) < len(places):
+            left = await moving.wait(client, set(some), max(0, due - now_s()), unless_stuck=True)
+            if left and now_s() >= due:
+                break
+    left = await moving.wait(client, begun, max(0, due - now_s())) if begun else set()
+    if begun and not left:
+        await moving.elect_preferred(client)
+    return len(begun) - len(left)

@@ -1,0 +1,231 @@
+"""The present layout of the partitions, the requests that move them, and the wait for that."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from types import MappingProxyType
+from typing import Any, NamedTuple
+
+from metadata.cluster.decisions.balance import Place
+from partitions import wire
+from partitions.client import ALL_ERRORS, CONTROLLER, Client, ClientError, TopicPartition, topics
+from partitions.client.errors import unless_lacking
+from partitions.client.wishes import listed as listed_wishes
+from partitions.errors import ErrorCode
+from partitions.tools.admin import log_dirs, quorum
+from partitions.tools.admin.cluster_description import brokers, describe, metadata
+from partitions.tools.admin.configs import no_broker
+from partitions.tools.admin.connecting import doing
+from partitions.tools.admin.reassignments.progress import ProgressNotes, pace, sample
+from partitions.tools.errors import Failed, Unavailable
+
+LOOK_S = 0.5
+REPLICAS = "replicas"
+"""The kind of a wish for a partition's brokers."""
+RATE_S = 1.0
+"""Time between two looks at the bytes, for a rate."""
+PER_REQUEST_MAX = 1_000
+
+
+class Node(NamedTuple):
+    """What matters of a registered broker for the choice of new replicas."""
+
+    host: str
+    rack: str | None
+    is_live: bool
+
+
+class Layout(NamedTuple):
+    """Where the partitions are."""
+
+    nodes: Mapping[int, Node]
+    replicas: Mapping[Place, tuple[int, ...]]
+    """Nodes of each partition, the preferred leader first."""
+    leaving: Mapping[Place, frozenset[int]] = MappingProxyType({})
+    """Nodes that partitions are just moving away from."""
+    arriving: Mapping[Place, frozenset[int]] = MappingProxyType({})
+    """Nodes that partitions are just moving to."""
+
+    def holders(self, place: Place) -> set[int]:
+        """The brokers that had this partition before its present move, if it has one."""
+        nodes = {*self.replicas.get(place, ()), *self.leaving.get(place, ())}
+        return nodes.difference(self.arriving.get(place, ()))
+
+    def held_by(self, broker: int) -> set[Place]:
+        """The partitions that this broker has or will have, also if they are moving away."""
+        assigned = {place for place, nodes in self.replicas.items() if broker in nodes}
+        return assigned | {place for place, nodes in self.leaving.items() if broker in nodes}
+
+
+async def wishes(client: Client) -> Sequence[wire.list_wishes.Wish]:
+    """The controller's wishes and problems. Kafka and earlier releases have none."""
+    return await unless_lacking(listed_wishes(client)) or ()
+
+
+async def layout(client: Client) -> Layout:
+    """All brokers, and all partitions with the brokers that they have or will have."""
+    nodes = (await describe(client)).brokers
+    moving = await topics.reassignments(client)
+    leaving: dict[Place, frozenset[int]] = {
+        place: frozenset(part.removing_replicas) for place, part in moving.items()
+    }
+    replicas = {
+        (topic.name or "", part.partition_index): part.replica_nodes
+        for topic in (await metadata(client)).topics
+        for part in topic.partitions
+    }
+    for wish in await wishes(client):
+        if wish.kind == REPLICAS and (place := (wish.topic, wish.partition)) in replicas:
+            leaving[place] = frozenset(replicas[place]).difference(wish.brokers)
+            replicas[place] = wish.brokers
+    return Layout(
+        {each.broker_id: Node(each.host, each.rack, not each.is_fenced) for each in nodes},
+        {
+            place: tuple([node for node in nodes if node not in leaving.get(place, ())])
+            for place, nodes in replicas.items()
+        },
+        leaving,
+        {place: frozenset(part.adding_replicas) for place, part in moving.items()},
+    )
+
+
+async def layout_with(client: Client, broker: int) -> Layout:
+    """The same; fails if the broker is not registered, or topics are hidden from the user."""
+    found = await layout(client)
+    if broker not in found.nodes:
+        raise no_broker(broker, found.nodes)
+    await log_dirs.require_all_topics_visible(client, {topic for topic, _ in found.replicas})
+    return found
+
+
+def replacing(broker: int, successor: int, there: Layout) -> dict[Place, list[int]]:
+    """The partitions of a lost broker, with `successor` in its place. Fails if the one is
+    alive, or the other is not."""
+    if there.nodes[broker].is_live:
+        raise Failed(
+            f"broker {broker} was alive a few seconds ago. If it is lost, try again in ten "
+            "seconds; otherwise use `quorate broker decommission`"
+        )
+    if successor not in there.nodes or not there.nodes[successor].is_live:
+        raise Unavailable(
+            f"broker {successor} is not running, or has only just started: `quorate cluster "
+            "status` shows when it is there"
+        )
+    held = {place: nodes for place, nodes in there.replicas.items() if broker in nodes}
+    if any(successor in nodes for nodes in held.values()):
+        raise Failed(
+            f"broker {successor} has replicas of the same partitions: `quorate broker decommission "
+            f"{broker:d}` distributes them over all brokers"
+        )
+    return {
+        place: [successor if node == broker else node for node in nodes]
+        for place, nodes in held.items()
+    }
+
+
+async def reassign(client: Client, plan: Mapping[Place, Sequence[int] | None]) -> None:
+    """Start to move partitions to these nodes; None cancels, and passes over a partition that does
+    not move. Raises the first error."""
+    places = sorted(plan)
+    for start in range(0, len(places), PER_REQUEST_MAX):
+        some = {TopicPartition(*p): plan[p] for p in places[start : start + PER_REQUEST_MAX]}
+        response = await topics.reassign(client, some, accept=ALL_ERRORS)
+        if response.error_code:
+            raise ClientError.of(response.error_code, response.error_message)
+        for topic in response.responses:
+            for part in topic.partitions:
+                if part.error_code not in (0, ErrorCode.NO_REASSIGNMENT_IN_PROGRESS):
+                    text = f"{topic.name}-{part.partition_index}: {part.error_message}"
+                    raise ClientError.of(part.error_code, text)
+
+
+async def wait(
+    client: Client, places: set[Place], wait_s: float, *, unless_stuck: bool = False
+) -> set[Place]:
+    """Wait until these partitions have moved, or `wait_s` have passed; returns those that have not.
+
+    Progress is printed on stderr. With `unless_stuck`, moves that cannot end are not waited for.
+    """
+    due, notes = client.network.now_s() + wait_s, ProgressNotes(client, places)
+    while True:
+        moving = await adding(client, places)
+        listed = [each for each in await wishes(client) if (each.topic, each.partition) in places]
+        left = {*moving, *[(x.topic, x.partition) for x in listed if x.kind == REPLICAS]}
+        problems = (f"{x.topic}-{x.partition}: {x.problem}" for x in listed if x.problem)
+        await notes.tell(len(left), moving, next(problems, ""))
+        stuck = {(x.topic, x.partition) for x in listed if x.problem and unless_stuck}
+        if left <= stuck or client.network.now_s() >= due:
+            return left
+        await client.network.sleep(LOOK_S)
+
+
+async def elect_preferred(client: Client) -> None:
+    """Move leaderships to the preferred replicas, where these can lead now."""
+    request = wire.elect_leaders.ElectLeadersRequest(
+        election_type=0, topic_partitions=None, timeout=client.broker_timeout_ms
+    )
+    if code := (await client.send(CONTROLLER, request)).error_code:
+        raise ClientError.of(code, "the leaders were not changed")
+
+
+async def adding(client: Client, places: set[Place]) -> dict[Place, Sequence[int]]:
+    """The new brokers of those of these partitions that are moving."""
+    moving = await topics.reassignments(client)
+    return {place: part.adding_replicas for place, part in moving.items() if place in places}
+
+
+async def list_moving(
+    client: Client, places: set[Place], *, with_waiting: bool = False
+) -> list[dict[str, Any]]:
+    """Those of these partitions that move now, and how far they are. Takes a second.
+    `with_waiting`: the others have a row too."""
+    moving: dict[Place, Any] = {
+        place: part
+        for place, part in (await topics.reassignments(client)).items()
+        if place in places
+    }
+    shown = sorted(places if with_waiting else moving)
+    if not shown:
+        return []
+    added = {place: part.adding_replicas for place, part in moving.items()}
+    before = await sample(client, added)
+    await client.network.sleep(RATE_S)
+    now = await sample(client, added)
+    problems = {(each.topic, each.partition): each.problem for each in await wishes(client)}
+    return [
+        {
+            "topic": place[0],
+            "partition": place[1],
+            "adding": list(added.get(place, ())),
+            "removing": list(moving[place].removing_replicas) if place in moving else [],
+            **pace(before if place in now.left else None, now, [place])._asdict(),
+            "problem": problems.get(place) or None,
+        }
+        for place in shown
+    ]
+
+
+async def replicas_on(client: Client, broker: int) -> dict[Place, bool]:
+    """The replicas of a broker, and whether each is offline. Fails without an answer."""
+    address = (await brokers(client))[broker]
+    with doing(f"broker {broker}", takes="this broker"):
+        answer = await log_dirs.ask(client, address)
+    copies = log_dirs.row(broker, address, answer, set())["partitions"]
+    return {(each["topic"], each["partition"]): each["offline"] for each in copies}
+
+
+async def check_removal(client: Client, broker: int) -> None:
+    """Raise why the controller would refuse `unregister`."""
+    there = await layout_with(client, broker)
+    held = len(there.held_by(broker))
+    if held or broker in quorum.voters(await quorum.describe(client)):
+        has = f"replicas of {held} partitions" if held else "a vote"
+        raise Failed(f"broker {broker} has {has}", "see `quorate broker decommission`")
+    if there.nodes[broker].is_live:
+        raise Failed(f"broker {broker} was alive a few seconds ago", "stop it first")
+
+
+async def unregister(client: Client, broker: int) -> None:
+    """Remove a stopped broker from the cluster."""
+    request = wire.unregister_broker.UnregisterBrokerRequest(broker_id=broker)
+    await client.request(CONTROLLER, request)

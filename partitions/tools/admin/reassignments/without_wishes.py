@@ -1,0 +1,111 @@
+"""Decommissions, replaces and refills brokers while some run a release that has no wishes.
+
+The command takes the steps itself, through Kafka's requests. Such brokers do not send the reports
+that the reconciler plans with.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+
+from metadata.cluster.decisions import Location, choose_voter
+from metadata.cluster.decisions.balance import Nodes, Place
+from partitions.client import Address, Client
+from partitions.client.errors import unless_lacking
+from partitions.tools.admin import draining, quorum, voters
+from partitions.tools.admin.connecting import ask_each
+from partitions.tools.admin.reassignments import balance, moving
+from partitions.tools.admin.reassignments.progress import ASK_S, leaders
+from partitions.tools.errors import Failed, TimedOut
+from partitions.tools.notices import note
+from partitions.tools.target import step_s
+from partitions.wire import list_wishes
+
+
+async def has_earlier_brokers(client: Client) -> bool:
+    """Does a running broker lack the requests for wishes?"""
+
+    async def lacks(single: Client, address: Address) -> bool:
+        request = list_wishes.ListWishesRequest()
+        return await unless_lacking(single.request(address, request)) is None
+
+    answers = await ask_each(client, await client.brokers(), step_s(ASK_S, client.timeout_s), lacks)
+    return True in answers.values()
+
+
+async def decommission(client: Client, broker: int, wait_s: float) -> set[Place]:
+    """Returns the partitions that have not left the broker after `wait_s`."""
+    there, seen = await moving.layout(client), await balance.ask_all(client)
+    plan = balance.without(broker, there, seen)
+    drained = {node for node, each in seen.items() if each.is_draining}
+    await _hand_over_vote(client, broker, there, there.nodes.keys() - drained)
+    await draining.set_draining(client, broker)
+    await moving.reassign(client, plan)
+    return await moving.wait(client, there.held_by(broker), wait_s)
+
+
+async def replace(client: Client, broker: int, successor: int, wait_s: float) -> set[Place]:
+    """Returns the partitions that the successor lacks after `wait_s`. If there are none, the lost
+    broker is removed."""
+    there = await moving.layout_with(client, broker)
+    plan = moving.replacing(broker, successor, there)
+    await _hand_over_vote(client, broker, there, [successor])
+    await moving.reassign(client, plan)
+    left = await moving.wait(client, there.held_by(broker), wait_s)
+    if not left:
+        await voters.wait_for_store(client, broker, wait_s)
+        await moving.unregister(client, broker)
+    return left
+
+
+async def refill(client: Client, broker: int, wait_s: float) -> set[Place]:
+    """Returns the partitions that the broker lacks after `wait_s`."""
+    there, offline = await moving.layout(client), await moving.replicas_on(client, broker)
+    plan = {place: nodes for place, nodes in there.replicas.items() if broker in nodes}
+    if damaged := {place: nodes for place, nodes in plan.items() if offline.get(place)}:
+        await _renew(client, broker, damaged, wait_s)
+    await moving.reassign(client, plan)
+    return await moving.wait(client, set(plan), wait_s)
+
+
+async def _renew(
+    client: Client, broker: int, damaged: Mapping[Place, Nodes], wait_s: float
+) -> None:
+    """Take the broker out of these partitions, and put it back in."""
+    led, seen = await leaders(client), await balance.ask_all(client)
+    if broker in seen and (seen[broker].room_bytes or 0) < 0:
+        raise Failed(f"the disk of broker {broker} is full; nothing was deleted")
+    for topic, number in sorted(damaged):
+        if led.get((topic, number), -1) < 0:
+            text = f"{topic}-{number} has no leader, so there is nothing to copy"
+            raise Failed(text, "see docs/operate/recovery.md")
+    names = ", ".join([f"{topic}-{number}" for topic, number in sorted(damaged)])
+    note(f"quorate: if this command is killed, check that broker {broker} still has {names}")
+    others = {place: [node for node in damaged[place] if node != broker] for place in damaged}
+    try:
+        await moving.reassign(client, others)
+        left = await moving.wait(client, set(damaged), wait_s)
+    finally:
+        await moving.reassign(client, damaged)
+    if left:
+        text = f"{len(left)} offline replicas could not be removed after {wait_s:g} s"
+        raise TimedOut(text, "run this again when the other brokers are running")
+
+
+async def _hand_over_vote(
+    client: Client, broker: int, there: moving.Layout, candidates: Collection[int]
+) -> None:
+    """Of an even number of votes, one is only taken. So a repeated command gives no second one."""
+    present = quorum.voters(await quorum.describe(client))
+    if broker not in present:
+        return
+    live = {
+        node: Location(each.host, each.rack)
+        for node, each in there.nodes.items()
+        if each.is_live and node != broker
+    }
+    successor = choose_voter(present, live, live.keys() & candidates)
+    if successor is not None and len(present) % 2:
+        note(f"quorate: broker {successor} gets the vote of broker {broker}")
+        await voters.change(client, successor, vote=True)
+    await voters.change(client, broker, vote=False)

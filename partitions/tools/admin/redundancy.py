@@ -1,0 +1,110 @@
+"""Asks brokers which replicas are behind, and whether the cluster can do without a broker."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from partitions.client import ANY, Address, Client, ClientError, Destination, Node
+from partitions.client.cluster import LAGGING_TOPIC, NEEDING_TOPIC, describe_quorum
+from partitions.errors import ErrorCode
+from partitions.tools.admin.cluster_description import brokers
+from partitions.tools.admin.configs import no_broker
+from partitions.tools.errors import Failed
+from partitions.tools.notices import note
+from partitions.wire import describe_quorum as schema
+
+LOOK_S: Final = 0.5
+TOO_FEW_REPLICAS: Final = "too_few_replicas"
+CAUSES: Final[dict[int, str]] = {
+    ErrorCode.NOT_ENOUGH_REPLICAS: "others_behind",
+    ErrorCode.INVALID_REPLICATION_FACTOR: TOO_FEW_REPLICAS,
+    ErrorCode.LEADER_NOT_AVAILABLE: "no_leader",
+    ErrorCode.UNSUPPORTED_VERSION: "earlier_release",
+}
+
+
+class Lag(NamedTuple):
+    """A partition or a quorum, and the brokers whose replicas of it are not in sync."""
+
+    topic: str
+    partition: int
+    behind: tuple[int, ...]
+
+
+class Risk(NamedTuple):
+    """A partition or a quorum that may take no writes without the broker."""
+
+    topic: str
+    partition: int
+    cause: str
+    reason: str
+    brokers: list[int]
+    """Those of its other replicas that are down or behind."""
+
+
+async def lagging(client: Client, address: Address) -> tuple[Lag, ...] | None:
+    """Of the groups that this broker leads. None if it is of a release that cannot tell."""
+    found = await _ask(client, address, LAGGING_TOPIC, 0)
+    if found is None:
+        return None
+    return tuple(
+        [
+            Lag(topic, part.partition_index, tuple([each.replica_id for each in part.observers]))
+            for topic, part in found
+        ]
+    )
+
+
+async def risks(client: Client, broker: int, wait_s: float, *, strict: bool) -> list[Risk]:
+    """What needs `broker`, after waiting up to `wait_s` for that to end. Groups with too few
+    replicas end the wait if it is `strict`, since no wait helps them."""
+    if broker not in (there := await brokers(client)):
+        raise no_broker(broker, there)
+    due, told = client.network.now_s() + wait_s, 0
+    while True:
+        found = await _risks(client, broker)
+        passing = sum(risk.cause != TOO_FEW_REPLICAS for risk in found)
+        if not passing or (strict and passing < len(found)) or client.network.now_s() >= due:
+            return found
+        if passing != told:
+            told = passing
+            note(f"quorate: partitions and quorums that still need broker {broker}: {passing}")
+        await client.network.sleep(LOOK_S)
+
+
+async def _risks(client: Client, broker: int) -> list[Risk]:
+    """The broker itself is asked if it runs, because it certainly knows all its groups."""
+    to: Destination = Node(broker) if broker in await client.brokers() else ANY
+    try:
+        found = await _ask(client, to, NEEDING_TOPIC, broker)
+    except ClientError as error:
+        if error.code is ErrorCode.CLUSTER_AUTHORIZATION_FAILED or to is ANY:
+            raise
+        found = await _ask(client, ANY, NEEDING_TOPIC, broker)
+    if found is None:
+        raise Failed(
+            "this broker cannot tell: it is Apache Kafka, or an earlier release of quorate. Stop a "
+            "broker only while `quorate cluster status` exits with 0"
+        )
+    return [
+        Risk(
+            topic,
+            part.partition_index,
+            CAUSES.get(part.error_code, "unknown"),
+            part.error_message or "",
+            [each.replica_id for each in part.observers],
+        )
+        for topic, part in found
+    ]
+
+
+async def _ask(
+    client: Client, to: Destination, name: str, number: int
+) -> list[tuple[str, schema.ResponsePartitionData]] | None:
+    """None if the broker does not know the name, which it then repeats in its response."""
+    answer = await describe_quorum(client, to, name, number)
+    if answer.error_code:
+        raise ClientError.of(answer.error_code, answer.error_message or "it cannot be described")
+    if any(topic.topic_name == name for topic in answer.topics):
+        return None
+    return [(topic.topic_name, part) for topic in answer.topics for part in topic.partitions]

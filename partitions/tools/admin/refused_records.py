@@ -1,0 +1,90 @@
+"""The records that waiting rooms keep because their targets have refused them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Any, Final, NamedTuple
+
+from partitions import wire
+from partitions.client import Client, ClientError, delays
+from partitions.errors import ErrorCode
+from partitions.tools.admin.delays import Waiting
+
+DELIVERED: Final = "delivered"
+DROPPED: Final = "dropped"
+STAYS: Final = "still kept"
+NOT_KEPT: Final = "is not kept"
+
+
+class Kept(NamedTuple):
+    """A refused record, under the offset at which it was acknowledged."""
+
+    record: Waiting
+    reason: str
+    stored_at: int
+
+
+async def listed(
+    client: Client, places: Iterable[tuple[str, int]], limit: int, *, with_contents: bool = True
+) -> list[Kept]:
+    """Return the first `limit` records of these partitions of rooms."""
+    found: list[Kept] = []
+    for room, partition in places:
+        for each in await _kept_in(client, room, partition, limit - len(found), with_contents):
+            headers = [(header.key, header.value) for header in each.headers]
+            record = Waiting(
+                each.due_time, room, partition, each.offset, each.key, each.value, headers
+            )
+            found.append(Kept(record, each.reason, each.stored_at))
+    return found
+
+
+async def _kept_in(
+    client: Client, room: str, partition: int, limit: int, with_contents: bool
+) -> list[wire.list_refused.KeptRecord]:
+    """A leader of release 857b1237 only names its latest refusals, without their contents."""
+    try:
+        return await delays.refused(
+            client, room, partition, with_contents=with_contents, limit=limit
+        )
+    except ClientError as error:
+        if error.code is not ErrorCode.UNSUPPORTED_VERSION:
+            raise
+    return [
+        wire.list_refused.KeptRecord(
+            offset=each.offset, due_time=each.due_time, reason=each.reason, stored_at=each.offset
+        )
+        for each in (await delays.describe(client, room, partition)).refused[:limit]
+    ]
+
+
+async def offsets_in(client: Client, room: str, partition: int) -> list[int]:
+    """Return the offsets of all kept records, in the order in which they were due."""
+    found = await delays.refused(client, room, partition)
+    return [each.offset for each in sorted(found, key=lambda each: each.due_time)]
+
+
+async def retry(
+    client: Client, room: str, partition: int, offsets: Sequence[int]
+) -> list[dict[str, Any]]:
+    """Give records to the target again, and return a row for each."""
+    obstacles = await delays.retry(client, room, partition, offsets)
+    outcomes = {offset: STAYS if obstacle else DELIVERED for offset, obstacle in obstacles.items()}
+    rows = rows_of(room, partition, offsets, outcomes)
+    return [row | {"reason": obstacles.get(row["offset"]) or None} for row in rows]
+
+
+async def drop(
+    client: Client, room: str, partition: int, offsets: Sequence[int]
+) -> list[dict[str, Any]]:
+    """Give records up, and return a row for each."""
+    dropped = await delays.drop(client, room, partition, offsets)
+    return rows_of(room, partition, offsets, dict.fromkeys(dropped, DROPPED))
+
+
+def rows_of(
+    room: str, partition: int, offsets: Sequence[int], outcomes: dict[int, str]
+) -> list[dict[str, Any]]:
+    """Return a row for each offset. One without an outcome is not kept."""
+    place = {"room": room, "partition": partition, "reason": None}
+    return [place | {"offset": at, "outcome": outcomes.get(at, NOT_KEPT)} for at in offsets]

@@ -1,0 +1,255 @@
+"""Queries every broker separately for its view of the cluster.
+
+A Kafka client picks any broker that answers, which hides those that do not. Here each broker is
+queried over a separate connection, in the Kafka protocol, within a time limit: for the brokers, the
+controller and the voters.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import TypeVar
+
+from metadata.cluster.feature_levels import STORE_MEMBERS
+from metadata.settings.table import CONTAINED_EXCEPTIONS, HEALTH_WARNINGS
+from metadata.settings.tiering import REMOTE_STATE
+from partitions import wire
+from partitions.client import ALL_ERRORS, Address, Client, ClientError, Failure, configs, health
+from partitions.errors import ErrorCode
+from partitions.tools.admin import connecting, quorum, redundancy, store
+from partitions.tools.admin.cluster_description import Levels, brokers, levels, metadata
+from partitions.tools.admin.redundancy import Lag
+from partitions.tools.admin.store import StoreView
+from partitions.tools.target import step_s
+
+T = TypeVar("T")
+ASK_S = 3.0
+"""Time limit of a response."""
+ROUNDS_MAX = 3
+"""Rounds of discovery: the bootstrap brokers, those they list, and those these list."""
+TELLS_LAG = 8
+"""Releases that support this feature level say which replicas are behind, at any level."""
+TELLS_OUTAGES = 9
+"""Those that support this one also say what they would refuse their clients."""
+VOTERS, DRAINING = "controller.quorum.voters", "broker.drain.enable"
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """The cluster as one broker sees it."""
+
+    cluster_id: str | None
+    controller: int | None
+    brokers: dict[int, Address]
+    topics: tuple[wire.metadata.MetadataResponseTopic, ...]
+    voters: tuple[int, ...] | None
+    """Node ids of the voters; None if unknown."""
+    draining: bool | None = None
+    """Whether the broker is being drained; None if unknown."""
+    levels: Levels | None = None
+    """The cluster's feature level; None if unknown."""
+    store: StoreView | None = None
+    """The embedded store; None if the broker has nothing to do with one."""
+    tiering_problem: str = ""
+    """What fails between the broker and the object store."""
+    faults: tuple[str, ...] = ()
+    """A sentence for each place at which the broker has lately contained an exception."""
+    lagging: tuple[Lag, ...] | None = None
+    """The groups that it leads and that have replicas which are not in sync; None if unknown."""
+    racks: Mapping[int, str] = field(default_factory=dict)
+    """The racks of the listed brokers that have one."""
+    warnings: tuple[str, ...] = ()
+    """A sentence for each thing that the broker finds wrong while it still works."""
+    is_denied: bool = False
+    """The user may not describe the cluster, so the controller is unknown, and not missing."""
+    node: int | None = None
+    """The broker that has responded, if it says so."""
+    stores_nothing: bool = False
+    outages: tuple[str, ...] = ()
+    """A sentence for each thing that the broker would refuse its clients."""
+    degradations: tuple[str, ...] = ()
+    """A sentence for each thing that is missing although clients are served."""
+    hidden_topics: int = 0
+    """The number of topics that the user may not describe."""
+    hidden: tuple[wire.metadata.MetadataResponsePartition, ...] = ()
+    """The partitions of these topics."""
+    registered: Mapping[int, Address] = field(default_factory=dict)
+    """All brokers, also fenced ones. They are only asked for to explain a silent address."""
+
+
+Found = Mapping[Address, View | ClientError]
+
+
+async def survey(
+    client: Client,
+    addresses: Iterable[Address] | None = None,
+    most: int | None = None,
+    until_s: float = math.inf,
+) -> dict[Address, View | ClientError]:
+    """Query these addresses, or the bootstrap addresses, and every broker that an answer lists.
+
+    At most `most` brokers are queried, including the first ones, and none after `until_s` (of the
+    network's clock). Brokers that were not queried are not in the result.
+    """
+    found: dict[Address, View | ClientError] = {}
+
+    async def ask(address: Address, work: connecting.Work[T]) -> T | ClientError | None:
+        limit_s = min(step_s(ASK_S, client.timeout_s), until_s - client.network.now_s())
+        return await connecting.ask(client, address, limit_s, work) if limit_s > 0 else None
+
+    wanted = list(client.routes.bootstrap if addresses is None else addresses)
+    for _ in range(ROUNDS_MAX):
+        answers = await client.gather({each: ask(each, view_of) for each in dict.fromkeys(wanted)})
+        found |= {address: answer for address, answer in answers.items() if answer is not None}
+        views = [view for view in found.values() if isinstance(view, View)]
+        named = dict.fromkeys(address for view in views for address in view.brokers.values())
+        wanted = [address for address in named if address not in found]
+        if most is not None:
+            wanted = wanted[: max(0, most - len(found))]
+        if not wanted:
+            break
+    answered = {at: view for at, view in found.items() if isinstance(view, View)}
+    if answered and found.keys() - answered.keys() - named.keys():
+        address, view = next(iter(answered.items()))
+        if isinstance(registered := await ask(address, brokers), dict):
+            found[address] = replace(view, registered=registered)
+    return found
+
+
+def require_view(found: Found) -> None:
+    """Fails if no broker has answered."""
+    errors = [answer for answer in found.values() if isinstance(answer, ClientError)]
+    if len(errors) == len(found):
+        raise connecting.nobody_responds(errors)
+
+
+async def view_of(client: Client, address: Address) -> View:
+    """One broker's view. What other Kafka servers do not tell is left unknown."""
+    answer = await metadata(client, address)
+    listed = {each.node_id: Address(each.host, each.port) for each in answer.brokers}
+    racks = {each.node_id: each.rack for each in answer.brokers if each.rack}
+    own, known_levels, own_store = await own_settings(client, address, listed), None, None
+    lagging = None
+    try:
+        known_levels = await levels(client, address)
+        if known_levels is not None and known_levels.highest >= STORE_MEMBERS:
+            own_store = await store.describe(client, address)
+        if known_levels is not None and known_levels.highest >= TELLS_LAG:
+            lagging = await redundancy.lagging(client, address)
+    except ClientError as error:
+        _raise_if_silent(error)
+    controller, voters, is_denied = await _quorum(client, address, answer.controller_id)
+    voters = voters or _voters(own.get(VOTERS, ""))
+    if own and DRAINING not in own and known_levels is None:
+        # Apache Kafka's voters need not be brokers, so none is missed.
+        voters = tuple([node for node in voters or () if node in listed]) or None
+    view = View(
+        answer.cluster_id,
+        controller,
+        listed,
+        tuple(answer.topics),
+        voters,
+        own[DRAINING] == "true" if DRAINING in own else None,
+        known_levels,
+        own_store,
+        lagging=lagging,
+        racks=racks,
+        is_denied=is_denied,
+    )
+    return await _with_findings(client, address, view)
+
+
+async def _with_findings(client: Client, address: Address, view: View) -> View:
+    """Add what the broker finds wrong. Earlier releases tell a part of that as settings."""
+    try:
+        found = await health.describe(client, address)
+    except ClientError as error:
+        _raise_if_silent(error)
+        found = None
+    if found is None:
+        keys = REMOTE_STATE, CONTAINED_EXCEPTIONS, HEALTH_WARNINGS
+        own = await own_settings(client, address, view.brokers, keys)
+        return replace(
+            view,
+            tiering_problem=own.get(REMOTE_STATE, ""),
+            faults=tuple(own.get(CONTAINED_EXCEPTIONS, "").splitlines()),
+            warnings=tuple(own.get(HEALTH_WARNINGS, "").splitlines()),
+        )
+    return replace(
+        view,
+        node=found.node_id,
+        stores_nothing=found.stores_nothing,
+        tiering_problem=found.tiering_problem or "",
+        outages=tuple([each.message for each in found.outages]),
+        degradations=tuple([each.message for each in found.degradations]),
+        faults=tuple([each.message for each in found.faults]),
+        warnings=tuple([each.message for each in found.warnings]),
+        hidden_topics=found.hidden_topics,
+        hidden=tuple(map(_as_in_metadata, found.hidden_partitions)),
+    )
+
+
+def _as_in_metadata(
+    hidden: wire.describe_health.HiddenPartition,
+) -> wire.metadata.MetadataResponsePartition:
+    return wire.metadata.MetadataResponsePartition(
+        partition_index=hidden.number,
+        leader_id=hidden.leader_id,
+        replica_nodes=hidden.replica_nodes,
+        isr_nodes=hidden.isr_nodes,
+        offline_replicas=hidden.offline_replicas,
+    )
+
+
+def _raise_if_silent(error: ClientError) -> None:
+    """An error code, or a response that cannot be read, only leaves something unknown."""
+    is_malformed = isinstance(error.__cause__, wire.MalformedFrame)
+    if error.failure is not Failure.ERROR_CODE and not is_malformed:
+        raise error
+
+
+async def _quorum(
+    client: Client, address: Address, named: int
+) -> tuple[int | None, tuple[int, ...] | None, bool]:
+    """The leader of the metadata quorum and its voters, as far as known, and whether the user may
+    not know them. The controller in a Metadata response (`named`) may be any broker that forwards
+    requests, so it is only used if the broker does not support DescribeQuorum. Without a
+    controller, there is no response in time."""
+    try:
+        found = await quorum.describe(client, address)
+    except ClientError as error:
+        is_named = error.code is ErrorCode.UNSUPPORTED_VERSION and named >= 0
+        is_denied = error.code is ErrorCode.CLUSTER_AUTHORIZATION_FAILED
+        return named if is_named else None, None, is_denied
+    return found["leader"], tuple(sorted(quorum.voters(found))), False
+
+
+async def own_settings(
+    client: Client,
+    address: Address,
+    listed: Iterable[int],
+    keys: Sequence[str] = (VOTERS, DRAINING),
+) -> dict[str, str]:
+    """The broker's values of these settings; empty if it does not tell them.
+
+    A broker only describes its own settings, but its id may be unknown: it may be listed under
+    another address than the one that was connected to, or not at all.
+    """
+
+    async def of(nodes: Iterable[int]) -> dict[str, str]:
+        kind, names = configs.ResourceType.BROKER, map(str, nodes)
+        found = await configs.describe(client, kind, names, keys, address, accept=ALL_ERRORS)
+        return {name: each.value or "" for own in found.values() for name, each in own.items()}
+
+    try:
+        return await of(listed) or await of(await brokers(client, address))
+    except ClientError as error:
+        _raise_if_silent(error)
+        return {}
+
+
+def _voters(text: str) -> tuple[int, ...] | None:
+    nodes = [voter.partition("@")[0] for voter in text.split(",") if voter]
+    return tuple(sorted(int(each) for each in nodes)) or None

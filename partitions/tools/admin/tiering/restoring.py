@@ -1,0 +1,156 @@
+"""Restores a topic: creates it at the stored offsets, and waits while its leaders copy the objects.
+
+All that the brokers need is in the new topic's settings, so the work goes on without the command.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping
+from typing import Any, Final
+
+from metadata.cluster.feature_levels import LEVEL_FEATURE, TIERING_UPKEEP
+from metadata.settings.definition import STORED_BYTES_MAX
+from metadata.settings.tiering import (
+    ENABLE,
+    RESTORE_FROM,
+    RESTORE_INTO,
+    RESTORE_OFFSETS,
+    restored_offsets,
+)
+from partitions import wire
+from partitions.client import ALL_ERRORS, ANY, Client, ClientError, TopicPartition, configs, topics
+from partitions.client.configs import ResourceType
+from partitions.copy.cluster.settings import follows_source
+from partitions.errors import ErrorCode
+from partitions.tools.admin.connecting import doing
+from partitions.tools.admin.tiering.states import State, states
+from partitions.tools.admin.tiering.stored import StoredTopic
+from partitions.tools.admin.topics import partition_rows
+from partitions.tools.errors import Failed, TimedOut
+from partitions.tools.notices import note
+
+RETENTION: Final = "retention.ms"
+REPLICAS: Final = 3
+POLL_S: Final = 0.25
+PROGRESS_S: Final = 5.0
+PROBLEM_S: Final = 20.0
+"""The command gives up when a problem has stopped all progress for this time, or half its wait."""
+Offsets = tuple[tuple[int, int], ...]
+
+
+def offsets_of(source: StoredTopic) -> Offsets:
+    """Start and end of each partition. One without a manifest is empty."""
+    parts = map(source.partitions.get, range(source.partition_count))
+    return tuple([(0, 0) if each is None else (each.start, each.end) for each in parts])
+
+
+async def begun(client: Client, name: str) -> tuple[str, Offsets] | None:
+    """The folder and the offsets, if this is a restored topic."""
+    keys = [RESTORE_FROM, RESTORE_OFFSETS]
+    found = await configs.describe(client, ResourceType.TOPIC, [name], keys, accept=ALL_ERRORS)
+    values = {key: entry.value for key, entry in found.get(name, {}).items() if entry.value}
+    if len(values) < len(keys):
+        return None
+    return values[RESTORE_FROM], restored_offsets(values[RESTORE_OFFSETS])
+
+
+async def create(
+    client: Client,
+    source: StoredTopic,
+    name: str,
+    replication_factor: int,
+    given: Mapping[str, str],
+    *,
+    validate_only: bool,
+) -> None:
+    """Create the topic with the source's settings, and those `given`."""
+    settings = {key: value for key, value in source.settings.items() if follows_source(key)}
+    settings |= {ENABLE: "true", **given, RESTORE_FROM: source.folder}
+    if RETENTION not in settings:  # earlier releases have not stored the cluster's default
+        note(f"quorate: the source's {RETENTION} is unknown, so the topic gets -1, and keeps all")
+    settings = {RETENTION: "-1", "retention.bytes": "-1"} | settings
+    offsets = offsets_of(source)
+    settings[RESTORE_OFFSETS] = ",".join([f"{start}-{end}" for start, end in offsets])
+    if (length := len(settings[RESTORE_OFFSETS])) > STORED_BYTES_MAX:
+        raise Failed(
+            f"{source.name} has too many partitions for a restore: the offsets of its "
+            f"{len(offsets):,} partitions take {length:,} characters, and the limit is "
+            f"{STORED_BYTES_MAX:,}. Nothing was changed"
+        )
+    with doing(f"creating topic {name!r}"):
+        if replication_factor < 0:
+            replication_factor = await _replicas(client)
+        if await _has_level(client, TIERING_UPKEEP):
+            settings[RESTORE_INTO] = name
+        sizes = source.partition_count, replication_factor
+        try:
+            await topics.create(client, name, *sizes, settings, validate_only=validate_only)
+        except ClientError as error:
+            if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
+                raise
+            raise Failed(f"topic {name!r} exists: give another name with --as") from None
+    _warn_of_retention(source, int(settings[RETENTION]))
+
+
+async def _replicas(client: Client) -> int:
+    """The source's number is not stored: the cluster's default, but three if there are brokers for
+    that. -1 leaves it to the cluster."""
+    brokers, key = await client.brokers(), "default.replication.factor"
+    node = min(brokers)
+    kind, wanted = ResourceType.BROKER, min(REPLICAS, len(brokers))
+    said = await configs.describe(client, kind, [str(node)], [key], brokers[node], ALL_ERRORS)
+    default = next((int(own[key].value or 1) for own in said.values() if key in own), 1)
+    return wanted if wanted > default else -1
+
+
+async def _has_level(client: Client, level: int) -> bool:
+    request = wire.api_versions.ApiVersionsRequest(
+        client_software_name="quorate", client_software_version="1"
+    )
+    features = (await client.request(ANY, request, version=3)).finalized_features
+    return any(f.name == LEVEL_FEATURE and f.max_version_level >= level for f in features)
+
+
+def _warn_of_retention(source: StoredTopic, retention_ms: int) -> None:
+    if retention_ms < 0:
+        return
+    oldest_ms = time.time() * 1000 - retention_ms
+    count = sum([0 <= (each.newest_ms or -1) < oldest_ms for each in source.partitions.values()])
+    if count:
+        note(
+            f"quorate: all records of {count} of the partitions are older than {RETENTION}, so "
+            f"their copies are deleted at once; -c {RETENTION}=-1 keeps them"
+        )
+    else:
+        note(f"quorate: {RETENTION} also applies to restored records, by their own times")
+
+
+async def wait(
+    client: Client, name: str, offsets: Offsets, wait_s: float
+) -> tuple[dict[int, State], Failed | None]:
+    """The last known state of each partition, and why not all of them are restored."""
+    known: dict[int, State] = {}
+    begin_s = told_s = moved_s = client.network.now_s()
+    copied = 0
+    while True:
+        rows: list[dict[str, Any]] = (await partition_rows(client, [name]))[: len(offsets)]
+        leaders = {TopicPartition(name, row["partition"]): row["leader"] for row in rows}
+        known |= {place.partition: s for place, s in (await states(client, leaders)).items()}
+        left = [n for n in range(len(offsets)) if n not in known or known[n]["restoring"]]
+        now_s, before = client.network.now_s(), copied
+        copied = sum([state["remote_segments"] for state in known.values()])
+        moved_s = now_s if copied != before else moved_s
+        problems = [known[n]["problem"] for n in left if n in known and known[n]["problem"]]
+        count = f"{len(left)} of {len(offsets)} partitions are not restored yet"
+        if not left:
+            return known, None
+        if problems and now_s - moved_s >= min(PROBLEM_S, wait_s / 2):
+            return known, Failed(f"{count}, and the brokers keep trying: {problems[0]}")
+        if now_s - begin_s >= wait_s:
+            text = f"{count}; the brokers continue, and the same command waits again"
+            return known, TimedOut(text)
+        if now_s - told_s >= PROGRESS_S:
+            told_s = now_s
+            note(f"quorate: {count}; {copied} segments are copied")
+        await client.network.sleep(POLL_S)

@@ -1,0 +1,114 @@
+"""Keeps the schema ids of restored records from being given to other schemas.
+
+Records name their schema by a number, and `_schemas` is not in the object store. The registry of
+another cluster would begin at 1 again, and consumers would decode the old records with whatever
+schema gets their number. A restored topic may have terabytes, so only samples are read, and a wide
+margin is left above their ids.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Final
+
+from partitions.client import Client, ClientError, TopicPartition, records
+from partitions.errors import ErrorCode, KafkaError
+from partitions.records import build_batch, iter_records, split_batches
+from partitions.registry import names, review, topic
+from partitions.registry.codes import Refusal
+from partitions.registry.records import NUMBER_MAX, id_mark
+from partitions.registry.state import State
+from partitions.tools.errors import Failed
+from partitions.tools.notices import note
+
+SAMPLES: Final = 64
+"""Reads of a topic; but at least the first and the last batches of each partition."""
+MARGIN: Final = 1_000_000
+"""Registries give out ids in order, so those that the samples miss are near the others."""
+ID_MAX: Final = NUMBER_MAX // 2
+"""Data that begins like a higher id is taken for something else."""
+_SAMPLE_BYTES: Final = 64 * 1024
+_IDS_SHOWN: Final = 5
+
+
+async def reserve(client: Client, name: str, source: str, ends: Sequence[tuple[int, int]]) -> None:
+    """For the topic `name`, restored from another cluster's topic `source` with these offsets.
+    Raises Failed if its records would be decoded with the schemas of other topics."""
+    ids = await _sampled(client, name, ends)
+    if not ids:
+        return
+    try:
+        await topic.prepare(client, topic.DEFAULT)
+        state = await client.retrying(lambda: review.read(client, topic.DEFAULT, client.timeout_s))
+        highest = state.contexts[names.DEFAULT].max_id
+        if not ids <= state.schemas.keys() and highest < max(ids) + MARGIN:
+            await _mark(client, max(ids) + MARGIN)
+    except (ClientError, Refusal) as error:
+        raise Failed(
+            f"the records are restored, but their schema ids could not be reserved in "
+            f"{topic.DEFAULT}: {error}. Repeat the command before anybody registers a schema"
+        ) from error
+    if taken := [each for each in sorted(ids) if _is_of_others(state, each, {name, source})]:
+        raise Failed(
+            f"the records are restored, but must not be decoded with this cluster's registry: it "
+            f"has given their schema ids ({_listed(taken)}) to other topics' schemas, such as "
+            f"{state.schemas[taken[0]].uses[0][0]}"
+        )
+    if missing := sorted(ids - state.schemas.keys()):
+        note(
+            f"quorate: the records name schemas that this cluster lacks (ids {_listed(missing)}). "
+            f"New schemas get ids above {max(ids) + MARGIN}; import the former ones with their ids "
+            "to decode the records"
+        )
+
+
+async def _sampled(client: Client, name: str, ends: Sequence[tuple[int, int]]) -> set[int]:
+    """The ids in Confluent's framing, of keys and values."""
+    ids: set[int] = set()
+    steps = max(1, SAMPLES // len(ends))
+    for number, (start, end) in enumerate(ends):
+        offsets = {start + (end - 1 - start) * step // steps for step in range(steps + 1)}
+        for offset in sorted(offsets) if start < end else ():
+            place = TopicPartition(name, number)
+            try:
+                found = await records.fetch(client, place, offset, max_bytes=_SAMPLE_BYTES)
+            except ClientError as error:
+                if error.code is ErrorCode.OFFSET_OUT_OF_RANGE:  # retention was faster
+                    continue
+                raise Failed(
+                    f"the records are restored, but cannot be read to reserve their schema ids: "
+                    f"{error}"
+                ) from error
+            ids |= _ids_in(found.records or b"")
+    return {each for each in ids if 0 < each <= ID_MAX}
+
+
+def _ids_in(data: bytes | memoryview) -> set[int]:
+    ids = set()
+    with suppress(KafkaError):  # no consumer can decode such a batch either
+        for header, batch in split_batches(data):
+            for record in () if header.control else iter_records(batch, errors="replace"):
+                for part in (record.key, record.value):
+                    if part is not None and len(part) >= 5 and part[0] == 0:
+                        ids.add(int.from_bytes(part[1:5]))
+    return ids
+
+
+async def _mark(client: Client, max_id: int) -> None:
+    mark = [id_mark(names.DEFAULT, max_id)]
+    batch = bytes(build_batch(mark, base_timestamp=client.network.wall_ms()))
+    await records.produce(client, TopicPartition(topic.DEFAULT, 0), batch, idempotent=True)
+
+
+def _is_of_others(state: State, schema_id: int, topics: set[str]) -> bool:
+    """Subjects that are named after record types say nothing about topics."""
+    uses = state.schemas[schema_id].uses if schema_id in state.schemas else []
+    parts = [subject.rpartition("-") for subject, _ in uses]
+    return bool(parts) and all(
+        role in ("key", "value") and owner not in topics for owner, _, role in parts
+    )
+
+
+def _listed(ids: Sequence[int]) -> str:
+    return ", ".join(map(str, ids[:_IDS_SHOWN])) + ", ..." * (len(ids) > _IDS_SHOWN)

@@ -1,0 +1,62 @@
+"""Both tiers of partitions, and the lag of their uploads."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from metadata.settings.tiering import ENABLE
+from partitions.client import ALL_ERRORS, Client, ClientError, TopicPartition, configs, tiering
+from partitions.client.configs import ResourceType
+from partitions.errors import ErrorCode
+from partitions.tools.admin.topics import partition_rows
+
+FIELDS: Final = (
+    *("local_start", "local_bytes", "remote_end", "remote_bytes", "remote_segments"),
+    *("lag_bytes", "lag_segments", "restoring", "problem", "open_transaction", "stop"),
+    *("pending_bytes", "pending_seconds", "bad_segments"),
+)
+State = dict[str, Any]
+
+
+async def tiered(client: Client, names: Sequence[str]) -> set[str]:
+    """Those of these topics that are tiered, as far as the user may see their settings."""
+    kind = ResourceType.TOPIC
+    try:
+        found = await configs.describe(client, kind, names, [ENABLE], accept=ALL_ERRORS)
+    except ClientError as error:
+        if error.code is not ErrorCode.UNSUPPORTED_VERSION:
+            raise
+        return set()
+    return {name for name, own in found.items() if ENABLE in own and own[ENABLE].value == "true"}
+
+
+async def states(
+    client: Client, leaders: Mapping[TopicPartition, int | None]
+) -> dict[TopicPartition, State]:
+    """The FIELDS of each partition whose leader tells them. Apache Kafka's do not."""
+    led: dict[int, set[str]] = {}
+    for place, node in leaders.items():
+        if node is not None and node in client.routes.brokers:
+            led.setdefault(node, set()).add(place.topic)
+    brokers = client.routes.brokers
+    answers = await client.gather(
+        {node: tiering.states(client, brokers[node], sorted(names)) for node, names in led.items()}
+    )
+    found = {}
+    for place, node in leaders.items():
+        said = None if node is None else answers.get(node)
+        if said is not None and not isinstance(said, ClientError) and place in said:
+            found[place] = {name: said[place].get(name) for name in FIELDS}
+    return found
+
+
+async def rows_with_tiers(client: Client, names: Sequence[str]) -> list[dict[str, Any]]:
+    """`partition_rows`. Those of tiered topics have a field `tiers`: None if no leader tells."""
+    rows = await partition_rows(client, names)
+    wanted = await tiered(client, sorted(set(names)))
+    own = {TopicPartition(r["topic"], r["partition"]): r for r in rows if r["topic"] in wanted}
+    found = await states(client, {place: row["leader"] for place, row in own.items()})
+    for place, row in own.items():
+        row["tiers"] = found.get(place)
+    return rows

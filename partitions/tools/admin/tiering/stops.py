@@ -1,0 +1,76 @@
+"""Partitions whose leaders neither upload nor remove objects, and how that is ended."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import Final, NamedTuple
+
+from partitions import wire
+from partitions.client import Client, TopicPartition, tiering
+from partitions.tools.admin.connecting import doing
+from partitions.tools.admin.tiering.states import states, tiered
+from partitions.tools.admin.topics import partition_rows
+from partitions.tools.errors import BadReference
+
+POLL_S: Final = 0.25
+
+
+class Stopped(NamedTuple):
+    """What a leader says about its stop."""
+
+    leader: int
+    remote_end: int
+    reason: str
+    start: int
+    end: int
+    """The offsets of the objects that the log does not name."""
+    id: str
+    folder: str
+
+
+async def stopped(
+    client: Client, name: str, partitions: Collection[int]
+) -> tuple[dict[int, Stopped], list[int]]:
+    """Of these partitions, or of all: the stopped ones, and those whose state is unknown."""
+    leaders = {row["partition"]: row["leader"] for row in await partition_rows(client, [name])}
+    if absent := sorted({*partitions} - leaders.keys()):
+        raise BadReference(f"topic {name!r} has no partition {absent[0]}")
+    places = {TopicPartition(name, n): leaders[n] for n in sorted(partitions or leaders)}
+    told = await states(client, places)
+    found = {}
+    for place, state in told.items():
+        if stop := state["stop"]:
+            values = [stop[field] for field in Stopped._fields[2:]]
+            found[place.partition] = Stopped(leaders[place.partition], state["remote_end"], *values)
+    unknown = [place.partition for place in places if place not in told]
+    return found, unknown if told or await tiered(client, [name]) else []
+
+
+async def end(
+    client: Client, name: str, shown: Mapping[int, Stopped], wait_s: float
+) -> dict[int, Stopped]:
+    """Give up what was shown, and nothing that a leader finds later. Returns those that are still
+    stopped after `wait_s`."""
+    left, told = dict(shown), set[tuple[int, int]]()
+    give_up_s = client.network.now_s() + wait_s
+    while left:
+        for number, each in left.items():
+            if each.id == shown[number].id and (number, each.leader) not in told:
+                told.add((number, each.leader))
+                with doing(f"resuming partition {number} of {name!r}"):
+                    leader = client.routes.brokers[each.leader]
+                    await tiering.resume(client, leader, TopicPartition(name, number), each.id)
+        await client.network.sleep(POLL_S)
+        found, unknown = await stopped(client, name, [*left])
+        left = found | {number: left[number] for number in unknown}
+        if client.network.now_s() >= give_up_s:
+            break
+    return left
+
+
+async def take_over(
+    client: Client, *, validate_only: bool, force: bool
+) -> wire.take_over_object_store.TakeOverObjectStoreResponse:
+    """End the stop of all partitions in a cluster that does not own its objects."""
+    with doing("taking over the object store", "the controller and the object store"):
+        return await tiering.take_over(client, validate_only=validate_only, force=force)

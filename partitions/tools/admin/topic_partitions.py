@@ -1,0 +1,162 @@
+"""Partitions in arguments (`topic[:partition,...]`), and their first and end offsets."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable, Mapping, Sequence
+from difflib import get_close_matches
+from typing import NamedTuple
+
+from metadata.input.text import hint
+from partitions.client import Client, ClientError, TopicPartition
+from partitions.client.offsets import list_offsets
+from partitions.errors import ErrorCode
+from partitions.tools.admin.connecting import failure
+from partitions.tools.errors import BadReference, Denied, Failed, NotFound, TimedOut, Unavailable
+from partitions.tools.notices import waiting
+
+Place = tuple[str, int]
+"""Topic and partition."""
+SIMILAR = 0.75
+"""Names that have this share of their letters in common are taken for a slip."""
+EXPLAINED_MAX = 5
+"""So many names are compared with all topics."""
+
+
+class PartitionSelection(NamedTuple):
+    """Partitions of one topic that were given as an argument."""
+
+    topic: str
+    partitions: tuple[int, ...]
+    """If it is empty, all partitions of the topic are meant."""
+
+
+async def existing(client: Client, wanted: Sequence[PartitionSelection]) -> list[TopicPartition]:
+    """All given partitions; fails for a topic or a partition that does not exist."""
+    counts = {x.name or "": len(x.partitions) for x in (await client.metadata()).topics}
+    await require_listed(client, [each.topic for each in wanted], counts)
+    return existing_in(counts, wanted)
+
+
+def existing_in(
+    counts: Mapping[str, int], wanted: Iterable[PartitionSelection]
+) -> list[TopicPartition]:
+    """The same, from the numbers of partitions of these topics."""
+    found: set[TopicPartition] = set()
+    for topic, partitions in wanted:
+        for number in partitions:
+            if number >= counts[topic]:
+                raise no_partition(topic, number, counts[topic])
+        found.update(TopicPartition(topic, each) for each in partitions or range(counts[topic]))
+    return sorted(found)
+
+
+async def require_listed(client: Client, names: Iterable[str], listed: Container[str]) -> None:
+    """Raise why some of these topics are not among the `listed` ones."""
+    if unlisted := [name for name in dict.fromkeys(names) if name not in listed]:
+        raise await why_unlisted(client, *unlisted)
+
+
+async def why_unlisted(client: Client, *names: str) -> Failed:
+    """Brokers list only the topics that the user may describe. Asked by name, they say whether the
+    right or the topic is missing."""
+    topics = (await client.metadata(names)).topics
+    denied = [x.name or "" for x in topics if x.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED]
+    if denied:
+        return Denied(
+            f"you may not describe the topic {', '.join(denied)}, nor know whether it exists "
+            "[TOPIC_AUTHORIZATION_FAILED]",
+            "that takes the right DESCRIBE on it",
+        )
+    new = {x.name for x in topics if x.partitions or x.error_code == ErrorCode.LEADER_NOT_AVAILABLE}
+    if missing := [name for name in names if name not in new]:
+        return no_topic(
+            *missing, advice=(await advice_for(client, missing[:1])).get(missing[0], "")
+        )
+    return Unavailable(f"topic {names[0]} is just being created", "try again")
+
+
+def no_topic(*names: str, advice: str = "") -> NotFound:
+    """The failure for topics of which a broker has said that they do not exist."""
+    advice = advice or "`quorate topic list` lists the topics"
+    return NotFound(f"no such topic: {', '.join(names)}", advice)
+
+
+async def advice_for(client: Client, names: Sequence[str]) -> dict[str, str]:
+    """Ask for the topics, and say what the user may have meant by the first of these names."""
+    try:
+        listed = [each.name or "" for each in (await client.metadata()).topics]
+    except ClientError:
+        return {}  # The failure that is being explained matters more.
+    return {
+        name: what_was_meant(name, listed) for name in names[:EXPLAINED_MAX] if name not in listed
+    }
+
+
+def what_was_meant(name: str, listed: Iterable[str]) -> str:
+    """Point to a topic with a similar name, or explain a pattern. It is empty if neither fits."""
+    if _is_pattern(name):
+        return f"a name is no pattern: {hint('quorate topic list', name)} shows those that match"
+    by_folded = {each.casefold(): each for each in listed}
+    near = get_close_matches(name.casefold(), by_folded, n=1, cutoff=SIMILAR)
+    return f"did you mean {by_folded[near[0]]}?" if near else ""
+
+
+def creation_advice(command: str, name: str, listed: Iterable[str]) -> str:
+    """Advise to create a missing topic with this command, unless the name looks like a mistake."""
+    meant, create = what_was_meant(name, listed), f"create it with {hint(command, name)}"
+    return f"{meant} If not, {create}" if meant and not _is_pattern(name) else meant or create
+
+
+def _is_pattern(name: str) -> bool:
+    return not set(name).isdisjoint("*?[")
+
+
+def no_partition(topic: str, partition: int, count: int) -> Failed:
+    """The failure for a partition that the topic does not have."""
+    return BadReference(f"topic {topic} has no partition {partition}; it has {count}")
+
+
+class Positions(NamedTuple):
+    """Offsets of partitions, and errors of those that have none."""
+
+    offsets: dict[TopicPartition, int]
+    gone: set[TopicPartition]
+    """Partitions that do not exist (any more)."""
+    failures: dict[TopicPartition, Failed]
+
+    def required(self) -> dict[TopicPartition, int]:
+        """The offsets of all partitions; raises the first failure."""
+        for place in self.gone:
+            raise NotFound(f"{place[0]} has no partition {place[1]} any more")
+        for failed in self.failures.values():
+            raise failed
+        return self.offsets
+
+
+async def positions(
+    client: Client, times: Mapping[TopicPartition, int], *, committed: bool = False
+) -> Positions:
+    """The offsets at these times, `EARLIEST` or `LATEST`, from all leaders at once. With
+    `committed`, partitions end at the last stable offset."""
+    found = Positions({}, set(), {})
+    with waiting("asking for offsets: waiting for the leaders of all these partitions"):
+        answers = await list_offsets(client, times, committed=committed)
+    for place, answer in answers.items():
+        if not isinstance(answer, ClientError):
+            found.offsets[place] = answer.offset
+        elif answer.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            found.gone.add(place)
+        else:
+            found.failures[place] = offsets_failure(place, answer)
+    return found
+
+
+def offsets_failure(
+    partition: TopicPartition, error: ClientError, doing: str = "asking for offsets of"
+) -> Failed:
+    """For a partition whose leader does not tell or move its offsets. That it has no leader is an
+    answer of the cluster, and no timeout."""
+    text = f"{doing} {partition.topic} {partition.partition}"
+    failed = failure(error, text, down=TimedOut)
+    has_no_leader = error.code is ErrorCode.LEADER_NOT_AVAILABLE
+    return Unavailable(failed.reason, failed.advice) if has_no_leader else failed

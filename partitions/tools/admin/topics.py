@@ -1,0 +1,216 @@
+"""What the commands of `quorate topic` ask of the cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from functools import partial
+from typing import Any
+
+from metadata.cluster.access_rules import Operation
+from partitions import wire
+from partitions.client import ALL_ERRORS, ANY, Address, Client, ClientError, TopicPartition, topics
+from partitions.client.configs import ResourceType, describe
+from partitions.client.imports import SOURCE
+from partitions.client.offsets import EARLIEST, LATEST, list_offsets
+from partitions.errors import ErrorCode, KafkaError
+from partitions.internal_topics import check_registry_can_go
+from partitions.tools.admin import configs, log_dirs
+from partitions.tools.admin.connecting import ask, doing, failure
+from partitions.tools.admin.survey import ASK_S
+from partitions.tools.admin.topic_partitions import (
+    PartitionSelection,
+    existing,
+    positions,
+    require_listed,
+)
+from partitions.tools.errors import Failed, Unavailable
+from partitions.tools.target import step_s
+
+
+async def described(client: Client) -> dict[str, Sequence[wire.metadata.MetadataResponsePartition]]:
+    """The partitions of all topics."""
+    return {each.name or "": each.partitions for each in (await client.metadata()).topics}
+
+
+async def partition_rows(client: Client, names: Sequence[str]) -> list[dict[str, Any]]:
+    """One row per partition of the named topics; fails for those that are not listed."""
+    found = await described(client)
+    await require_listed(client, names, found)
+    return [
+        {
+            "topic": name,
+            "partition": part.partition_index,
+            "leader": part.leader_id if part.leader_id in part.isr_nodes else None,  # not a guess
+            "replicas": list(part.replica_nodes),
+            "in_sync": list(part.isr_nodes),
+        }
+        for name in names
+        for part in sorted(found[name], key=lambda each: each.partition_index)
+    ]
+
+
+async def add_offsets(client: Client, rows: list[dict[str, Any]]) -> list[Failed]:
+    """Add offsets, None where a leader does not respond; returns the reasons. Silent leaders are
+    asked only once."""
+    failures: dict[TopicPartition, Failed] = {}
+    wanted = [TopicPartition(row["topic"], row["partition"]) for row in rows]
+    for key, time in (("first_offset", EARLIEST), ("next_offset", LATEST)):
+        found = await positions(client, {place: time for place in wanted if place not in failures})
+        for row, place in zip(rows, wanted, strict=True):
+            row[key] = found.offsets.get(place)
+        failures |= found.failures
+    return [failures[place] for place in sorted(failures)]
+
+
+async def add_sizes(client: Client, rows: list[dict[str, Any]]) -> None:
+    """Add `bytes`, the size on the leader's disk. Where that is None, `unknown` has the kind of
+    the failure."""
+    led: dict[int, list[TopicPartition]] = {}
+    for row in rows:
+        if row["leader"] in client.routes.brokers:
+            led.setdefault(row["leader"], []).append(TopicPartition(row["topic"], row["partition"]))
+    limit_s = step_s(ASK_S, client.timeout_s)
+    answers = await client.gather(
+        {
+            node: ask(client, client.routes.brokers[node], limit_s, partial(_sizes, places=own))
+            for node, own in led.items()
+        }
+    )
+    for row in rows:
+        said = answers.get(row["leader"], {})
+        row["bytes"] = (
+            said.get((row["topic"], row["partition"])) if isinstance(said, dict) else None
+        )
+        if row["bytes"] is None:
+            kind = failure(said).kind if isinstance(said, ClientError) else Unavailable.kind
+            row.setdefault("unknown", {})["bytes"] = kind
+
+
+async def _sizes(
+    client: Client, leader: Address, places: Sequence[TopicPartition]
+) -> dict[tuple[str, int], int]:
+    answer = await log_dirs.ask(client, leader, places)
+    if answer.error_code:
+        raise ClientError.of(answer.error_code)
+    return log_dirs.sizes(answer)
+
+
+async def add_settings(client: Client, rows: list[dict[str, Any]]) -> None:
+    """Add `settings`, those that the topic itself sets. Where that is None, `unknown` has the kind
+    of the failure."""
+    names = dict.fromkeys(row["topic"] for row in rows)
+    answers = await client.gather(
+        {name: configs.given(client, configs.TOPIC, [name], ANY) for name in names}
+    )
+    for row in rows:
+        said = answers[row["topic"]]
+        if isinstance(said, ClientError):
+            row["settings"] = None
+            row.setdefault("unknown", {})["settings"] = failure(said).kind
+        else:
+            own = [each for each in said.get(row["topic"], ()) if each["source"] == "topic"]
+            row["settings"] = dict(sorted((each["name"], each["value"]) for each in own))
+
+
+async def create(
+    client: Client,
+    names: Sequence[str],
+    partitions: int,
+    replication_factor: int,
+    settings: Mapping[str, str],
+    *,
+    exist_ok: bool,
+) -> dict[str, ClientError | None]:
+    """The error of each topic, if it has one."""
+    with doing(f"creating {_named(names)}"):
+        return await topics.create_all(
+            client, names, partitions, replication_factor, settings, idempotent=exist_ok
+        )
+
+
+async def delete(
+    client: Client, names: Sequence[str], *, missing_ok: bool
+) -> dict[str, ClientError | None]:
+    """The error of each topic, if it has one."""
+    with doing(f"deleting {_named(names)}"):
+        return await topics.delete_all(client, names, idempotent=missing_ok)
+
+
+async def preview_deletion(client: Client, names: Sequence[str]) -> dict[str, ClientError | None]:
+    """The errors that `delete` would return, as far as metadata and settings tell them."""
+    request = wire.metadata.MetadataRequest(
+        topics=[wire.metadata.MetadataRequestTopic(name=name) for name in dict.fromkeys(names)],
+        allow_auto_topic_creation=False,
+        include_topic_authorized_operations=True,
+    )
+    response = await client.request(ANY, request, accept=ALL_ERRORS)
+    if response.error_code:
+        raise ClientError.of(response.error_code)
+    found: dict[str, ClientError | None] = dict.fromkeys(names)
+    for topic in response.topics:
+        code, rights = topic.error_code, topic.topic_authorized_operations
+        if not code and rights >= 0 and not rights >> Operation.DELETE & 1:
+            code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+        if code and code != ErrorCode.LEADER_NOT_AVAILABLE:
+            found[topic.name or ""] = ClientError.of(code)
+    return found | await _kept_for_registry(client, [n for n in found if found[n] is None])
+
+
+async def _kept_for_registry(client: Client, names: Sequence[str]) -> dict[str, ClientError]:
+    """The refusal for the schema registry's topic, if it is among these and the user may read the
+    settings. Apache Kafka names no such topic, and refuses nothing."""
+    if not names:
+        return {}
+    # The broker that is asked describes only itself.
+    nodes, key = map(str, await client.brokers()), "schema.registry.topic"
+    brokers = await describe(client, ResourceType.BROKER, nodes, [key], accept=ALL_ERRORS)
+    name = next((own[key].value for own in brokers.values() if key in own), None)
+    if name is None or name not in names:
+        return {}
+    found = await describe(client, ResourceType.TOPIC, [name], accept=ALL_ERRORS)
+    values = {key: entry.value for key, entry in found[name].items()}
+    try:
+        check_registry_can_go(name, values.get("cleanup.policy"), is_copy=bool(values.get(SOURCE)))
+    except KafkaError as error:
+        return {name: ClientError.of(error.code, error.message)}
+    return {}
+
+
+def _named(names: Sequence[str]) -> str:
+    return f"topic {names[0]!r}" if len(names) == 1 else f"{len(names)} topics"
+
+
+async def grow(client: Client, name: str, total: int) -> None:
+    """Add partitions."""
+    with doing(f"adding partitions to topic {name!r}"):
+        await topics.grow(client, name, total)
+
+
+async def trim(
+    client: Client, wanted: PartitionSelection, before: int | None
+) -> dict[TopicPartition, int | ClientError]:
+    """Delete the records before an offset, or all; returns the first offset of each partition."""
+    offsets = dict.fromkeys(await existing(client, [wanted]), LATEST if before is None else before)
+    with doing(f"trimming {wanted.topic}", takes="the leaders of its partitions"):
+        return await topics.trim(client, offsets)
+
+
+async def preview_trim(
+    client: Client, wanted: PartitionSelection, before: int | None
+) -> dict[TopicPartition, int | ClientError]:
+    """The first offsets that `trim` would leave."""
+    places = await existing(client, [wanted])
+    firsts = await list_offsets(client, dict.fromkeys(places, EARLIEST))
+    ends = await list_offsets(client, dict.fromkeys(places, LATEST))
+    found: dict[TopicPartition, int | ClientError] = {}
+    for place in places:
+        first, end = firsts[place], ends[place]
+        if isinstance(first, ClientError):
+            found[place] = first
+        elif isinstance(end, ClientError):
+            found[place] = end
+        elif before is not None and before > end.offset:
+            found[place] = ClientError.of(ErrorCode.OFFSET_OUT_OF_RANGE)
+        else:
+            found[place] = end.offset if before is None else max(before, first.offset)
+    return found

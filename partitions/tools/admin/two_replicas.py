@@ -1,0 +1,34 @@
+"""Warns those who give a topic two replicas, which is a usual choice in Kafka."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+
+from partitions.client import Client, ClientError
+from partitions.health_causes import two_replicas_text
+from partitions.tools.admin.cluster_description import levels
+from partitions.tools.notices import note
+
+
+async def warning(client: Client, names: Sequence[str], factor: int = -1) -> str | None:
+    """Return the warning for these topics, if they need it. With the factor -1, a broker is
+    asked. The topics exist already, so a failure of that question is no failure of the command."""
+    with suppress(ClientError):
+        found = list(names) if factor == 2 else []
+        if names and factor == -1:
+            topics = (await client.metadata(names)).topics
+            found = [
+                topic.name or ""
+                for topic in topics
+                if any(len(part.replica_nodes) == 2 for part in topic.partitions)
+            ]
+        if found and await levels(client) is not None:
+            return two_replicas_text(found)
+    return None
+
+
+async def warn(client: Client, names: Sequence[str], factor: int = -1) -> None:
+    """Print the `warning`, if there is one."""
+    if text := await warning(client, names, factor):
+        note(f"quorate: warning: {text}")

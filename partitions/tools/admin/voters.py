@@ -1,0 +1,74 @@
+"""Gives and takes votes in the metadata quorum."""
+
+from __future__ import annotations
+
+from metadata.cluster.decisions.balance import has_majority
+from partitions import wire
+from partitions.client import CONTROLLER, Client
+from partitions.tools.admin import health, store
+from partitions.tools.admin.quorum import describe, voters
+from partitions.tools.admin.survey import require_view, survey
+from partitions.tools.errors import Failed, NotFound, TimedOut, Unavailable
+from partitions.tools.notices import note
+
+TIMEOUT_MS = 30_000
+LOOK_S = 0.2
+QUIET_S = 2.0
+"""A wait that is shorter is not mentioned."""
+
+
+async def change(client: Client, broker: int, *, vote: bool) -> None:
+    """Give a broker a vote, or take it. Returns when the quorum has changed."""
+    members = (await describe(client))["members"]
+    found = next((each for each in members if each["id"] == broker), None)
+    if found is None:
+        raise NotFound(f"broker {broker} is not in the metadata quorum, and not registered")
+    if vote and found["role"] == "observer" and broker not in await client.brokers():
+        raise Unavailable(f"broker {broker} is not running; nothing was changed")
+    directory = bytes.fromhex(found["directory"])
+    add = wire.add_raft_voter.AddRaftVoterRequest(
+        cluster_id=None, voter_id=broker, voter_directory_id=directory, timeout=TIMEOUT_MS
+    )
+    remove = wire.remove_raft_voter.RemoveRaftVoterRequest(
+        cluster_id=None, voter_id=broker, voter_directory_id=directory
+    )
+    request: wire.Request[wire.Response] = add if vote else remove
+    await client.request(CONTROLLER, request)
+
+
+async def check_removal(client: Client, broker: int) -> list[int]:
+    """The voters that would be left. Raises why the controller would not take the broker's vote."""
+    present = voters(await describe(client))
+    if broker not in present:
+        raise NotFound(f"broker {broker} has no vote")
+    if len(present) == 1:
+        raise Failed(f"broker {broker} is the only voter: give another broker a vote first")
+    others = present - {broker}
+    if not has_majority(others, await client.brokers()):
+        raise Failed(f"without broker {broker} the running voters would have no majority")
+    return sorted(others)
+
+
+async def wait_for_store(client: Client, broker: int, wait_s: float) -> None:
+    """Return when the brokers' store, if there is one, can do without a broker that has lost its
+    vote. Raises Failed after `wait_s`."""
+    began, told = client.network.now_s(), ""
+    while why := await _store_obstacle(client, broker):
+        waited_s = client.network.now_s() - began
+        if waited_s >= wait_s:
+            raise TimedOut(
+                f"broker {broker} still votes in the store after {wait_s:g} s, so keep it running "
+                f"until `quorate cluster health` shows the store without it: {why}"
+            )
+        if why != told and waited_s > QUIET_S:
+            told = why
+            note(f"quorate: broker {broker} still votes in the store: {why}")
+        await client.network.sleep(LOOK_S)
+
+
+async def _store_obstacle(client: Client, broker: int) -> str:
+    found = await survey(client)
+    require_view(found)
+    present = health.summarize(found)["voters"] or ()
+    views, follows = health.store_views(found), health.store_follows(found)
+    return store.obstacle(broker, views, present, follows=follows)

@@ -1,0 +1,107 @@
+"""Takes the steps that a cluster lacks, and checks the result."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from partitions.client import Client
+from partitions.tools.admin.cluster_description import metadata
+from partitions.tools.admin.connecting import complete, connected, greet
+from partitions.tools.apply.declarations import Declarations, Difference, Step, at
+from partitions.tools.apply.schemas import SchemaComparison
+from partitions.tools.apply.topics import POLL_S, TopicComparison
+from partitions.tools.errors import TimedOut
+from partitions.tools.notices import Progress, note, waiting
+from partitions.tools.registry_client.client import RegistryClient
+from partitions.tools.registry_client.connecting import registry_of
+from partitions.tools.target import Target
+
+RETAKE_S: Final = 1.0
+RETAKES_MAX: Final = 3
+WAIT_S: Final = 60.0
+
+
+def apply_declarations(
+    target: Target,
+    declared: Declarations,
+    on_change: Callable[[Difference], object],
+    *,
+    dry_run: bool = False,
+    wait_s: float = WAIT_S,
+) -> None:
+    """Nothing changes before all steps are validated. Returns when the cluster shows the changes,
+    and the new partitions have leaders. Raises Failed; a repetition takes the remaining steps."""
+    registry = RegistryClient(registry_of(target)) if declared.schemas else None
+    with connected(target) as client:
+        complete(greet(client))
+
+        def compare() -> list[Step]:
+            found = list(TopicComparison(client, declared).steps())
+            if registry is not None:
+                found[:0] = SchemaComparison(registry, declared.schemas).steps()
+            return found
+
+        with waiting("comparing the file with the cluster"):
+            steps = compare()
+        run = _Run(on_change, dry_run)
+        run.take(steps)
+        if run.changes and not dry_run:
+            with waiting("waiting for the leaders of the new partitions"):
+                _verify(client, compare, run, wait_s)
+
+
+class _Run:
+    """Takes steps, and reports each change and each warning once."""
+
+    def __init__(self, on_change: Callable[[Difference], object], dry_run: bool) -> None:
+        self._on_change, self._dry_run = on_change, dry_run
+        self.changes: set[Difference] = set()
+        """They are without their former values, which another run may change."""
+        self._warnings: set[str] = set()
+
+    def take(self, steps: Sequence[Step]) -> None:
+        progress = Progress("steps")
+        for number, step in enumerate(steps):
+            progress.look(number, f", of {len(steps)}")
+            if step.warning and step.warning not in self._warnings:
+                self._warnings.add(step.warning)
+                note(f"quorate: warning: {step.place}: {step.warning}")
+            if step.take is not None and not self._dry_run:
+                _take(step.take, step.place)
+            for each in step.differences:
+                if (change := each._replace(before=None)) not in self.changes:
+                    self.changes.add(change)
+                    self._on_change(each)
+
+
+def _take(take: Callable[[], object], place: str) -> None:
+    with at(place):
+        take()
+
+
+def _verify(client: Client, compare: Callable[[], list[Step]], run: _Run, wait_s: float) -> None:
+    """A difference may remain because a broker lags, or because a run with another file came in
+    between, and created a topic with fewer partitions, say. So it gets some time to go away, and
+    then its step is taken again."""
+    now_s = client.network.now_s
+    deadline, taken_s, retakes = now_s() + wait_s, now_s(), 0
+    while True:
+        steps = compare()
+        grown = {each.name for each in run.changes if each.change in ("create", "grow")}
+        missing = [f"{each.place} still differs" for each in steps if each.take]
+        if missing and retakes < RETAKES_MAX and now_s() >= taken_s + RETAKE_S:
+            run.take(steps)
+            taken_s, retakes = now_s(), retakes + 1
+            continue
+        missing += [
+            f"a partition of {topic.name} has no leader"
+            for topic in complete(metadata(client)).topics
+            if topic.name in grown and any(each.leader_id < 0 for each in topic.partitions)
+        ]
+        if not missing:
+            run.take(steps)  # Only warnings are left.
+            return
+        if now_s() >= deadline:
+            raise TimedOut(f"the changes were accepted, but after {wait_s:g} s {missing[0]}")
+        complete(client.network.sleep(POLL_S))

@@ -1,0 +1,280 @@
+"""Reads the file of `quorate apply`, and finds all mistakes that show without a cluster."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import replace
+from difflib import get_close_matches
+from graphlib import CycleError, TopologicalSorter
+from pathlib import Path
+from typing import Any, Final, TypeVar
+
+from metadata.cluster.decisions.delays import check_room
+from metadata.cluster.decisions.kinds import check_kind
+from metadata.cluster.decisions.topics import (
+    NO_LAYERS,
+    PARTITIONS_PER_REQUEST_MAX,
+    REPLICATION_FACTOR_MAX,
+    name_fault,
+)
+from metadata.cluster.errors import MetadataError
+from metadata.cluster.image import MetadataImage
+from metadata.input import files
+from metadata.input.settings_files import as_text, flattened
+from metadata.input.text import printable
+from metadata.settings.definition import ConfigDef
+from metadata.settings.delays import DELAY_DEFAULT, DELAY_MAX, DELAY_TARGET
+from metadata.settings.errors import InvalidConfig
+from metadata.settings.internal_topics import is_internal
+from metadata.settings.table import group_definition, topic_definition
+from partitions.registry.formats import LEVELS, TYPES
+from partitions.tools.admin.queues import settings as queues
+from partitions.tools.admin.queues.lookup import PREFIX
+from partitions.tools.apply.declarations import (
+    Declarations,
+    DeclaredSchema,
+    DeclaredSettings,
+    DeclaredTopic,
+)
+from partitions.tools.errors import SettingsRefused
+from partitions.tools.registry_client.files import read_schema
+from partitions.tools.registry_client.serdes import subject_and_version
+
+T = TypeVar("T")
+MISTAKES_MAX: Final = 20
+_DELAYS: Final = {"default_delay": DELAY_DEFAULT, "max_delay": DELAY_MAX}
+_OF_TOPICS: Final = ("partitions", "replication_factor", "config")
+KEYS: Final = {
+    "topics": _OF_TOPICS,
+    "queues": (*_OF_TOPICS, *queues.OPTIONS),
+    "rooms": ("target", *_DELAYS, "config"),
+    "schemas": ("file", "type", "compatibility", "references", "normalize"),
+}
+_TYPES: Final[dict[type, str]] = {
+    int: "a whole number without quotes",
+    str: "text in quotes",
+    bool: "true or false",
+    dict: "a table",
+}
+
+
+def read_declarations(path: Path) -> Declarations:
+    """Raises InvalidFile, or SettingsRefused with a line for each mistake."""
+    values = files.parse_toml(files.read_text(path, files.SETTINGS), path)
+    root = _Table(f"{files.name_of(path)}: ", values, [])
+    root.allow(KEYS)
+    topics = [_topic(*each) for each in root.entries("topics")]
+    groups = []
+    for name, table in root.entries("queues"):
+        settings = table.options(queues.OPTIONS, group_definition)
+        groups.append(DeclaredSettings(table.place, name, settings, queues.of_workers(name)))
+        own = _topic(name, table)
+        if PREFIX + name not in root.table("topics").values:
+            topics.append(replace(own, name=PREFIX + name, config=_size_limit(own), partitions=1))
+        topics.append(replace(own, partitions=max(1, own.partitions)))
+    letters = {PREFIX + each.name for each in groups}
+    topics = [
+        replace(x, defaults=queues.OF_DEAD_LETTERS) if x.name in letters else x for x in topics
+    ]
+    sizes = {each.name: _size_limit(each) for each in topics}
+    rooms = [_room(*each) for each in root.entries("rooms")]
+    topics += [replace(x, config={**sizes.get(x.target, {}), **x.config}) for x in rooms]
+    _check_names(topics, root)
+    schemas = {name: _schema(name, table, path.parent) for name, table in root.entries("schemas")}
+    found = Declarations(
+        groups,
+        _ordered({x.name: x for x in topics}, lambda x: [x.target], root, "rooms"),
+        _ordered(
+            schemas, lambda x: [s for s, v in x.references.values() if not v], root, "schemas"
+        ),
+    )
+    if root.mistakes:
+        raise SettingsRefused("\n".join(root.mistakes))
+    return found
+
+
+class _Table:
+    """A table of the file. A wrong value is noted in `mistakes`, and counts as left out."""
+
+    def __init__(self, prefix: str, values: Mapping[str, Any], mistakes: list[str]) -> None:
+        self._prefix, self.values, self.mistakes = prefix, values, mistakes
+        self.place = prefix.removesuffix(".")
+
+    def _place_of(self, key: str) -> str:
+        is_bare = re.fullmatch("[A-Za-z0-9_-]+", key)
+        return self._prefix + (key if is_bare else json.dumps(key, ensure_ascii=False))[:300]
+
+    def note(self, place: str, cause: str) -> None:
+        if (line := printable(f"{place}: {cause}")) not in self.mistakes:
+            self.mistakes.append(line)
+        if len(self.mistakes) == MISTAKES_MAX:
+            raise SettingsRefused("\n".join([*self.mistakes, "the rest was not checked"]))
+
+    def refuse(self, key: str, cause: str) -> None:
+        self.note(self._place_of(key), cause)
+
+    @contextmanager
+    def checking(self, key: str) -> Iterator[None]:
+        try:
+            yield
+        except (InvalidConfig, MetadataError) as error:
+            self.refuse(key, error.message)
+        except files.InvalidFile as error:
+            self.refuse(key, str(error).replace("give --type", "give its `type`"))
+
+    def allow(self, keys: Collection[str]) -> None:
+        for key in [each for each in self.values if each not in keys]:
+            advice = f"the keys here are {', '.join(keys)}"
+            if near := get_close_matches(key.lower()[:100], keys, n=1):
+                advice = f"did you mean {near[0]}?"
+            elif "config" in keys and ("." in key or isinstance(self.values[key], dict)):
+                advice = 'a name with dots needs quotes, as in [topics."a.b"], and settings belong '
+                advice += "below `config`"
+            self.refuse(key, f"unknown key; {advice}")
+
+    def get(self, key: str, default: T) -> T:
+        value: T = self.values.get(key, default)
+        if type(value) is type(default):
+            return value
+        self.refuse(key, f"it has to be {_TYPES[type(default)]}")
+        return default
+
+    def required(self, key: str) -> str:
+        if self.values.get(key, "") == "":
+            self.refuse(key, "it is missing")
+        return self.get(key, "")
+
+    def count(self, key: str, highest: int) -> int:
+        value = self.get(key, -1)
+        if value != -1 and not 1 <= value <= highest:
+            self.refuse(key, f"it has to be from 1 to {highest}")
+        return value
+
+    def choice(self, key: str, choices: Collection[str]) -> str:
+        value = self.get(key, "").upper()
+        if value and value not in choices:
+            self.refuse(key, f"it has to be one of {', '.join(choices)}")
+        return value
+
+    def table(self, key: str) -> _Table:
+        return _Table(f"{self._place_of(key)}.", self.get(key, {}), self.mistakes)
+
+    def entries(self, section: str) -> Iterator[tuple[str, _Table]]:
+        if isinstance(self.values.get(section), list):
+            self.refuse(section, f"give each a table with its name: [{section}.NAME]")
+            return
+        named = self.table(section)
+        for name in named.values:
+            table = named.table(name)
+            table.allow(KEYS[section])
+            yield name, table
+
+    def dotted(self, key: str) -> _Table:
+        """A table whose keys have dots, with or without quotes."""
+        table, values = self.table(key), {}
+        for name, value in flattened(table.values):
+            if name in values:
+                table.refuse(name, "it is given twice")
+            values[name] = value
+        table.values = values
+        return table
+
+    def options(
+        self, names: Mapping[str, str], definition_of: Callable[[str], ConfigDef]
+    ) -> dict[str, str]:
+        """The values of these keys as brokers take them, by the names of their settings."""
+        found = {}
+        for key in [each for each in names if each in self.values]:
+            with self.checking(key):
+                definition, text = definition_of(names[key]), as_text(self.values[key])
+                if text is None:
+                    raise InvalidConfig(key, "it has to be text, a number, true or false")
+                hides_unit = key != names[key] and definition.unit == "ms"
+                if hides_unit and text != "0" and not text.strip()[-1:].isalpha():
+                    raise InvalidConfig(key, 'a duration needs its unit, as in "30s"')
+                plain = definition.plain(text).strip()
+                definition.parse(plain)
+                found[names[key]] = plain
+        return found
+
+    def config(self) -> dict[str, str]:
+        table = self.dotted("config")
+        if DELAY_TARGET in table.values:
+            table.refuse(DELAY_TARGET, "declare a waiting room as [rooms.NAME], with `target`")
+        return table.options({key: key for key in table.values}, topic_definition)
+
+
+def _topic(name: str, table: _Table) -> DeclaredTopic:
+    return DeclaredTopic(
+        table.place,
+        name,
+        table.config(),
+        partitions=table.count("partitions", PARTITIONS_PER_REQUEST_MAX),
+        replication_factor=table.count("replication_factor", REPLICATION_FACTOR_MAX),
+    )
+
+
+def _size_limit(topic: DeclaredTopic) -> dict[str, str]:
+    """A topic's dead letters and rooms take records of the same size."""
+    return {key: value for key, value in topic.config.items() if key == "max.message.bytes"}
+
+
+def _room(name: str, table: _Table) -> DeclaredTopic:
+    config = table.config()
+    for key, setting in _DELAYS.items():
+        if key in table.values and setting in config:
+            table.refuse(key, f"it is also given as {setting}")
+    config |= table.options(_DELAYS, topic_definition)
+    target = table.required("target")
+    if is_internal(target):
+        table.refuse("target", f"{target} is an internal topic")
+    with table.checking("config"):  # Brokers cannot validate a room before its target exists.
+        own = config | {DELAY_TARGET: "target"}
+        check_kind(name, None, own, NO_LAYERS)
+        check_room(MetadataImage(), name, own, NO_LAYERS)
+    return DeclaredTopic(table.place, name, config, target=target)
+
+
+def _schema(subject: str, table: _Table, folder: Path) -> DeclaredSchema:
+    kind, text = table.choice("type", TYPES), ""
+    if not subject.strip():
+        table.note(table.place, "the subject's name is empty")
+    if file := table.required("file"):
+        with table.checking("file"):
+            kind, text = read_schema(folder.absolute() / files.expanded(file), kind or None)
+    references = table.dotted("references")
+    return DeclaredSchema(
+        table.place,
+        subject,
+        kind,
+        text,
+        {name: subject_and_version(references.required(name)) for name in references.values},
+        table.choice("compatibility", LEVELS),
+        table.get("normalize", False),
+    )
+
+
+def _check_names(topics: list[DeclaredTopic], root: _Table) -> None:
+    """As in Kafka, names that differ only in dots and underscores collide."""
+    seen: dict[str, DeclaredTopic] = {}
+    for each in topics:
+        first = seen.setdefault(each.name.replace(".", "_"), each)
+        if fault := name_fault(each.name):
+            root.note(each.place, f"a topic's name {fault}")
+        elif first is not each:
+            other = first.place.removeprefix(root.place)
+            root.note(each.place, f"the topic {each.name} collides with that of {other}")
+
+
+def _ordered(
+    named: Mapping[str, T], needs: Callable[[T], list[str]], root: _Table, section: str
+) -> list[T]:
+    graph = {name: [x for x in needs(each) if x in named] for name, each in named.items()}
+    try:
+        return [named[name] for name in TopologicalSorter(graph).static_order()]
+    except CycleError as error:
+        root.refuse(section, f"they form a circle: {' <- '.join(error.args[1])[:1000]}")
+        return []

@@ -1,0 +1,145 @@
+"""Compares declared schemas with a registry.
+
+A registry cannot judge a schema whose references or level of compatibility are still to come. So
+new schemas are parsed and compared here, by the rules of our own registry.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from functools import cached_property, partial
+from typing import Any, Final
+
+from metadata.input.text import hint
+from partitions.registry import formats, names
+from partitions.tools.apply.declarations import DeclaredSchema, Difference, Step, at
+from partitions.tools.errors import Failed, Invalid, PreconditionFailed
+from partitions.tools.registry_client.client import (
+    NO_SCHEMA,
+    NO_SUBJECT,
+    Entry,
+    Reference,
+    Refused,
+    RegistryClient,
+    path_of,
+)
+from partitions.tools.registry_client.serdes import parsed, referenced_texts
+
+_READ_ONLY: Final = ("READONLY", "READONLY_OVERRIDE")
+
+
+class SchemaComparison:
+    """One look at the registry."""
+
+    def __init__(self, client: RegistryClient, declared: Sequence[DeclaredSchema]) -> None:
+        self._client = client
+        self._declared = {each.subject: each for each in declared}
+        self._versions: dict[str, int | None] = {}
+        """The version that has a subject's declared schema; None until it is registered."""
+        self._texts: dict[str, dict[str, str]] = {}
+        """All that a new schema refers to, directly or not."""
+
+    def steps(self) -> Iterator[Step]:
+        """A subject's level is set before its schema is registered."""
+        for subject, schema in self._declared.items():
+            with at(schema.place):
+                level = schema.compatibility or self._client.level(subject)
+                if schema.compatibility and level != (before := self._client.own_level(subject)):
+                    self._refuse_modes(subject, _READ_ONLY)
+                    row = Difference("schema", subject, "set", "compatibility", before, level)
+                    yield Step(schema.place, [row], partial(self._client.set_level, subject, level))
+                versions = self._live_versions(subject)
+                found = self._versions[subject] = self._look_up(schema) if versions else None
+                if found is None:
+                    self._refuse_modes(subject, (*_READ_ONLY, "IMPORT"))
+                    if schema.type not in self._types:
+                        raise Failed(f"the registry does not support the type {schema.type}")
+                    self._check(schema, level, versions)
+                    row = Difference("schema", subject, "register", "type", None, schema.type)
+                    yield Step(schema.place, [row], partial(self._register, schema))
+                elif found < versions[0]:
+                    yield Step(schema.place, [], None, _not_latest(subject, found, versions[0]))
+
+    @cached_property
+    def _types(self) -> Sequence[str]:
+        """A registry that does not tell its types is assumed to have all."""
+        with suppress(Refused):
+            return self._client.ask(list[str], path_of("schemas", "types"))
+        return formats.TYPES
+
+    def _refuse_modes(self, subject: str, modes: Sequence[str]) -> None:
+        try:
+            said = self._client.ask(dict[str, Any], path_of("mode", subject, defaultToGlobal=True))
+        except Refused:
+            return  # Not every registry has modes, or tells them to every user.
+        if said.get("mode") in modes:
+            raise Failed(f"the registry refuses this change in the mode {said['mode']}")
+
+    def _live_versions(self, subject: str) -> list[int]:
+        try:
+            return sorted(self._client.versions(subject), reverse=True)
+        except Refused as error:
+            if error.code != NO_SUBJECT:
+                raise
+            return []
+
+    def _unregistered(self, schema: DeclaredSchema) -> dict[str, str]:
+        """The subjects of the references that this run has yet to register, by name."""
+        return {
+            name: subject
+            for name, (subject, version) in schema.references.items()
+            if not version and subject in self._declared and self._versions[subject] is None
+        }
+
+    def _entry(self, schema: DeclaredSchema) -> Entry:
+        """The schema with those of its references that are registered."""
+        references, later = [], self._unregistered(schema)
+        for name, (subject, version) in schema.references.items():
+            if name not in later:
+                version = version or self._versions.get(subject)
+                meant = names.to_ask(schema.subject, subject)
+                version = version or self._client.version(meant).version or 1
+                references.append(Reference(name, subject, version))
+        return Entry(schema.text, schema.type, references, schema.subject)
+
+    def _look_up(self, schema: DeclaredSchema) -> int | None:
+        if self._unregistered(schema):
+            return None
+        entry = self._entry(schema)
+        try:
+            return self._client.look_up(schema.subject, entry, normalize=schema.normalize).version
+        except Refused as error:
+            if error.code != NO_SCHEMA:
+                raise
+            return None
+
+    def _check(self, schema: DeclaredSchema, level: str, versions: list[int]) -> None:
+        client = self._client
+        earlier = ((n, parsed(client, client.version(schema.subject, n))) for n in versions)
+        try:
+            texts = self._texts[schema.subject] = referenced_texts(client, self._entry(schema))
+            for name, subject in self._unregistered(schema).items():
+                texts |= self._texts[subject] | {name: self._declared[subject].text}
+            found = formats.check(level, formats.parse(schema.type, schema.text, texts), earlier)
+        except formats.InvalidSchema as error:
+            raise Invalid(str(error)) from None
+        except formats.MissingLibrary as error:
+            raise PreconditionFailed(str(error)) from None
+        if found:
+            raise Failed(f"it is not compatible ({level}). {found[0].description}")
+
+    def _register(self, schema: DeclaredSchema) -> None:
+        entry, subject = self._entry(schema), schema.subject
+        _, self._versions[subject] = self._client.register(
+            subject, entry, normalize=schema.normalize
+        )
+
+
+def _not_latest(subject: str, declared: int, latest: int) -> str:
+    delete = hint("quorate schema delete", subject, options=f"--version {latest}")
+    more = ", and the same for the versions between them" if latest > declared + 1 else ""
+    return (
+        f"the latest version of {subject} stays {latest}: the file's schema is version {declared}, "
+        f"and a registry takes no schema twice. To go back, run {delete}{more}"
+    )

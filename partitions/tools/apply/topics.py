@@ -1,0 +1,206 @@
+"""Compares declared groups, topics and rooms with a cluster, which validates each step."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from metadata.cluster.feature_levels import WAITING_ROOMS
+from metadata.settings.delays import DELAY_TARGET
+from metadata.settings.errors import InvalidConfig
+from metadata.settings.table import group_definition, topic_definition
+from partitions.client import ANY, Client, ClientError, topics
+from partitions.client.configs import ResourceType
+from partitions.errors import ErrorCode
+from partitions.tools.admin import configs, delays, two_replicas
+from partitions.tools.admin.cluster_description import levels
+from partitions.tools.admin.configs import GROUP, TOPIC, Owner
+from partitions.tools.admin.connecting import complete
+from partitions.tools.admin.topic_partitions import why_unlisted
+from partitions.tools.admin.topics import described
+from partitions.tools.apply.declarations import (
+    Declarations,
+    DeclaredSettings,
+    DeclaredTopic,
+    Difference,
+    Step,
+    at,
+)
+from partitions.tools.errors import AlreadyExists, Failed
+
+POLL_S: Final = 0.1
+LAG_S: Final = 5.0
+"""How long a broker may take to show a change that the controller has made for another run."""
+
+
+class TopicComparison:
+    """One look at the cluster. A step also succeeds if another run has taken it since then."""
+
+    def __init__(self, client: Client, declared: Declarations) -> None:
+        self._client, self._declared = client, declared
+        self._present = complete(described(client))
+        self._counts = {name: len(partitions) for name, partitions in self._present.items()}
+        """The partitions that each topic has after the steps so far; -1 is the default."""
+        self._own = self._settings(GROUP, declared.groups)
+        self._own |= self._settings(TOPIC, [x for x in declared.topics if x.name in self._present])
+        has_rooms = any(each.target for each in declared.topics)
+        self._levels = complete(levels(client)) if has_rooms else None
+        self._rooms = {x.name: x for x in (complete(delays.all_rooms(client)) if has_rooms else ())}
+
+    def steps(self) -> Iterator[Step]:
+        """Groups come first, so that no worker of a queue begins with the default settings."""
+        for group in self._declared.groups:
+            with at(group.place):
+                yield from self._altering(Owner(GROUP, group.name), group)
+        for topic in self._declared.topics:
+            with at(topic.place):
+                count = self._room_partitions(topic) if topic.target else topic.partitions
+                self._counts[topic.name] = max(count, self._counts.get(topic.name, -1))
+                if topic.name in self._present:
+                    yield from self._resizing(topic, count)
+                    yield from self._altering(Owner(TOPIC, topic.name), topic)
+                else:
+                    yield self._creating(topic, count)
+
+    def _settings(
+        self, kind: ResourceType, some: Sequence[DeclaredSettings]
+    ) -> dict[Owner, dict[str, str]]:
+        names, found = [x.name for x in some if x.config or x.defaults], {}
+        for first in range(0, len(names), delays.TOPICS_PER_REQUEST):
+            asked = names[first : first + delays.TOPICS_PER_REQUEST]
+            for name, rows in complete(configs.given(self._client, kind, asked, ANY)).items():
+                own = [row for row in rows if row["source"] == kind.name.lower()]
+                found[Owner(kind, name)] = {row["name"]: row["value"] or "" for row in own}
+        return found
+
+    def _room_partitions(self, room: DeclaredTopic) -> int:
+        """A room grows with its target, so that a key stays in one partition."""
+        self._require_rooms()
+        if room.target not in self._counts:
+            raise complete(why_unlisted(self._client, room.target))
+        if room.name in self._present:
+            found = self._rooms.get(room.name)
+            if found is None or found.target != room.target:
+                raise AlreadyExists(f"the topic exists, and is no waiting room of {room.target}")
+            delays.require_bound(found)
+        return self._counts[room.target]
+
+    def _require_rooms(self) -> None:
+        """A cluster cannot validate a room whose target is still to come, so it is asked for its
+        feature level."""
+        if self._levels is None:
+            raise Failed(
+                "this cluster has no waiting rooms: they need brokers of quorate at feature level "
+                f"{WAITING_ROOMS}, and Apache Kafka has none"
+            )
+        if self._levels.present < WAITING_ROOMS:
+            raise Failed(
+                f"waiting rooms need feature level {WAITING_ROOMS}, and the cluster has "
+                f"{self._levels.present}",
+                "upgrade all brokers, and run `quorate cluster upgrade`",
+            )
+
+    def _creating(self, topic: DeclaredTopic, count: int) -> Step:
+        client, name, config = self._client, topic.name, {**topic.defaults, **topic.config}
+        factor = 1 if topic.target else topic.replication_factor
+        create = partial(topics.create, client, name, count, factor, config, exist_ok=True)
+        if topic.target in self._present:
+            bound = config | {DELAY_TARGET: topic.target}
+            complete(topics.create(client, name, -1, 1, bound, exist_ok=True, validate_only=True))
+        else:
+            complete(create(validate_only=True))
+        rows = [Difference("topic", name, "create", "partitions", None, _number(count))]
+        rows += [Difference("topic", name, "set", key, None, x) for key, x in topic.config.items()]
+
+        def create_and_warn() -> None:
+            complete(create())
+            complete(two_replicas.warn(client, [name], factor))
+
+        if not topic.target:
+            return Step(topic.place, rows, create_and_warn)
+        rows[0] = Difference("room", name, "create", "target", None, topic.target)
+        return Step(topic.place, rows, partial(self._create_room, topic, count, config))
+
+    def _create_room(self, room: DeclaredTopic, count: int, config: dict[str, str]) -> None:
+        create = partial(delays.create, self._client, room.target, room.name, config, True)
+        self._shows(room.target, count)  # The room copies the target as this broker shows it.
+        try:
+            complete(create())
+        except AlreadyExists:
+            if not self._shows(room.name, 1):
+                raise
+            complete(create())
+
+    def _grow(self, name: str, count: int, *, validate_only: bool = False) -> bool:
+        """False if the topic has these partitions already, for which the controller refuses."""
+        try:
+            complete(topics.grow(self._client, name, count, validate_only=validate_only))
+        except ClientError as error:
+            may_be_done = error.code is ErrorCode.INVALID_PARTITIONS or error.unknown
+            if not (may_be_done and self._shows(name, count)):
+                raise
+            return False
+        return True
+
+    def _shows(self, name: str, count: int) -> bool:
+        """Wait for at most LAG_S until the topic exists with at least `count` partitions."""
+        network = self._client.network
+        deadline = network.now_s() + LAG_S
+        while True:
+            found = complete(self._client.metadata([name])).topics
+            if any(len(each.partitions) >= max(1, count) for each in found):
+                return True
+            if network.now_s() >= deadline:
+                return False
+            complete(network.sleep(POLL_S))
+
+    def _resizing(self, topic: DeclaredTopic, count: int) -> Iterator[Step]:
+        name, present = topic.name, self._present[topic.name]
+        row = Difference("topic", name, "grow", "partitions", str(len(present)), str(count))
+        if count > len(present):
+            # A room is refused for as long as its target has fewer partitions.
+            must_wait = topic.target and len(self._present.get(topic.target, ())) < count
+            if must_wait or self._grow(name, count, validate_only=True):
+                yield Step(topic.place, [row], partial(self._grow, name, count))
+        elif 1 < count < len(present):
+            yield _staying(topic, "partitions", len(present), count, "none can be removed")
+        factor = min((len(each.replica_nodes) for each in present), default=-1)
+        if topic.replication_factor not in (-1, factor):
+            why = "`quorate topic reassign` changes that"
+            yield _staying(topic, "replicas", factor, topic.replication_factor, why)
+
+    def _altering(self, owner: Owner, wanted: DeclaredSettings) -> Iterator[Step]:
+        own = self._own.get(owner, {})
+        missing = {key: value for key, value in wanted.defaults.items() if key not in own}
+        rows = [
+            Difference(owner.kind.name.lower(), owner.name, "set", key, own.get(key), value)
+            for key, value in {**missing, **wanted.config}.items()
+            if not _has(owner, own, key, value)
+        ]
+        if rows:
+            changes = [configs.Change("set", row.setting or "", row.after) for row in rows]
+            alter = partial(configs.alter, self._client, owner, changes)
+            complete(alter(validate_only=True))
+            yield Step(wanted.place, rows, lambda: complete(alter()))
+
+
+def _staying(topic: DeclaredTopic, what: str, present: int, wanted: int, why: str) -> Step:
+    warning = f"the number of {what} of {topic.name} stays {present}, not {wanted}: {why}"
+    return Step(topic.place, [], None, warning)
+
+
+def _number(count: int) -> str:
+    return "default" if count == -1 else str(count)
+
+
+def _has(owner: Owner, own: Mapping[str, str], key: str, value: str) -> bool:
+    """Brokers may spell a value differently, as `1.0` for `1`."""
+    if key not in own:
+        return False
+    with suppress(InvalidConfig):
+        definition = (topic_definition if owner.kind == TOPIC else group_definition)(key)
+        if not any(definition.lesser_effect(each) for each in (own[key], value)):
+            return definition.parse(own[key]) == definition.parse(value)
+    return own[key].lower() == value.lower()

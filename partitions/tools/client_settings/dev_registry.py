@@ -1,0 +1,49 @@
+"""Where the registry of the default cluster is, while `quorate dev` serves it at another URL.
+
+Commands would otherwise go to the default URL, which may be that of another cluster's registry.
+The URL is in a file beside the profiles, and only counts while `quorate dev` holds the file's lock.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Final
+
+from partitions.tools.client_settings import profiles
+
+URL_BYTES_MAX: Final = 256
+
+
+def _path() -> Path:
+    return profiles.directory() / "dev-registry"
+
+
+@contextmanager
+def published(url: str) -> Iterator[None]:
+    """`url()` returns it during the block. Raises OSError."""
+    path = _path()
+    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    draft = path.with_name(f".{path.name}.{os.getpid()}")
+    with draft.open("wb", buffering=0) as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        file.write(url.encode())
+        draft.replace(path)
+        try:
+            yield
+        finally:
+            with suppress(OSError):
+                path.unlink()
+
+
+def url() -> str | None:
+    """None unless a running `quorate dev` has published one."""
+    with suppress(OSError), _path().open("rb") as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return file.read(URL_BYTES_MAX).decode(errors="replace")
+    return None

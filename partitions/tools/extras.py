@@ -1,0 +1,46 @@
+"""Says which packages of an extra are missing, without importing any."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from importlib.util import find_spec
+from typing import Final
+
+from partitions.tools.errors import PreconditionFailed
+
+CONSOLE: Final = {"h11": "h11", "jinja2": "jinja2", "re2": "google-re2", "starlette": "starlette"}
+REGISTRY: Final = {
+    "h11": "h11",
+    "fastavro": "fastavro",
+    "jsonschema": "jsonschema",
+    "grpc_tools": "grpcio-tools",
+    "google.protobuf": "protobuf",
+    "google.type": "googleapis-common-protos",
+}
+TABLES: Final = {
+    **{name: name for name in ("duckdb", "numpy", "ptars", "pyarrow")},
+    **{module: package for module, package in REGISTRY.items() if module != "h11"},
+}
+
+
+def missing(what: str, extra: str, packages: Mapping[str, str]) -> str | None:
+    """A sentence, unless all are installed. `packages` has their names by those of modules."""
+    absent = [package for module, package in packages.items() if not _is_installed(module)]
+    if not absent:
+        return None
+    return (
+        f"{what} needs the extra `{extra}`: pip install {' '.join(absent)} (docs/start/install.md)"
+    )
+
+
+def require(what: str, extra: str, packages: Mapping[str, str]) -> None:
+    """Raises PreconditionFailed with the sentence of `missing`."""
+    if sentence := missing(what, extra, packages):
+        raise PreconditionFailed(sentence)
+
+
+def _is_installed(module: str) -> bool:
+    try:
+        return find_spec(module) is not None
+    except ModuleNotFoundError:  # its parent
+        return False

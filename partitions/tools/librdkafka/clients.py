@@ -1,0 +1,238 @@
+"""librdkafka's producer and consumer, for `produce` and `consume`, with clear error messages.
+
+Before one is made, `reach` tries the given addresses with our own client: librdkafka retries
+silently until the time-out, which is too long for a mistyped port.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+import time
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, NoReturn
+
+from metadata.input.units import unit_of
+from partitions.client import Client, ClientError, Failure
+from partitions.errors import ErrorCode
+from partitions.tools.admin import connecting
+from partitions.tools.admin.connecting import ADVERTISED, ADVICE, WHY_SILENT, timeout_advice
+from partitions.tools.admin.error_codes import code_name, type_of
+from partitions.tools.admin.topic_partitions import why_unlisted
+from partitions.tools.errors import Failed, Invalid, LoginFailed, TimedOut, Unreachable
+from partitions.tools.notices import note, waiting
+from partitions.tools.target import Target
+from partitions.tools.threads import run_in_background, started
+from raftlog.addresses import Address
+
+if TYPE_CHECKING:
+    from confluent_kafka import Consumer, KafkaError, Producer
+    from confluent_kafka.admin import ClusterMetadata
+
+
+CONSUMER_GROUP = "quorate-cli"
+"""librdkafka wants a name, and asks for that group's coordinator. The group is never joined, and no
+offsets are committed under it, so the user needs no right to it."""
+
+SUSPICIOUS_S = 1.0
+"""After this time without an answer, look whether the broker wants TLS or a login."""
+
+CLOSE_S = 10.0
+
+_silent = logging.getLogger("quorate.cli.librdkafka")
+_silent.addHandler(logging.NullHandler())
+_silent.propagate = False
+
+
+def reach(target: Target) -> None:
+    """Return if any bootstrap address accepts a connection, else raise Unreachable.
+
+    With settings of TLS or logins, the broker also has to accept these: librdkafka would retry
+    until the time-out, and not say why.
+    """
+    errors = []
+    with connecting.connected(replace(target, client_settings=())) as client:
+        for address in target.bootstrap:
+            limit_s = target.timeout_s / len(target.bootstrap)
+            found = connecting.complete(connecting.ask(client, address, limit_s, Client.connect))
+            if not isinstance(found, ClientError):
+                if target.client_settings:
+                    check_security(target, address, target.timeout_s)
+                return
+            errors.append(found)
+    raise connecting.nobody_responds(errors)
+
+
+def check_security(target: Target, address: Address, limit_s: float) -> None:
+    """Fails with advice if the broker wants other settings of TLS or logins."""
+    if dict(target.client_settings).get("ssl.curves.list"):
+        return  # librdkafka offers all of them, and our client only one
+    try:
+        connecting.security(target)
+    except Failed:
+        return  # librdkafka supports more, and reports what is wrong
+    with connecting.connected(target) as client:
+        asking = connecting.ask(client, address, limit_s, lambda one, at: one.metadata([], at))
+        found = connecting.complete(asking)
+    if isinstance(found, ClientError) and found.failure is Failure.SETTINGS:
+        raise connecting.nobody_responds([found])
+
+
+def settings(target: Target, **more: Any) -> dict[str, Any]:
+    """librdkafka settings: the defaults here, the command's, then the user's (-X)."""
+    return {
+        "bootstrap.servers": target.servers,
+        "client.id": connecting.CLIENT_ID,
+        "logger": _silent,
+        # Reconnect soon after brokers restart.
+        "reconnect.backoff.max.ms": 1000,
+        "allow.auto.create.topics": False,
+        **more,
+        **{name: _plain(name, text) for name, text in target.client_settings},
+    }
+
+
+def _plain(name: str, text: str) -> str:
+    """`linger.ms=1s` as librdkafka takes it. It also reads hexadecimal numbers."""
+    unit = unit_of(name)
+    try:
+        return text if unit is None or text.startswith("0x") else unit.plain(text)
+    except ValueError as error:
+        raise Invalid(f"{name} = {text[:80]!r}: {error}") from error
+
+
+def producer(target: Target, **more: Any) -> Producer:
+    """A producer; `more` are librdkafka settings."""
+    from confluent_kafka import KafkaException, Producer
+
+    reach(target)
+    try:
+        return Producer(settings(target, **more))
+    except KafkaException as error:
+        refuse_settings(error)
+
+
+def consumer(target: Target, **more: Any) -> Consumer:
+    """A consumer that belongs to no group in practice: it must `assign`."""
+    from confluent_kafka import Consumer, KafkaException
+
+    reach(target)
+    defaults = {"group.id": CONSUMER_GROUP, "enable.auto.commit": False}
+    group = {"group.id": more["group.id"]} if "group.id" in more else {}  # not the client file's
+    try:
+        return Consumer(settings(target, **{**defaults, **more}) | group)
+    except KafkaException as error:
+        refuse_settings(error)
+
+
+def close(client: Consumer) -> None:
+    """Wait for at most CLOSE_S: after a broker's restart, librdkafka may never finish closing."""
+    try:
+        started(client.close).result(CLOSE_S)
+    except TimeoutError:
+        note(f"quorate: the consumer has not closed after {CLOSE_S:g} s; going on without it")
+
+
+def refuse_settings(error: Exception) -> NoReturn:
+    """Usage error for a setting that librdkafka refuses, with its message."""
+    raise Invalid(f"client setting refused: {describe(error)}") from error
+
+
+def metadata(
+    client: Any, target: Target, check: Callable[[], object] = lambda: None
+) -> ClusterMetadata:
+    """Brokers and all topics as one broker sees them; TimedOut without an answer.
+
+    `check` and Ctrl-C end it at once; `client` must not be closed then (see
+    `threads.run_in_background`). The addresses were reached before (`reach`), so librdkafka's
+    transport failure means no answer.
+    """
+    from confluent_kafka import KafkaError as Codes
+    from confluent_kafka import KafkaException
+
+    suspicious_s = time.monotonic() + SUSPICIOUS_S
+
+    def look() -> None:
+        nonlocal suspicious_s
+        check()
+        if time.monotonic() > suspicious_s:
+            suspicious_s = math.inf
+            check_security(target, target.bootstrap[0], SUSPICIOUS_S)
+
+    try:
+        with waiting(f"connected, waiting for a response from {target.servers}"):
+            found: ClusterMetadata = run_in_background(
+                lambda: client.list_topics(timeout=target.timeout_s), look
+            )
+    except KafkaException as error:
+        if error.args[0].code() not in (Codes._TRANSPORT, Codes._TIMED_OUT):
+            fail(error.args[0], target, "asking for metadata")
+        raise TimedOut(
+            f"connected, but no broker responds within {target.timeout_s:g} s ({target.servers}); "
+            f"one {WHY_SILENT}"
+        ) from error
+    return found
+
+
+def require_topics(found: ClusterMetadata, names: Iterable[str], target: Target) -> None:
+    """Raise why some of these topics are not in librdkafka's list of all."""
+    unlisted = [name for name in dict.fromkeys(names) if name not in found.topics]
+    if not unlisted:
+        return
+    try:
+        why = connecting.run(target, why_unlisted, *unlisted)
+    except (Invalid, LoginFailed) as error:  # librdkafka supports more settings than our client
+        raise Failed(
+            f"topic {', '.join(unlisted)} is not listed: it does not exist, or you may not "
+            "describe it"
+        ) from error
+    raise why
+
+
+def fail(error: KafkaError, target: Target, doing: str) -> NoReturn:
+    """Raise the failure for an error of librdkafka."""
+    from confluent_kafka import KafkaError as Codes
+
+    kind, advice = type_of(error.code()), ADVICE.get(error.code(), "")
+    if error.code() in (Codes._TRANSPORT, Codes._ALL_BROKERS_DOWN, Codes._TIMED_OUT):
+        check_security(target, target.bootstrap[0], SUSPICIOUS_S)
+    if error.code() in (Codes._TRANSPORT, Codes._ALL_BROKERS_DOWN, Codes._RESOLVE):
+        kind, advice = Unreachable, f"connected, then lost: {ADVERTISED}"
+    elif error.code() in (Codes._TIMED_OUT, Codes._MSG_TIMED_OUT, Codes.REQUEST_TIMED_OUT):
+        kind, advice = TimedOut, timeout_advice(unknown=False)
+    raise kind(f"{doing}: {told(error)} ({target.servers})", advice)
+
+
+def passes_by_itself(error: KafkaError, *, in_group: bool = False) -> bool:
+    """True for errors that librdkafka reports while it keeps retrying. A consumer that is not
+    `in_group` reads on without the coordinator of `CONSUMER_GROUP`."""
+    from confluent_kafka import KafkaError as Codes
+
+    if error.code() == Codes.GROUP_AUTHORIZATION_FAILED:
+        return not in_group
+    passing = (
+        Codes._MAX_POLL_EXCEEDED,  # the reader of the output was slow: librdkafka rejoins the group
+        Codes._UNKNOWN_PARTITION,  # no leader for now: that it exists was checked before
+        Codes._TRANSPORT,
+        Codes._ALL_BROKERS_DOWN,
+        Codes._UNSUPPORTED_FEATURE,
+        Codes.COORDINATOR_NOT_AVAILABLE,
+    )
+    return error.retriable() or error.code() in passing
+
+
+def told(error: KafkaError) -> str:
+    """A Kafka error's text and its name in Kafka, as listed in docs/reference/apis.md. librdkafka
+    has different names for some. Its internal errors only have those.
+    """
+    code = error.code()
+    of_broker = code >= ErrorCode.UNKNOWN_SERVER_ERROR
+    return f"{error.str()} [{code_name(code) if of_broker else error.name()}]"
+
+
+def describe(error: Exception | KafkaError) -> str:
+    """The text of a KafkaError, or of the one inside a KafkaException."""
+    arguments = getattr(error, "args", ())
+    inner = arguments[0] if arguments else error
+    return inner.str() if hasattr(inner, "str") else str(inner)

@@ -1,0 +1,58 @@
+"""Reads batches without librdkafka, for what it does not show."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+
+from partitions.client import Client, ClientError, TopicPartition
+from partitions.client.records import fetch
+from partitions.errors import KafkaError
+from partitions.records import iter_records, with_visibility
+from partitions.tools.admin.connecting import run
+from partitions.tools.errors import Failed
+from partitions.tools.target import Target
+
+if TYPE_CHECKING:
+    from confluent_kafka import Message
+
+FETCH_BYTES = 1024 * 1024
+_RECORDS_KEPT = 10_000
+
+
+class StoredHeaders:
+    """Fetches a record again for its headers. Names that are not UTF-8 have surrogates."""
+
+    def __init__(self, target: Target) -> None:
+        self._target = target
+        self._fetched: dict[tuple[TopicPartition, int], Any] = {}
+        """Of the last response: the following records probably have such names too."""
+
+    def of(self, message: Message) -> Any:
+        """Fails if its leader does not send it."""
+        place = TopicPartition(message.topic() or "", message.partition() or 0)
+        offset = message.offset() or 0
+        if (place, offset) not in self._fetched:
+            self._fetched = run(self._target, _headers_from, place, offset)
+        if (place, offset) not in self._fetched:
+            raise Failed(
+                f"the headers at offset {offset} of {place[0]} partition {place[1]} cannot be read "
+                f"({self._target.servers}); a --format without %h prints the rest"
+            )
+        return self._fetched[place, offset]
+
+
+async def _headers_from(
+    client: Client, place: TopicPartition, first: int
+) -> dict[tuple[TopicPartition, int], Any]:
+    found = {}
+    size = 0
+    with suppress(ClientError, KafkaError):  # the batches before it count
+        part = await fetch(client, place, first, max_bytes=FETCH_BYTES)
+        for _, batch, shown in with_visibility(part.records or b"", ()):
+            for record in iter_records(batch, errors="surrogateescape") if shown else ():
+                found[place, record.offset] = record.headers
+                size += sum(len(name) + len(value or b"") + 1 for name, value in record.headers)
+            if len(found) > _RECORDS_KEPT or size > FETCH_BYTES:
+                break
+    return found

@@ -1,0 +1,23 @@
+"""Takes messages from librdkafka's consumer, and headers from these messages."""
+
+from __future__ import annotations
+
+from operator import methodcaller
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from confluent_kafka import Consumer, Message
+
+POLL_S = 0.2
+
+ask_headers = methodcaller("headers")
+"""For a name that it cannot decode, confluent-kafka sets an exception and returns a broken list.
+Python notices that in this call, but not in a direct one that it has optimized."""
+
+
+def arrived(client: Consumer, most: int) -> list[Message]:
+    """What librdkafka has queued, which it limits in bytes, or else the next event.
+
+    Waiting for `most` events would collect any number of bytes.
+    """
+    return client.consume(most, 0) or client.consume(1, POLL_S)

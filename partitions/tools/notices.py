@@ -1,0 +1,66 @@
+"""What operations have to tell while they run: warnings, progress and long waits.
+
+The program that runs them chooses one callback with `send_to`, as it would configure logging. The
+commands print each notice on stderr. Without a callback, notices are dropped.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+SILENT_S = 2.0
+"""Longest wait without a message to the user."""
+PROGRESS_S = 5.0
+
+_callback: Callable[[str], object] | None = None
+_reports_waits = False
+
+
+def send_to(callback: Callable[[str], object] | None, *, waits: bool = True) -> None:
+    """Give all further notices of this process to `callback`, which any thread may call.
+
+    A server turns `waits` off, because nobody at its terminal waits for a response.
+    """
+    global _callback, _reports_waits
+    _callback, _reports_waits = callback, waits and callback is not None
+
+
+def note(text: str) -> None:
+    """Give one line to the callback."""
+    if _callback is not None:
+        _callback(text)
+
+
+@contextmanager
+def waiting(text: str, after_s: float = SILENT_S) -> Iterator[threading.Timer]:
+    """Report `text` if the block takes longer than `after_s`."""
+    timer = threading.Timer(after_s, note, (f"quorate: {text}",))
+    timer.daemon = True
+    if _reports_waits:
+        timer.start()
+    try:
+        yield timer
+    finally:
+        timer.cancel()
+
+
+class Progress:
+    """Reports the progress of long operations, every few seconds."""
+
+    def __init__(self, noun: str, every_s: float = PROGRESS_S) -> None:
+        self._noun = noun
+        self._every_s = every_s
+        self._began = self._said = time.monotonic()
+        self._last = 0
+
+    def look(self, count: int, more: str = "") -> None:
+        """Call it often; it reports nothing while the count does not change."""
+        now = time.monotonic()
+        if now - self._said < self._every_s or count == self._last:
+            return
+        self._said, self._last = now, count
+        rate = count / max(now - self._began, 1e-9)
+        note(f"quorate: {count} {self._noun} so far, {rate:,.0f}/s{more}")

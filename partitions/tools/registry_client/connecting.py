@@ -1,0 +1,186 @@
+"""Which registry a command asks, with which TLS and which login."""
+
+from __future__ import annotations
+
+import re
+import ssl
+from base64 import b64encode
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from ipaddress import ip_address
+from typing import Final, NamedTuple
+from urllib.parse import quote, unquote, urlsplit
+
+from partitions.client.security import Login
+from partitions.client.security.logins import Bearer, Password
+from partitions.tools.client_settings import dev_registry, registries
+from partitions.tools.client_settings.registries import PREFIX, SOURCE, TOKEN, USER_INFO
+from partitions.tools.errors import Failed, Invalid
+from partitions.tools.target import Target
+from raftlog.addresses import Address
+
+NAME_IT: Final = (
+    f"give --schema-registry, or set {registries.VARIABLE}, or {registries.URL} in the profile or "
+    "the client file"
+)
+_INHERITED: Final = (
+    *("ssl.ca.location", "ssl.ca.pem", "ssl.certificate.pem", "ssl.key.pem", "ssl.key.password"),
+    *("ssl.certificate.location", "ssl.key.location", "ssl.truststore.password"),
+    *("ssl.keystore.location", "ssl.keystore.password"),
+)
+
+
+class Server(NamedTuple):
+    """One instance of a registry."""
+
+    address: Address
+    is_tls: bool
+    path: str
+    user_info: str = ""
+
+    def __str__(self) -> str:
+        return f"{'https' if self.is_tls else 'http'}://{self.address}{self.path}"
+
+    @property
+    def is_private(self) -> bool:
+        """Whether nobody on the network can read a password that is sent to it."""
+        try:
+            return self.is_tls or ip_address(self.address.host).is_loopback
+        except ValueError:
+            return self.address.host == "localhost"
+
+
+@dataclass(frozen=True)
+class Registry:
+    """All that is needed to ask a registry."""
+
+    servers: tuple[Server, ...]
+    origin: str
+    timeout_s: float
+    tls: ssl.SSLContext | None = None
+    authorization: str | None = field(default=None, repr=False)
+    """The header of the registry's own login, which each request has."""
+    kafka_login: Callable[[], Login | None] = lambda: None
+    """It is only sent to a registry that asks for a login."""
+    inherits: bool = False
+    """The settings say that the Kafka login is meant, so it is also sent without TLS."""
+
+    def __str__(self) -> str:
+        return ",".join(map(str, self.servers)) + (f" ({self.origin})" if self.origin else "")
+
+
+def registry_of(target: Target) -> Registry:
+    """Nothing is connected yet. Raises Invalid if none is named, or a setting is wrong."""
+    servers, origin = _agreed(target.registry)
+    own, kafka = dict(target.registry.settings), dict(target.client_settings)
+    source = own.get(SOURCE, "").upper()
+    if source not in ("", "URL", "USER_INFO", "SASL_INHERIT"):
+        raise _usage(f"client setting {SOURCE}: it is USER_INFO, URL or SASL_INHERIT")
+
+    def kafka_login() -> Login | None:
+        from partitions.tools.client_settings.security import parse
+
+        is_sasl = kafka.get("security.protocol", "").lower().startswith("sasl")
+        plain = kafka | {"security.protocol": "sasl_plaintext"}
+        return parse(plain, target.timeout_s).login if is_sasl else None
+
+    return Registry(
+        servers,
+        origin,
+        target.timeout_s,
+        _tls(own, kafka, target.timeout_s) if any(each.is_tls for each in servers) else None,
+        None if source == "SASL_INHERIT" else _authorization(own, servers),
+        kafka_login,
+        source == "SASL_INHERIT",
+    )
+
+
+def authorization_of(login: Login | None) -> str | None:
+    """The header for a Kafka login, if HTTP has one for it."""
+    if isinstance(login, Password):
+        return _basic(f"{login.user}:{login.password}")
+    return f"Bearer {login.token()}" if isinstance(login, Bearer) else None
+
+
+def _basic(user_info: str) -> str:
+    return f"Basic {b64encode(user_info.encode(errors='surrogateescape')).decode()}"
+
+
+def _authorization(own: Mapping[str, str], servers: tuple[Server, ...]) -> str | None:
+    if token := own.get(TOKEN):
+        if not re.fullmatch("[!-~]+", token):
+            raise _usage(f"client setting {TOKEN}: a token has only visible characters of ASCII")
+        return f"Bearer {token}"
+    user_info = next((each.user_info for each in servers if each.user_info), own.get(USER_INFO))
+    if user_info and ":" not in user_info:
+        raise _usage(f"the registry's login, in its URL or in {USER_INFO}, is NAME:PASSWORD")
+    return _basic(user_info) if user_info else None
+
+
+def _tls(own: Mapping[str, str], kafka: Mapping[str, str], timeout_s: float) -> ssl.SSLContext:
+    """Without settings of its own, the cluster's authority is trusted beside the system's."""
+    from partitions.tools.client_settings.security import parse
+
+    given = {
+        name.removeprefix(PREFIX): value
+        for name, value in own.items()
+        if name.startswith(f"{PREFIX}ssl.")
+    }
+    settings = given or {name: kafka[name] for name in _INHERITED if name in kafka}
+    try:
+        context = parse(settings | {"security.protocol": "ssl"}, timeout_s).tls
+    except Failed as error:
+        raise _usage(
+            error.message.replace(" ssl.", f" {PREFIX}ssl." if given else " ssl.")
+        ) from None
+    assert context is not None
+    if not given:
+        context.load_default_certs()
+    return context
+
+
+def _agreed(given: registries.RegistrySettings) -> tuple[tuple[Server, ...], str]:
+    if not given.named:
+        if not given.is_default:
+            raise _usage(f"no schema registry is known for this cluster: {NAME_IT}")
+        if url := dev_registry.url():
+            return (_server(url, ""),), "of `quorate dev`"
+        return (_server(registries.DEFAULT_URL, ""),), "the default"
+    lists = [
+        [_server(url.strip(), origin) for url in text.split(",")] for origin, text in given.named
+    ]
+    common = set.intersection(*({_compared(each) for each in some} for some in lists))
+    if not common:
+        places = " and ".join(
+            f"{origin} names {some[0]}"
+            for (origin, _), some in zip(given.named, lists, strict=True)
+        )
+        raise _usage(
+            f"which registry is meant? {places}. Give --schema-registry, or remove one of them"
+        )
+    return tuple(each for each in lists[0] if _compared(each) in common), given.named[0][0]
+
+
+def _compared(server: Server) -> str:
+    return str(server).replace("//localhost:", "//127.0.0.1:")
+
+
+def _server(url: str, origin: str) -> Server:
+    """A host without a scheme has HTTP and the port 8081."""
+    has_scheme = "://" in url
+    try:
+        parts = urlsplit(url if has_scheme else f"http://{url}")
+        port = parts.port
+        if parts.scheme not in ("http", "https") or not parts.hostname or parts.query:
+            raise ValueError(url)
+    except ValueError:
+        cause = "the registry's address is not a URL such as https://registry.example:8081"
+        raise _usage(f"{origin or '--schema-registry'}: {cause}") from None
+    is_tls = parts.scheme == "https"
+    default = 443 if is_tls else 80 if has_scheme else 8081
+    path, user_info = quote(parts.path.rstrip("/"), "/%"), unquote(parts.netloc.rpartition("@")[0])
+    return Server(Address(parts.hostname, port or default), is_tls, path, user_info)
+
+
+def _usage(message: str) -> Failed:
+    return Invalid(message)

@@ -1,0 +1,222 @@
+"""Keys and values in the framing of Confluent's serializers, as JSON and from JSON.
+
+A zero byte and the schema's id in four bytes come first. Newer serializers can put that, or a one
+and the schema's guid, into a header of the record instead.
+"""
+
+from __future__ import annotations
+
+import re
+import threading
+import time
+from collections.abc import Callable
+from http import HTTPStatus
+from typing import Final, NamedTuple
+from uuid import UUID
+
+from partitions.registry import formats, names
+from partitions.registry.formats import InvalidData, InvalidSchema, MissingLibrary, Schema
+from partitions.registry.formats.limits import REFERENCES_MAX
+from partitions.tools.errors import Failed, Invalid, NotFound, PreconditionFailed
+from partitions.tools.registry_client.client import NO_SUBJECT, Entry, Refused, RegistryClient
+
+HEADERS: Final = {"key": "__key_schema_id", "value": "__value_schema_id"}
+SCHEMAS_KEPT_MAX: Final = 500
+UNKNOWN_IDS_MAX: Final = 20
+"""So many unknown ids in a row show that a topic's keys only look framed, as numbers do."""
+PAUSE_S: Final = 5.0
+"""For this long, a registry's failure is repeated without asking it again."""
+
+
+class Frame(NamedTuple):
+    """A key or value that names a schema."""
+
+    schema: int | UUID
+    payload: bytes
+
+
+class Decoded(NamedTuple):
+    """A key or value as JSON's types, and its schema."""
+
+    value: object
+    schema: int | UUID
+    type: str
+    name: str | None
+
+    @property
+    def description(self) -> dict[str, object]:
+        """The schema, as lines of JSON name it beside the key or value."""
+        named = {"id": self.schema} if isinstance(self.schema, int) else {"guid": str(self.schema)}
+        return {**named, "type": self.type, "name": self.name}
+
+
+class UnknownSchema(InvalidData):
+    """The registry has no such schema, so the data may not be framed at all."""
+
+
+def frame_of(data: bytes, header: bytes | None = None) -> Frame | None:
+    """None if it names no schema. `header` is the value of its header among HEADERS."""
+    start = header or data
+    size = {b"\0": 5, b"\1": 17}.get(start[:1], 0)
+    if not size or len(start) < size or (size == 17 and not header):
+        return None  # No serializer writes a guid in front by default, and much starts with a one.
+    schema = UUID(bytes=start[1:size]) if size == 17 else int.from_bytes(start[1:5], signed=True)
+    if isinstance(schema, int) and schema <= 0:
+        return None
+    return Frame(schema, start[size:] + data if header else data[size:])
+
+
+def referenced_texts(client: RegistryClient, entry: Entry) -> dict[str, str]:
+    """All that a schema refers to, each after its own references."""
+    texts: dict[str, str] = {}
+    seen: set[str] = set()
+
+    def add(one: Entry) -> None:
+        for reference in one.references or ():
+            if reference.name not in seen:
+                seen.add(reference.name)
+                if len(seen) > REFERENCES_MAX:
+                    raise InvalidSchema(f"It has more than {REFERENCES_MAX} references.")
+                subject = names.to_ask(one.subject or "", reference.subject)
+                inner = client.version(subject, reference.version, deleted=True)
+                add(inner)
+                texts[reference.name] = inner.schema
+
+    add(entry)
+    return texts
+
+
+def parsed(client: RegistryClient, entry: Entry) -> Schema:
+    """With all that it refers to. Raises InvalidSchema and Failed."""
+    texts = referenced_texts(client, entry)
+    try:
+        return formats.parse(entry.type, entry.schema, texts, stored=True)
+    except MissingLibrary as error:
+        raise PreconditionFailed(str(error)) from None
+
+
+class Decoder:
+    """Asks for each schema once for each subject, whose context decides what an id means. Threads
+    may share it."""
+
+    def __init__(self, client: RegistryClient) -> None:
+        self._client = client
+        self._lock = threading.Lock()
+        self._schemas: dict[tuple[str, str, int | UUID], Schema | InvalidData] = {}
+        self._unknown_keys: dict[str, int] = {}
+        self._failure: tuple[float, Failed] | None = None
+
+    def schema(self, topic: str, field: str, named: int | UUID) -> Schema:
+        """Raises InvalidData if it is unknown or unusable, and Failed about the registry."""
+        with self._lock:
+            wanted = topic, field, named
+            schema = self._schemas.get(wanted) or self._fetch(*wanted)
+        if isinstance(schema, InvalidData):
+            raise type(schema)(str(schema))
+        return schema
+
+    def decode(self, topic: str, field: str, frame: Frame) -> Decoded:
+        """Raises InvalidData about this key or value, and Failed about the registry."""
+        schema = self.schema(topic, field, frame.schema)
+        try:
+            value, name = schema.decode(frame.payload)
+        except InvalidData as error:
+            raise InvalidData(f"It does not fit schema {frame.schema}. {error}") from None
+        return Decoded(value, frame.schema, schema.schema_type, name)
+
+    def _fetch(self, topic: str, field: str, wanted: int | UUID) -> Schema | InvalidData:
+        unknown = UnknownSchema(f"The registry has no schema {wanted}.")
+        misses = self._unknown_keys.get(topic, 0) if field == "key" else 0
+        if misses >= UNKNOWN_IDS_MAX:
+            return unknown
+        if self._failure and time.monotonic() < self._failure[0]:
+            raise self._failure[1].with_traceback(None)
+        found: Schema | InvalidData
+        try:
+            entry = self._entry(wanted, f"{topic}-{field}")
+            found = unknown if entry is None else parsed(self._client, entry)
+        except InvalidSchema as error:
+            found = InvalidData(f"Schema {wanted} cannot be used. {error}")
+        except (Refused, PreconditionFailed):
+            raise
+        except Failed as error:
+            self._failure = time.monotonic() + PAUSE_S, error
+            raise
+        if field == "key":
+            self._unknown_keys[topic] = misses + 1 if found is unknown else 0
+        if len(self._schemas) >= SCHEMAS_KEPT_MAX:
+            del self._schemas[next(iter(self._schemas))]
+        self._schemas[topic, field, wanted] = found
+        return found
+
+    def _entry(self, wanted: int | UUID, subject: str) -> Entry | None:
+        try:
+            if isinstance(wanted, UUID):
+                return self._client.by_guid(str(wanted))
+            try:
+                return self._client.by_id(wanted, subject)
+            except Refused as error:
+                if error.status != HTTPStatus.NOT_FOUND:
+                    raise
+            return self._client.by_id(wanted)  # Some registries look only in that subject.
+        except Refused as error:
+            if error.status != HTTPStatus.NOT_FOUND or error.code == HTTPStatus.NOT_FOUND:
+                raise
+            return None
+
+
+def encoder(
+    client: RegistryClient, topic: str, field: str, choice: str, message: str | None
+) -> Callable[[bytes], bytes]:
+    """From JSON to a key or value, with ValueError for one that does not fit.
+
+    `choice` is `latest`, `SUBJECT`, `SUBJECT:VERSION` or `id:NUMBER`.
+    """
+    entry = _chosen(client, f"{topic}-{field}", choice)
+    try:
+        schema = parsed(client, entry)
+    except InvalidSchema as error:
+        raise Failed(f"schema {entry.id} cannot be used. {error}") from None
+    name = _message(schema, message, f"--{field}-message")
+    prefix = b"\0" + ((entry.id or 0) & 0xFFFFFFFF).to_bytes(4)
+
+    def encode(text: bytes) -> bytes:
+        try:
+            return prefix + schema.encode(text, name)
+        except (InvalidData, InvalidSchema) as error:
+            raise ValueError(f"the {field} does not fit schema {entry.id}. {error}") from None
+
+    return encode
+
+
+def subject_and_version(text: str) -> tuple[str, int | None]:
+    """Of `SUBJECT`, `SUBJECT:latest` or `SUBJECT:VERSION`."""
+    found = re.fullmatch(r"(.+):(?:latest|([1-9][0-9]{0,9}))", text)
+    return (found[1], int(found[2]) if found[2] else None) if found else (text, None)
+
+
+def _chosen(client: RegistryClient, own_subject: str, choice: str) -> Entry:
+    subject, version = subject_and_version(own_subject if choice == "latest" else choice)
+    if subject == "id" and version:
+        return client.by_id(version)
+    try:
+        return client.version(subject, version)
+    except Refused as error:
+        if error.code != NO_SUBJECT:
+            raise
+        raise NotFound(
+            f"no such subject: {subject}. A schema is chosen as latest, SUBJECT, SUBJECT:VERSION "
+            "or id:NUMBER; `quorate schema register` adds one"
+        ) from None
+
+
+def _message(schema: Schema, wanted: str | None, option: str) -> str | None:
+    if wanted is None:
+        return None
+    names = schema.message_names()
+    found = [name for name in names if name == wanted.removeprefix(".")]
+    found = found or [name for name in names if name.endswith(f".{wanted}")]
+    if len(found) != 1:
+        choices = f"give one of {', '.join(names[:30])}" if names else "only Protobuf has messages"
+        raise Invalid(f"{option} {wanted}: {choices}")
+    return found[0]

@@ -1,0 +1,148 @@
+"""Asks a running cluster what `quorate security check` has to know."""
+
+from __future__ import annotations
+
+import ssl
+from collections.abc import Iterable, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime
+from types import MappingProxyType
+from typing import Final, NamedTuple
+
+from metadata.cluster.access_rules import AclFilter
+from metadata.cluster.records import Acl
+from metadata.settings import BROKER_CONFIGS, BrokerSettings, ConfigType, broker_definition
+from metadata.settings.addresses import Endpoint
+from metadata.settings.consistency import ADMIN, ETCD, STORE, TLS_PROTOCOLS
+from metadata.settings.security import LISTENER_PREFIX
+from partitions import wire
+from partitions.client import Client, Node, configs
+from partitions.client.dialing import dial, reason_of
+from partitions.tools.admin.configs import SOURCES
+from partitions.tools.admin.connecting import doing
+from partitions.tools.notices import note
+from partitions.tools.security.access_rules import AUTHORIZER, described, listed
+from partitions.tools.security.facts import AccessRule, Broker, Facts
+from partitions.tools.security.users import credentials
+from partitions.tools.target import step_s
+from raftlog.addresses import Address, join
+from raftlog.engine.network.certificates import Certificate, parse_certificate
+
+CONNECT_S: Final = 3.0
+AT_ONCE_MAX: Final = 32
+HIDDEN: Final = "(hidden)"
+"""Stands for a secret that is set."""
+
+
+class _Port(NamedTuple):
+    """A port with TLS."""
+
+    broker: int
+    listener: str
+    host: str
+    port: int
+
+
+async def collect(client: Client) -> Facts:
+    """Everything that the rules look at. Raises Failed if a broker does not answer."""
+    settings = {node: await _settings(client, node) for node in sorted(await client.brokers())}
+    certificates = _certificates(settings, step_s(CONNECT_S, client.timeout_s))
+    authorizes = any(each.values[AUTHORIZER] for each in settings.values())
+    return Facts(
+        datetime.now(UTC),
+        {node: Broker(each, certificates[node]) for node, each in settings.items()},
+        tuple(_allowing(await listed(client, AclFilter()))) if authorizes else (),
+        {user: min(found.values()) for user, found in (await credentials(client)).items()},
+    )
+
+
+# --- settings
+
+
+async def _settings(client: Client, node: int) -> BrokerSettings:
+    kind = configs.ResourceType.BROKER
+    with doing(f"asking broker {node} for its settings", takes="this broker"):
+        found = await configs.describe(client, kind, [str(node)], to=Node(node))
+    return settings_of(found.get(str(node), {}))
+
+
+def settings_of(
+    entries: Mapping[str, wire.describe_configs.DescribeConfigsResourceResult],
+) -> BrokerSettings:
+    """The settings of a broker from its description, which has no secrets."""
+    values = {name: d.default_value() for name, d in BROKER_CONFIGS.items()}
+    for name, entry in entries.items():
+        if name not in BROKER_CONFIGS and not name.startswith(LISTENER_PREFIX):
+            continue
+        definition = broker_definition(name)
+        if definition.type is ConfigType.PASSWORD:
+            values[name] = None if SOURCES.get(entry.config_source) == "default" else HIDDEN
+        elif entry.value is not None:
+            values[name] = definition.parse(entry.value, name)
+    return BrokerSettings(MappingProxyType({}), MappingProxyType({}), MappingProxyType(values))
+
+
+def _allowing(rules: Iterable[Acl]) -> Iterator[AccessRule]:
+    for row in map(described, rules):
+        if row["permission"] == "allow":
+            prefix = row["pattern"] == "prefixed"
+            yield AccessRule(
+                row["principal"], row["operation"], row["resource"], row["name"], prefix
+            )
+
+
+# --- certificates
+
+
+def _certificates(
+    settings: Mapping[int, BrokerSettings], limit_s: float
+) -> dict[int, dict[str, Certificate]]:
+    """Those of all ports with TLS, by broker and listener."""
+    ports = [port for node, each in settings.items() for port in _secure_ports(node, each)]
+    found: dict[int, dict[str, Certificate]] = {node: {} for node in settings}
+    with ThreadPoolExecutor(AT_ONCE_MAX) as pool:
+        for port, seen in zip(ports, pool.map(lambda p: _look(p, limit_s), ports), strict=True):
+            if isinstance(seen, Certificate):
+                found[port.broker][port.listener] = seen
+            else:
+                place = f"{port.listener} of broker {port.broker} ({join(port.host, port.port)})"
+                note(f"quorate: the certificate of listener {place} is not checked: {seen}")
+    return found
+
+
+def _secure_ports(node: int, settings: BrokerSettings) -> Iterator[_Port]:
+    protocols = settings.security_protocols
+    ports: list[Endpoint | None] = [
+        e for e in settings.advertised_listeners if protocols[e.name] in TLS_PROTOCOLS
+    ]
+    if settings.values["security.inter.broker.protocol"] == "SSL":
+        ports.append(settings.peer_advertised_listener)
+    if protocols.get(ADMIN) == "SSL":
+        ports.append(settings.admin_listener)
+    if protocols.get(ETCD) == "SSL":
+        ports.append(settings.store_etcd_listener)
+    if protocols.get(STORE) == "SSL":
+        ports.append(settings.store_listener)
+    names = {"admin.listener": ADMIN, "store.etcd.listener": ETCD, "store.listener": STORE}
+    for port in filter(None, ports):
+        reached = settings.advertised_listeners[0] if port.wildcard else port
+        if not reached.wildcard and port.port:
+            yield _Port(node, names.get(port.name, port.name), reached.host, port.port)
+
+
+def _look(port: _Port, limit_s: float) -> Certificate | str:
+    """The certificate of a port, or why it cannot be seen."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    try:
+        with (
+            dial(Address(port.host, port.port), limit_s) as sock,
+            context.wrap_socket(sock, server_hostname=port.host) as secure,
+        ):
+            return parse_certificate(secure.getpeercert(binary_form=True) or b"")
+    except TimeoutError:
+        return f"no response within {limit_s:g} s"
+    except OSError as error:
+        return reason_of(error)
+    except ValueError as error:
+        return str(error)

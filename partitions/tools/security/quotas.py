@@ -1,0 +1,128 @@
+"""Reads and changes quotas, and their limits as people write them.
+
+The client is imported late: the command's help needs only the names.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from math import inf
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+from metadata.input.units import bytes_per_second, is_bare
+from partitions.tools.errors import Invalid
+
+if TYPE_CHECKING:
+    from partitions.client import Client
+
+UNITS: Final[Mapping[str, str]] = {
+    "producer_byte_rate": "B/s",
+    "consumer_byte_rate": "B/s",
+    "request_percentage": "%",
+    "controller_mutation_rate": "/s",
+    "connection_creation_rate": "/s",
+}
+"""The quotas, and the unit of each."""
+FACTORS: Final[Mapping[str, int]] = {
+    "": 1,
+    "k": 10**3,
+    "M": 10**6,
+    "G": 10**9,
+    "Ki": 2**10,
+    "Mi": 2**20,
+    "Gi": 2**30,
+}
+KINDS: Final = {"user": "user", "client_id": "client-id", "ip": "ip"}
+"""Kafka's names of entities, by the names of the options."""
+
+
+class Entity(NamedTuple):
+    """Whose quota it is. None: not restricted to one; "": the default."""
+
+    user: str | None
+    client_id: str | None
+    ip: str | None
+
+
+def parse(name: str, text: str) -> float:
+    """The number that `text` means: `10MB/s` is 10000000."""
+    unit = UNITS.get(name)
+    if unit is None:
+        from metadata.settings.table import suggestion
+
+        raise Invalid(
+            f"there is no quota {name!r}.{suggestion(name, UNITS)} See `quorate quota --help`"
+        )
+    reason = ""
+    try:
+        number = text if unit == "B/s" else text.removesuffix(unit)
+        if is_bare(number) and 0 <= float(number) < inf:
+            return float(number)
+        if unit == "B/s":
+            return float(bytes_per_second(text))
+    except ValueError as error:
+        reason = f": {error}"
+    example = {"B/s": "", "%": " such as 50%", "/s": " such as 5/s"}[unit]
+    raise Invalid(f"{name} = {text[:80]!r} is not a limit{example}{reason}")
+
+
+def shown(name: str, value: float) -> str:
+    """The value as people write it, without loss."""
+    unit, prefix = UNITS.get(name, ""), ""
+    if unit == "B/s":
+        exact = [each for each, factor in FACTORS.items() if value % factor == 0]
+        prefix = max(exact, key=FACTORS.__getitem__, default="")
+        value /= FACTORS[prefix] if prefix else 1
+    return f"{value:.15g}{prefix}{unit}"
+
+
+async def describe(client: Client, entity: Entity) -> list[dict[str, Any]]:
+    """A row for each quota of the entities that have these names."""
+    from partitions import wire
+    from partitions.client import ANY
+
+    components = [
+        wire.describe_client_quotas.ComponentData(
+            entity_type=kind, match_type=0 if name else 1, match=name or None
+        )
+        for kind, name in zip(KINDS.values(), entity, strict=True)
+        if name is not None
+    ]
+    request = wire.describe_client_quotas.DescribeClientQuotasRequest(
+        components=components, strict=False
+    )
+    rows = []
+    for entry in (await client.request(ANY, request)).entries or ():
+        names = {part.entity_type: part.entity_name or "" for part in entry.entity}
+        owner = {option: names.get(kind) for option, kind in KINDS.items()}
+        for value in entry.values:
+            text = shown(value.key, value.value)
+            rows.append({**owner, "quota": value.key, "value": value.value, "text": text})
+    return rows
+
+
+async def alter(
+    client: Client,
+    entity: Entity,
+    changes: Mapping[str, float | None],
+    validate_only: bool,
+) -> None:
+    """Set quotas, all or none. None removes one."""
+    from partitions import wire
+    from partitions.client import CONTROLLER
+
+    entry = wire.alter_client_quotas.RequestEntryData(
+        entity=[
+            wire.alter_client_quotas.EntityData(entity_type=kind, entity_name=name or None)
+            for kind, name in zip(KINDS.values(), entity, strict=True)
+            if name is not None
+        ],
+        ops=[
+            wire.alter_client_quotas.OpData(key=name, value=value or 0.0, remove=value is None)
+            for name, value in changes.items()
+        ],
+    )
+    request = wire.alter_client_quotas.AlterClientQuotasRequest(
+        entries=[entry], validate_only=validate_only
+    )
+    await client.request(CONTROLLER, request, idempotent=True)

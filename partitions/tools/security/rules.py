@@ -1,0 +1,272 @@
+"""Judges what stands open in a cluster, and says what to do; pure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from datetime import datetime
+from typing import Final, NamedTuple
+
+from metadata.cluster.scram_credentials import ITERATIONS_USUAL
+from metadata.settings import BrokerSettings
+from metadata.settings.addresses import Endpoint
+from metadata.settings.consistency import ADMIN, ETCD, STORE
+from metadata.settings.security import cipher_suites
+from partitions.tools.security.facts import AccessRule, Broker, Facts
+from raftlog.addresses import is_loopback
+from raftlog.engine.network.certificates import EXPIRES_SOON
+
+SHOWN_MAX: Final = 5
+"""Names in one line."""
+EVERYBODY: Final = ("User:*", "User:ANONYMOUS")
+HARMLESS: Final = ("describe", "describe-configs")
+"""Operations that reveal names and settings, but no records."""
+
+
+class Finding(NamedTuple):
+    """Something that stands open."""
+
+    problem: str
+    advice: str
+    brokers: tuple[int, ...] = ()
+    """Empty: the whole cluster."""
+
+
+Open = Iterator[tuple[str, str]]
+"""Problems, each with its advice."""
+
+
+def findings(facts: Facts) -> list[Finding]:
+    """Everything that stands open, the most dangerous first."""
+    return [found for rule in RULES for found in rule(facts)]
+
+
+def _each_broker(rule: Callable[[Broker, datetime], Open]) -> Callable[[Facts], list[Finding]]:
+    """Apply the rule to each broker. What several have in common is one finding."""
+
+    def apply(facts: Facts) -> list[Finding]:
+        found: dict[tuple[str, str], list[int]] = {}
+        for node, broker in sorted(facts.brokers.items()):
+            for problem in rule(broker, facts.now):
+                found.setdefault(problem, []).append(node)
+        return [Finding(*problem, tuple(nodes)) for problem, nodes in found.items()]
+
+    return apply
+
+
+# --- ports
+
+
+def _exposed(endpoint: Endpoint | None) -> bool:
+    return endpoint is not None and not is_loopback(endpoint.host)
+
+
+def _requires_certificates(settings: BrokerSettings, listener: str) -> bool:
+    """Whether only clients with a certificate can use ADMIN, ETCD or STORE."""
+    tls = settings.security_protocols.get(listener) == "SSL"
+    return tls and settings.of_listener(listener, "ssl.client.auth") == "required"
+
+
+def _listeners(settings: BrokerSettings, protocol: str) -> list[str]:
+    """The names of client listeners with this protocol that other machines can reach."""
+    protocols = settings.security_protocols
+    return [e.name for e in settings.listeners if _exposed(e) and protocols[e.name] == protocol]
+
+
+def _peers(broker: Broker, _: datetime) -> Open:
+    if _has_open_peers(broker.settings) and broker.settings.values["peer.secret"] is None:
+        yield (
+            "whoever reaches the peer port can join as a broker (unsafe.open.peers)",
+            "set security.inter.broker.protocol=SSL, or at least peer.secret",
+        )
+
+
+def _has_open_peers(settings: BrokerSettings) -> bool:
+    """Whether others can reach the peer port, and it works without TLS."""
+    tls = settings.values["security.inter.broker.protocol"] == "SSL"
+    return _exposed(settings.peer_listener) and not tls
+
+
+def _no_login(broker: Broker, _: datetime) -> Open:
+    for name in _listeners(broker.settings, "PLAINTEXT"):
+        yield (
+            f"listener {name} has neither encryption nor login",
+            "move its clients to a listener with SASL_SSL, then remove it or bind it to loopback",
+        )
+
+
+def _store(broker: Broker, _: datetime) -> Open:
+    settings = broker.settings
+    if _exposed(settings.store_etcd_listener) and not _requires_certificates(settings, ETCD):
+        yield (
+            "whoever reaches store.etcd.listener can read and change the key-value store, "
+            "unless its own users are enabled",
+            "bind it to a loopback address, or use ETCD:SSL with ssl.client.auth=required",
+        )
+    if not _exposed(settings.store_listener) or _requires_certificates(settings, STORE):
+        return
+    if settings.values["store.secret"] is None:
+        yield (
+            "whoever reaches store.listener can read and change the key-value store, "
+            "unless its own users are enabled",
+            "bind it to a loopback address, or use STORE:SSL with ssl.client.auth=required",
+        )
+    elif settings.security_protocols.get(STORE) != "SSL":
+        yield (
+            "store.listener has no encryption",
+            "bind it to a loopback address, or add STORE:SSL to listener.security.protocol.map",
+        )
+
+
+def _no_encryption(broker: Broker, _: datetime) -> Open:
+    settings = broker.settings
+    for name in _listeners(settings, "SASL_PLAINTEXT"):
+        mechanisms = settings.of_listener(name, "sasl.enabled.mechanisms")
+        assert isinstance(mechanisms, tuple)
+        readable = [each for each in mechanisms if each in ("PLAIN", "OAUTHBEARER")]
+        if readable:
+            what = f"clients of listener {name} send passwords or tokens without encryption"
+            yield f"{what} ({', '.join(map(str, readable))})", "use SASL_SSL instead"
+        else:
+            yield f"listener {name} has no encryption", "use SASL_SSL instead"
+    if _has_open_peers(settings) and settings.values["peer.secret"] is not None:
+        yield (
+            "connections between brokers are not encrypted",
+            "set security.inter.broker.protocol=SSL",
+        )
+
+
+def _no_certificates(broker: Broker, _: datetime) -> Open:
+    settings = broker.settings
+    for name in _listeners(settings, "SSL"):
+        if settings.of_listener(name, "ssl.client.auth") != "required":
+            yield (
+                f"listener {name} has no login",
+                "use SASL_SSL instead, or set ssl.client.auth=required",
+            )
+
+
+def _admin(broker: Broker, _: datetime) -> Open:
+    settings = broker.settings
+    if _exposed(settings.admin_listener) and not _requires_certificates(settings, ADMIN):
+        yield (
+            "whoever reaches admin.listener can read metrics and the names of topics",
+            "bind it to a loopback address, or use ADMIN:SSL with ssl.client.auth=required",
+        )
+
+
+# --- rights
+
+
+def _authorizer(broker: Broker, _: datetime) -> Open:
+    values = broker.settings.values
+    if not values["authorizer.class.name"]:
+        yield (
+            "every client may do everything: access rules are off",
+            "set authorizer.class.name and super.users",
+        )
+        return
+    supers = values["super.users"]
+    assert isinstance(supers, tuple)
+    if "User:ANONYMOUS" in supers:
+        yield (
+            "clients without a login may do everything",
+            "remove User:ANONYMOUS from super.users",
+        )
+    if values["allow.everyone.if.no.acl.found"]:
+        yield (
+            "topics and groups without access rules are open to everybody",
+            "add rules, then remove allow.everyone.if.no.acl.found",
+        )
+
+
+def _rules_for_everybody(facts: Facts) -> Iterator[Finding]:
+    given = [f"{r.operation} on {_resource(r)}" for r in facts.rules if _is_wide(r)]
+    if given:
+        yield Finding(
+            f"access rules give everybody {_some(given)}",
+            "`quorate acl list --principal everybody` (or ANONYMOUS) shows them, `quorate acl "
+            "delete` removes them",
+        )
+
+
+def _is_wide(rule: AccessRule) -> bool:
+    """Whether everybody may do everything with something, or something with everything."""
+    if rule.principal not in EVERYBODY or rule.operation in HARMLESS:
+        return False
+    wide = rule.name == "*" or rule.resource == "cluster"
+    return rule.operation == "all" or (wide and rule.operation != "idempotent-write")
+
+
+def _resource(rule: AccessRule) -> str:
+    if rule.resource == "cluster":
+        return "the cluster"
+    return f"{rule.resource} {rule.name}{'...' if rule.prefix else ''}"
+
+
+# --- certificates and passwords
+
+
+def _certificates(broker: Broker, now: datetime) -> Open:
+    for name, certificate in broker.certificates.items():
+        day = f"{certificate.expires:%Y-%m-%d}"
+        if certificate.expires <= now:
+            yield f"the certificate of listener {name} has expired on {day}", "renew it"
+        elif certificate.expires <= now + EXPIRES_SOON:
+            yield f"the certificate of listener {name} expires on {day}", "renew it"
+        if certificate.self_signed:
+            yield (
+                f"the certificate of listener {name} is self-signed",
+                "use one that a CA has signed: docs/operate/tls.md",
+            )
+
+
+def _ciphers(broker: Broker, _: datetime) -> Open:
+    settings = broker.settings
+    listeners = [e.name for e in settings.listeners if _exposed(e)]
+    for name in listeners:
+        versions = settings.of_listener(name, "ssl.enabled.protocols")
+        suites = str(settings.of_listener(name, "ssl.cipher.suites") or "")
+        assert isinstance(versions, tuple)
+        weak = [each for each in cipher_suites(suites) if _is_weak(each)]
+        if settings.security_protocols[name].endswith("SSL") and "TLSv1.2" in versions and weak:
+            yield (
+                f"listener {name} accepts weak ciphers: {_some(weak)}",
+                "remove them from ssl.cipher.suites",
+            )
+
+
+def _is_weak(suite: str) -> bool:
+    """Whether it lacks forward secrecy, or authenticates data in an outdated way."""
+    if suite.startswith("TLS_") and "_WITH_" not in suite:  # of TLS 1.3
+        return False
+    return "DHE" not in suite or not any(word in suite for word in ("GCM", "CCM", "POLY1305"))
+
+
+def _iterations(facts: Facts) -> Iterator[Finding]:
+    weak = [user for user, count in sorted(facts.users.items()) if count < ITERATIONS_USUAL]
+    if weak:
+        yield Finding(
+            f"passwords with few SCRAM iterations are easier to guess: {_some(weak)}",
+            "`quorate user passwd` sets a new password with more",
+        )
+
+
+def _some(names: Sequence[str]) -> str:
+    more = len(names) - SHOWN_MAX
+    return ", ".join(names[:SHOWN_MAX]) + (f" and {more} more" if more > 0 else "")
+
+
+RULES: Final[tuple[Callable[[Facts], Iterable[Finding]], ...]] = (
+    _each_broker(_peers),
+    _each_broker(_no_login),
+    _each_broker(_authorizer),
+    _rules_for_everybody,
+    _each_broker(_store),
+    _each_broker(_no_encryption),
+    _each_broker(_no_certificates),
+    _each_broker(_admin),
+    _each_broker(_certificates),
+    _each_broker(_ciphers),
+    _iterations,
+)
+"""In the order of danger."""

@@ -1,0 +1,71 @@
+"""The users who log in with SCRAM. Mechanisms are given by their names in SASL."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Iterable, Mapping, Sequence
+
+from metadata.cluster.scram_credentials import BY_TITLE, SALT_BYTES, Mechanism, salted
+from partitions import wire
+from partitions.client import ANY, CONTROLLER, Client
+from partitions.errors import ErrorCode
+from partitions.tools.admin.connecting import doing
+
+
+async def credentials(client: Client) -> dict[str, dict[str, int]]:
+    """Iterations by user and mechanism."""
+    request = wire.describe_user_scram_credentials.DescribeUserScramCredentialsRequest(users=None)
+    with doing("listing the users", takes="a broker that serves clients"):
+        response = await client.request(ANY, request)
+    return {
+        each.user: {
+            Mechanism(info.mechanism).title: info.iterations for info in each.credential_infos
+        }
+        for each in response.results
+    }
+
+
+async def set_password(
+    client: Client, user: str, iterations: Mapping[str, int], password: str
+) -> None:
+    """Set the password for these mechanisms, with their iterations."""
+    upsertions = [
+        wire.alter_user_scram_credentials.ScramCredentialUpsertion(
+            name=user,
+            mechanism=BY_TITLE[title],
+            iterations=count,
+            salt=(salt := secrets.token_bytes(SALT_BYTES)),
+            salted_password=salted(BY_TITLE[title], password, salt, count),
+        )
+        for title, count in iterations.items()
+    ]
+    with doing(f"setting the password of user {user!r}"):
+        await _alter(client, upsertions, ())
+
+
+async def remove(client: Client, user: str, mechanisms: Iterable[str]) -> None:
+    """Delete these credentials of a user."""
+    deletions = [
+        wire.alter_user_scram_credentials.ScramCredentialDeletion(name=user, mechanism=BY_TITLE[x])
+        for x in mechanisms
+    ]
+    with doing(f"deleting user {user!r}"):
+        await _alter(client, (), deletions)
+
+
+async def _alter(
+    client: Client,
+    upsertions: Sequence[wire.alter_user_scram_credentials.ScramCredentialUpsertion],
+    deletions: Sequence[wire.alter_user_scram_credentials.ScramCredentialDeletion],
+) -> None:
+    """All at once, or else one by one: Apache Kafka takes one change of a user in a request."""
+    request = wire.alter_user_scram_credentials.AlterUserScramCredentialsRequest(
+        upsertions=upsertions, deletions=deletions
+    )
+    twice = [ErrorCode.DUPLICATE_RESOURCE] if len(upsertions) + len(deletions) > 1 else []
+    response = await client.request(CONTROLLER, request, accept=twice, idempotent=not deletions)
+    if any(each.error_code for each in response.results):
+        for upsertion in upsertions:
+            await _alter(client, [upsertion], ())
+        for deletion in deletions:
+            await _alter(client, (), [deletion])

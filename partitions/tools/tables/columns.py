@@ -1,0 +1,358 @@
+"""The keys or the values of a topic as one typed column, and which of them do not fit it."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterator
+from functools import lru_cache, partial
+from typing import Any, Final, NamedTuple
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from partitions.registry.formats import InvalidData
+from partitions.tools.errors import Denied, Invalid, Unreachable
+from partitions.tools.tables.formats import times
+from partitions.tools.tables.formats.arrow_types import Path, fields_of, settled, with_leaves
+from partitions.tools.tables.formats.decoding import MISFITS
+from partitions.tools.tables.formats.json_values import JsonDecoder
+from partitions.tools.tables.formats.merging import completed, merged, usable
+from partitions.tools.tables.formats.selection import Selection, selected
+from partitions.tools.tables.formats.steps import Step
+from partitions.tools.tables.layout import Layout
+from partitions.tools.tables.options import SAMPLE_ALL
+from partitions.tools.tables.schemas import Group, History, Refusal, Schemas, Version, by_schema
+
+_PARTS: Final = 16
+_OBJECT_START: Final = r'^(\xef\xbb\xbf)?\s*\{\s*["}]'
+_BLANK: Final = r"^(\xef\xbb\xbf)?\s*$"
+_PLAIN: Final = {"text": pa.string(), "bytes": pa.binary()}
+_PLAIN_JSON: Final = Version(None, None, JsonDecoder(pa.null()))
+_LONG_BYTES: Final = 8
+
+
+class Misfit(NamedTuple):
+    """Why a key or value is not in its column."""
+
+    cause: str
+    needs_larger_sample: bool = False
+
+
+class Decoded(NamedTuple):
+    """An element for each value. It is null where there is a misfit."""
+
+    array: pa.Array
+    misfits: dict[int, Misfit]
+    event_types: pa.Array
+
+
+class Column:
+    """It `learn`s from the batches of a sample, `settle`s on a type, and can then `decode`."""
+
+    def __init__(
+        self,
+        field: str,
+        form: str,
+        schemas: Schemas,
+        given: pa.DataType,
+        selection: Selection = None,
+        *,
+        for_sql: bool = False,
+    ) -> None:
+        """`field` is "key" or "value", and `form` one of `options.FORMATS`. Outside of the
+        selection, the sample may leave the types of fields open."""
+        self._field, self._form, self._schemas, self._given = field, form, schemas, given
+        self._selection, self._for_sql, self._is_guessed = selection, for_sql, form == "auto"
+        self._observed: dict[Version, pa.DataType] = {}
+        self._counts: Counter[str] = Counter()
+        """Of the sample, so many values are `framed`, and of those `known` and `sound`."""
+        self._is_text = self._is_long = True
+        self._no_registry: Exception | None = None
+        self._first_cause: str | None = None
+        self._layout = Layout(History([], [], set()))
+        self._layout_with = lru_cache(maxsize=64)(self._new_layout)
+        self._would_change = lru_cache(maxsize=64)(self._changes_with)
+        self.sampled = 0
+        self.whole_type = pa.null()
+        """Its marks say what is special about some fields."""
+
+    # --- the sample
+
+    def learn(self, values: pa.BinaryArray, headers: list[Any]) -> None:
+        """Widen the type for these values. Damaged ones are passed over."""
+        if self._form in _PLAIN:
+            self.sampled += len(values) - values.null_count
+            return
+        self._is_text &= _is_text(values)
+        self._is_long &= not pc.equal(pc.binary_length(values), _LONG_BYTES).false_count
+        for version, group in self._groups(values, headers):
+            self.sampled += len(group.rows)
+            if version.id is not None:
+                self._counts["framed"] += len(group.rows)
+                self._counts["known"] += len(group.rows) * (type(version.decoder) is not Refusal)
+                self._counts["sound"] += self._observe(version, group)
+            elif self._form == "json":
+                self._observe(version, group)
+            elif self._field == "value":
+                objects = group.where(pc.match_substring_regex(group.values, _OBJECT_START))
+                self._counts["objects"] += len(objects.rows)
+                self._observe(version, objects)
+
+    def _observe(self, version: Version, group: Group) -> int:
+        """Returns how many of the values are sound."""
+        count = 0
+        for rows, found in _attempts(partial(self._type_of, version), group):
+            if isinstance(found, str):
+                self._first_cause = self._first_cause or found
+            else:
+                self._observed[version] = merged(self._observed.get(version, pa.null()), found)
+                count += len(rows)
+        return count
+
+    def _type_of(self, version: Version, values: pa.BinaryArray) -> pa.DataType:
+        return version.decoder.type_of(values, self._selection)
+
+    def _groups(self, values: pa.BinaryArray, headers: list[Any]) -> list[tuple[Version, Group]]:
+        """The values by their versions. An empty one has no fields, like a tombstone."""
+        found = []
+        for schema, group in by_schema(values, headers, self._field).items():
+            if schema is not None:
+                found += self._versions(schema, group)
+            elif not pc.starts_with(group.values, "{").false_count:
+                found.append((_PLAIN_JSON, group))
+            else:
+                is_blank = pc.match_substring_regex(group.values, _BLANK)
+                found.append((_PLAIN_JSON, group.where(pc.invert(is_blank))))
+        return found
+
+    def _versions(self, schema: Any, group: Group) -> list[tuple[Version, Group]]:
+        """Bytes may look framed by chance, so a topic does not need a registry for a few."""
+        if self._no_registry is None:
+            try:
+                return list(self._schemas.versions(schema, group))
+            except (Invalid, Unreachable, Denied) as error:
+                is_number = self._field == "key" and isinstance(error, Denied)
+                if self._counts["known"] or (self._schemas.is_named and not is_number):
+                    raise
+                self._no_registry = error
+        return [
+            (Version(schema, None, Refusal(f"It names a schema, but {self._no_registry}")), group)
+        ]
+
+    # --- the type
+
+    def settle(self) -> None:
+        """Choose the format by the majority of the sample, and fix the type."""
+        if self._form == "auto" and self.sampled and not self._is_structured():
+            self._form = "text" if self._is_text else "bytes"
+        if self._form not in _PLAIN:
+            self._layout = self._new_layout(None)
+            self.whole_type = self._type_for(self._layout, self._observed)
+        if self._form == "auto" and not self.sampled and self.whole_type == pa.null():
+            self._form = "text" if self._is_text else "bytes"
+        self.whole_type = _PLAIN.get(self._form, self.whole_type)
+
+    def _is_structured(self) -> bool:
+        counts = self._counts
+        if self._field == "key":
+            return 2 * counts["sound"] > self.sampled and not self._are_longs()
+        if self._given != pa.null():
+            return True
+        is_framed = 2 * counts["framed"] > self.sampled
+        if isinstance(self._no_registry, Invalid | Unreachable) and is_framed:
+            raise self._no_registry.adding(
+                ". The values name schemas; their format `bytes` needs none"
+            )
+        return 2 * (counts["framed"] + counts["objects"]) >= self.sampled
+
+    def _are_longs(self) -> bool:
+        """A long begins with zero bytes, as a frame does, and its rest may decode by chance."""
+        ids = {each.id for each in self._observed}
+        if not self._is_long or ids & set(self._schemas.ids_of("key")):
+            return False
+        is_doubtful = self._counts["sound"] < self.sampled
+        return is_doubtful or bool(ids & set(self._schemas.ids_of("value")))
+
+    def _new_layout(self, further: Version | None) -> Layout:
+        written = [*self._observed, *([further] if further else [])]
+        is_needed = bool(self._counts["known"] or (further and further.id))
+        if is_needed or not self.sampled:
+            try:
+                return Layout(self._schemas.history(written))
+            except (Invalid, Unreachable):
+                if is_needed or self._schemas.is_named:
+                    raise
+        return Layout(History(written, [], set()))
+
+    def _type_for(self, layout: Layout, observed: dict[Version, pa.DataType]) -> pa.DataType:
+        found = layout.type(observed)
+        _require_same_case(self._given, found)
+        if self._for_sql:
+            found = with_leaves(found, times.for_duckdb)
+        # Plain JSON has the same types in Python, where it may go to DuckDB too.
+        for_sql = self._for_sql or list(observed) == [_PLAIN_JSON]
+        kind, is_key = completed(self._given, found), self._field == "key"
+        return usable(kind, self._selection, for_sql=for_sql, is_nested=is_key)
+
+    def narrow(self, selection: Selection) -> None:
+        """Decode only these fields, which are among those of the first selection."""
+        self._selection = selection
+
+    @property
+    def type(self) -> pa.DataType:
+        """The type of what `decode` gives."""
+        return settled(selected(self.whole_type, self._selection))
+
+    @property
+    def has_event_types(self) -> bool:
+        """Whether the sample has records or messages of several names."""
+        return self._layout.has_event_types
+
+    @property
+    def has_messages_as_json(self) -> bool:
+        """Whether only some messages of the sample have their fields as columns."""
+        return self._layout.has_messages_as_json
+
+    @property
+    def kept_integers(self) -> set[Path]:
+        """The fields whose older integers Protobuf might wrap."""
+        return self._layout.kept_integers()
+
+    @property
+    def first_cause(self) -> str | None:
+        """Why the first unreadable value of the sample is so."""
+        return None if self._form in _PLAIN else self._first_cause
+
+    @property
+    def has_sound_values(self) -> bool:
+        """Whether a value of the sample could be decoded."""
+        return bool(self._observed)
+
+    # --- the rows
+
+    def decode(self, values: pa.BinaryArray, headers: list[Any], *, keeps_on: bool) -> Decoded:
+        """Unless it `keeps_on`, only the first misfit is sure to be found, and ends the work."""
+        rows, arrays, names, misfits = [], [], [], {}
+        is_plain = self._form in _PLAIN
+        everything = Group(pa.array(np.arange(len(values))), values)
+        for version, group in [(None, everything)] if is_plain else self._groups(values, headers):
+            work = partial(self._decode, version) if version else self._plain
+            for some, found in _attempts(work, group):
+                if not isinstance(found, str):
+                    rows.append(some.to_numpy())
+                    arrays.append(found)
+                    names.append(self._event_type(version))
+                    continue
+                value = group.values.slice(np.searchsorted(group.rows, some[0].as_py()), 1)
+                misfits[some[0].as_py()] = self._misfit(version, value, found)
+                if not keeps_on:
+                    break
+        counts = list(map(len, arrays))
+        parts = np.repeat(np.arange(len(arrays)), counts)
+        array, event_types = pa.nulls(len(values), self.type), pa.array(names, pa.string())
+        if counts == [len(values)]:
+            return Decoded(arrays[0], misfits, event_types.take(parts))
+        if not arrays:
+            return Decoded(array, misfits, pa.nulls(len(values), pa.string()))
+        places = np.full(len(values), -1)
+        places[np.concatenate(rows)] = np.arange(len(parts))
+        order = pa.array(places, mask=places < 0)
+        event_types = event_types.take(parts).take(order)
+        return Decoded(pa.concat_arrays(arrays).take(order), misfits, event_types)
+
+    def _decode(self, version: Version, values: pa.BinaryArray) -> pa.Array:
+        wanted = selected(self.whole_type, self._selection)
+        return version.decoder.decode(values, wanted, self._selection, self._step(version))
+
+    def _layout_of(self, version: Version) -> Layout:
+        return self._layout if version in self._observed else self._layout_with(version)
+
+    def _step(self, version: Version) -> Step:
+        """A version that the sample lacks is read only if that changes no other row."""
+        if isinstance(version.decoder, Refusal):
+            raise InvalidData(version.decoder.cause)
+        layout = self._layout_of(version)
+        if layout is not self._layout and layout.changes(self._layout, self._selection):
+            raise InvalidData(f"Its schema {version.id} changes how other records are read.")
+        return layout.steps[version].only(self._selection)
+
+    def _event_type(self, version: Version | None) -> str | None:
+        return self._layout_of(version).event_types[version] if version else None
+
+    def _plain(self, values: pa.BinaryArray) -> pa.Array:
+        is_text = self._form == "text"
+        if is_text and self._is_guessed and pc.starts_with(values, "\0").true_count:
+            raise InvalidData(f"It is not text, and needs the {self._field} format `bytes`.")
+        try:
+            return values.cast(self.whole_type)
+        except pa.ArrowInvalid:
+            raise InvalidData(
+                f"It is not UTF-8, and needs the {self._field} format `bytes`."
+            ) from None
+
+    def _misfit(self, version: Version | None, value: pa.BinaryArray, cause: str) -> Misfit:
+        cause = f"its {self._field} does not fit: {cause.rstrip('.')}"
+        if self._is_unforeseen(version, value):
+            return Misfit(f"{cause} ({SAMPLE_ALL})", needs_larger_sample=True)
+        if version and self._field == "key":
+            cause += " (the key format `bytes` reads any key: see --key-format)"
+        return Misfit(cause)
+
+    def _is_unforeseen(self, version: Version | None, value: pa.BinaryArray) -> bool:
+        """Whether the columns would be others if this value had been in the sample."""
+        if version is None:
+            return self._is_guessed
+        is_ignored = version.id is None and self._form == "auto"
+        if is_ignored and (
+            self._field == "key" or not pc.match_substring_regex(value, _OBJECT_START).true_count
+        ):
+            return False
+        try:
+            return self._would_change(version, self._type_of(version, value))
+        except (Invalid, *MISFITS):
+            return False
+
+    def _changes_with(self, version: Version, found: pa.DataType) -> bool:
+        layout = self._layout_of(version)
+        observed = self._observed | {version: merged(self._observed.get(version, pa.null()), found)}
+        before, after = self.whole_type, self._type_for(layout, observed)
+        is_same = selected(before, self._selection) == selected(after, self._selection)
+        return not is_same or layout.changes(self._layout, self._selection)
+
+
+def _require_same_case(given: pa.DataType, found: pa.DataType) -> None:
+    """SQL ignores the case, so a given column of nulls would hide the field that was meant."""
+    if pa.types.is_list(given) and pa.types.is_list(found):
+        _require_same_case(given.value_type, found.value_type)
+    elif pa.types.is_struct(given) and pa.types.is_struct(found):
+        fields = fields_of(found)
+        untyped = {name.lower(): name for name in fields.keys() - given.names}
+        for name, kind in fields_of(given).items():
+            if name in fields:
+                _require_same_case(kind, fields[name])
+            elif meant := untyped.get(name.lower()):
+                raise Invalid(f"the given schema has {name!r}, but the records spell it {meant!r}")
+
+
+def _is_text(values: pa.BinaryArray) -> bool:
+    try:
+        return not pc.match_substring(values.cast(pa.string()), "\0").true_count
+    except pa.ArrowInvalid:
+        return False
+
+
+def _attempts(work: Callable[[pa.Array], Any], group: Group) -> Iterator[tuple[pa.Array, Any]]:
+    """Rows with their result. What fails is split until single rows have their cause, as text."""
+    if not (count := len(group.rows)):
+        return
+    try:
+        result = work(group.values)
+    except MISFITS as error:
+        result = str(error)[:400]
+    if count == 1 or not isinstance(result, str):
+        yield group.rows, result
+        return
+    size = -(-count // _PARTS)
+    for start in range(0, count, size):
+        yield from _attempts(work, group.part(start, size))

@@ -1,0 +1,134 @@
+"""Where the columns of a topic can make a query's answer misleading."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+import pyarrow as pa
+
+from partitions.tools.errors import Invalid
+from partitions.tools.tables.formats.arrow_types import (
+    Mark,
+    Path,
+    detail_of,
+    folded,
+    item_of,
+    leaves,
+    mark_of,
+)
+from partitions.tools.tables.formats.merging import alike
+from partitions.tools.tables.formats.selection import Selection, is_selected, selected
+from partitions.tools.tables.rewriting import identifier
+from partitions.tools.tables.table import OF_ERRORS, TopicTable
+from partitions.tools.tables.usage import Usage
+
+_NAMES_MAX: Final = 20
+
+
+def warnings(table: TopicTable, usage: Usage) -> Iterator[str]:
+    """A sentence for each kind of column that the query uses, and that needs care."""
+    topic = table.topic
+    if mixed := _marked(table, usage.selection, Mark.MIXED):
+        text = _as_text(table.outline, next(iter(mixed)), "$")
+        yield (
+            f"values of several types make JSON of {_listed(mixed)} in {topic}, so text has quotes "
+            f"there; {text} gives it without"
+        )
+    for path, kind in _marked(table, usage.selection, Mark.ALIKE).items():
+        name, text = ".".join(path), _as_text(table.outline, path, "NAME")
+        yield (
+            f"the fields {detail_of(kind)} of {name} in {topic} differ only in case, so {name} is "
+            f"JSON; {text} gives one of them as text"
+        )
+    columns = table.column_names
+    twins = alike(columns)
+    used = {folded(each) for each in twins if is_selected(usage.selection, columns[each])}
+    if twins := [each for each in twins if folded(each) in used]:
+        yield (
+            f"the fields {', '.join(twins)} of {topic} differ only in case, so their columns are "
+            + ", ".join(columns[each] for each in twins)
+        )
+    yield from table.cautions(usage.selection)
+
+
+def require_numbers(table: TopicTable, usage: Usage) -> None:
+    """Raises Invalid if the query may compare numbers that SQL has only as JSON, by their text."""
+    if wide := _marked(table, usage.computed, Mark.NUMBER):
+        cast = _as_double(table.outline, next(iter(wide)))
+        raise Invalid(
+            f"no type of SQL holds all numbers of {_listed(wide)} in {table.topic} exactly, so "
+            "they are JSON, which would be compared as text",
+            f"select them as they are, or round them by a cast such as {cast}",
+        )
+
+
+def computes_with_unknown_types(table: TopicTable, usage: Usage) -> bool:
+    """Whether the query computes with a field that is only null or `{}` in the sample.
+
+    No later record would show that: DuckDB may not read a column of the type NULL at all, and
+    JSON holds anything.
+    """
+    found = leaves(selected(table.outline, usage.computed))
+    return any(pa.types.is_null(kind) or mark_of(kind) is Mark.EMPTY for _, kind in found)
+
+
+def lacks_names(tables: Iterable[TopicTable], usage: Usage) -> bool:
+    """Whether the query has a name that none of the tables knows."""
+    outlines = [pa.struct(OF_ERRORS), *(each.outline for each in tables)]
+    return not all(
+        any(_has(outline, path) for outline in outlines for path in meanings)
+        for meanings in usage.references
+    )
+
+
+def names_errors(usage: Usage) -> bool:
+    """Whether the query names a column that only `--errors keep` adds."""
+    paths = (path for meanings in usage.references for path in meanings)
+    return any(folded(path[0]) in OF_ERRORS for path in paths if path)
+
+
+def _as_text(kind: pa.DataType, path: Path, key: str, value: str = "") -> str:
+    """SQL for the text at the key of a JSON field, or for a list of such texts."""
+    if pa.types.is_struct(kind):
+        field = f"{value}.{identifier(path[0])}" if value else identifier(path[0])
+        return _as_text(kind[path[0]].type, path[1:], key, field)
+    if pa.types.is_list(kind) or pa.types.is_map(kind):
+        items = f"map_values({value})" if pa.types.is_map(kind) else value
+        return f"list_transform({items}, lambda x: {_as_text(item_of(kind), path, key, 'x')})"
+    return f"({value}->>'{key}')"
+
+
+def _as_double(kind: pa.DataType, path: Path) -> str:
+    """SQL that casts a field. A list or map is cast whole, since any other use is refused."""
+    names = []
+    while pa.types.is_struct(kind):
+        names.append(identifier(path[0]))
+        kind, path = kind[path[0]].type, path[1:]
+    return f"{'.'.join(names)}::{_type_with_double(kind, path)}"
+
+
+def _type_with_double(kind: pa.DataType, path: Path) -> str:
+    if pa.types.is_struct(kind):
+        return f"struct({identifier(path[0])} {_type_with_double(kind[path[0]].type, path[1:])})"
+    if pa.types.is_list(kind) or pa.types.is_map(kind):
+        item = _type_with_double(item_of(kind), path)
+        return f"map(text, {item})" if pa.types.is_map(kind) else f"{item}[]"
+    return "double"
+
+
+def _has(kind: pa.DataType, path: Path) -> bool:
+    if not path or not pa.types.is_struct(kind):
+        return True
+    return any(folded(x.name) == folded(path[0]) and _has(x.type, path[1:]) for x in kind)
+
+
+def _marked(table: TopicTable, selection: Selection, mark: Mark) -> dict[Path, pa.DataType]:
+    found = leaves(selected(table.outline, selection))
+    return {path: kind for path, kind in found if mark_of(kind) is mark}
+
+
+def _listed(fields: dict[Path, pa.DataType]) -> str:
+    names = [".".join(path) for path in fields]
+    more = f" and {len(names) - _NAMES_MAX} more" if len(names) > _NAMES_MAX else ""
+    return ", ".join(names[:_NAMES_MAX]) + more

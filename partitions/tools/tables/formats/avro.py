@@ -1,0 +1,233 @@
+"""Avro's types in Arrow, and its values record by record. `avro_columns` is the fast way."""
+
+from __future__ import annotations
+
+import struct
+from contextlib import suppress
+from decimal import Decimal
+from typing import Any, Final
+
+import pyarrow as pa
+
+from partitions.registry.formats import InvalidData, avro_data, avro_types
+from partitions.registry.formats.avro_types import Type
+from partitions.registry.formats.errors import OverLimit
+from partitions.registry.formats.limits import Budget
+from partitions.tools.tables.formats import avro_columns
+from partitions.tools.tables.formats.arrow_types import (
+    DEPTH_MAX,
+    DIGITS_MAX,
+    JSON_TEXT,
+    Mark,
+    bare,
+    marked,
+    with_leaves,
+)
+from partitions.tools.tables.formats.conversion import converted, json_text, observed
+from partitions.tools.tables.formats.decoding import MISFITS, FieldCount
+from partitions.tools.tables.formats.merging import completed
+from partitions.tools.tables.formats.resolution import Field, Shape
+from partitions.tools.tables.formats.selection import Selection, is_selected
+from partitions.tools.tables.formats.steps import SAME, Step
+
+COLUMNS_FROM: Final = 32
+"""Fewer records are decoded sooner one by one."""
+_PLAIN: Final = {
+    "null": pa.null(),
+    "boolean": pa.bool_(),
+    "int": pa.int32(),
+    "long": pa.int64(),
+    "float": pa.float32(),
+    "double": pa.float64(),
+    "string": pa.string(),
+    "enum": pa.string(),
+    "bytes": pa.binary(),
+    "fixed": pa.binary(),
+}
+_UNITS: Final = {"millis": "ms", "micros": "us", "nanos": "ns"}
+_TIMES: Final = {
+    ("int", "date"): pa.date32(),
+    ("int", "time-millis"): pa.time32("ms"),
+    ("long", "time-micros"): pa.time64("us"),
+    **{("long", f"timestamp-{name}"): pa.timestamp(unit, "UTC") for name, unit in _UNITS.items()},
+    **{("long", f"local-timestamp-{name}"): pa.timestamp(unit) for name, unit in _UNITS.items()},
+    ("int", "io.debezium.time.Date"): pa.date32(),
+    ("long", "io.debezium.time.Timestamp"): pa.timestamp("ms"),
+    ("long", "io.debezium.time.MicroTimestamp"): pa.timestamp("us"),
+    ("long", "io.debezium.time.NanoTimestamp"): pa.timestamp("ns"),
+}
+
+
+class AvroDecoder:
+    """A union is a struct with a field for each type. A record inside itself is JSON."""
+
+    def __init__(self, root: Type) -> None:
+        self._root = root
+        self.shape = _Shapes().of(root, ())
+
+    def type_of(self, values: pa.BinaryArray, selection: Selection = None) -> pa.DataType:
+        """All fields are looked at if they can be, since another version may rename them."""
+        declared = observed(pa.nulls(0, self.shape.type))
+        if not len(values):
+            return declared
+        try:
+            return observed(self._array(values, None))
+        except MISFITS:
+            if selection is None:
+                raise
+        names = frozenset(x for x in self.shape.by_name if is_selected(selection, x))
+        return completed(observed(self._array(values, names)), declared)
+
+    def decode(
+        self,
+        values: pa.BinaryArray,
+        wanted: pa.DataType,
+        selection: Selection = None,
+        step: Step = SAME,
+    ) -> pa.Array:
+        return converted(step.apply(self._array(values, step.inputs())), wanted, selection)
+
+    def _array(self, values: pa.BinaryArray, names: frozenset[str] | None) -> pa.Array:
+        """With `names`, the other fields of a record are only passed over."""
+        root, kind, array = self._root, self.shape.type, None
+        skipped: frozenset[str] = frozenset()
+        if names is not None and root.kind == "record":
+            skipped = frozenset(kind.names) - names
+            kind = pa.struct([each for each in kind if each.name in names])
+        plain = with_leaves(kind, bare)
+        if root.kind == "bytes":  # Confluent's serializers write these without a length.
+            array = pa.array([_of_bytes(root, each) for each in values.to_pylist()], plain)
+        elif len(values) >= COLUMNS_FROM:
+            array = avro_columns.decode(root, plain, values)
+        if array is None:
+            rows = [_RecordDecoder(each, skipped).whole(root) for each in values.to_pylist()]
+            array = pa.array(rows, plain)
+        array.validate(full=True)
+        return array if kind == plain else array.view(kind)
+
+
+def _is_json(one: Type, outer: tuple[Type, ...]) -> bool:
+    return one.kind == "record" and (one in outer or len(outer) >= DEPTH_MAX)
+
+
+class _Shapes:
+    def __init__(self) -> None:
+        self._count = FieldCount()
+        self._defaults = avro_data.Converter(Budget("Reading the defaults"), is_default=True)
+
+    def of(self, one: Type, outer: tuple[Type, ...]) -> Shape:
+        self._count.add()
+        names = (one.name, *one.aliases) if one.name else ()
+        if _is_json(one, outer):
+            return Shape("json", JSON_TEXT, names)
+        if one.kind == "record":
+            fields = tuple(self._field(each, (*outer, one)) for each in one.fields)
+            return Shape("record", _struct(fields), names, fields)
+        inner = [self.of(each, outer) for each in one.inner]
+        if one.kind == "array":
+            return Shape("array", pa.list_(inner[0].type), item=inner[0])
+        if one.kind == "map":
+            return Shape("map", pa.map_(pa.string(), inner[0].type), item=inner[0])
+        if one.kind == "union":
+            fields = tuple(Field(each.label, each) for each in inner if each.kind != "null")
+            return (
+                fields[0].shape if one.is_optional else Shape("union", _struct(fields), (), fields)
+            )
+        default = one.source.get("default") if one.kind == "enum" else None
+        return Shape(one.kind, _scalar(one), names, (), None, tuple(one.symbols), default)
+
+    def _field(self, one: avro_types.Field, outer: tuple[Type, ...]) -> Field:
+        shape, default = self.of(one.type, outer), None
+        with suppress(OverLimit, *MISFITS):  # Registries keep schemas with invalid defaults.
+            if "default" in one.source:
+                datum = self._defaults.datum(one.type, one.source["default"])
+                value = _of_default(one.type, datum, outer)
+                default = pa.array([value], with_leaves(shape.type, bare)).view(shape.type)
+        return Field(one.name, shape, tuple(one.aliases), default=default)
+
+
+def _struct(fields: tuple[Field, ...]) -> pa.DataType:
+    return pa.struct({each.name: each.shape.type for each in fields})
+
+
+def _scalar(one: Type) -> pa.DataType:
+    if one.decimal and one.decimal[0] <= DIGITS_MAX:
+        return pa.decimal128(*one.decimal)
+    if one.decimal:
+        return marked(JSON_TEXT, Mark.NUMBER, str(one.decimal[1]))
+    if avro_data.is_uuid(one):
+        return pa.string()
+    logical = one.source.get("logicalType") or one.source.get("connect.name")
+    return _TIMES.get((one.kind, str(logical)), _PLAIN[one.kind])
+
+
+def _of_default(one: Type, datum: Any, outer: tuple[Type, ...] | None) -> object:
+    """A default as Arrow takes it, from `avro_data.Converter`. Within JSON, `outer` is None."""
+    if one.kind == "union":
+        label, datum = datum
+        value = _of_default(next(x for x in one.inner if x.label == label), datum, outer)
+        return value if one.is_optional or value is None else {label: value}
+    if one.kind == "record":
+        is_json = outer is not None and _is_json(one, outer)
+        inner = None if outer is None or is_json else (*outer, one)
+        fields = {x.name: _of_default(x.type, datum[x.name], inner) for x in one.fields}
+        return json_text(fields) if is_json else fields
+    if one.kind == "array":
+        return [_of_default(one.inner[0], each, outer) for each in datum]
+    if one.kind == "map":
+        return {key: _of_default(one.inner[0], each, outer) for key, each in datum.items()}
+    return _of_bytes(one, datum) if isinstance(datum, bytes) else datum
+
+
+def _of_bytes(one: Type, data: bytes) -> object:
+    if one.decimal and one.decimal[0] <= DIGITS_MAX:
+        number = int.from_bytes(data, signed=True)
+        if abs(number) >= 10 ** one.decimal[0]:
+            raise InvalidData(f"It has a decimal of more than {one.decimal[0]} digits.")
+        return Decimal(f"{number}e-{one.decimal[1]}")
+    return avro_data.bytes_text(one, data) if one.decimal or avro_data.is_uuid(one) else data
+
+
+class _RecordDecoder(avro_data.Decoder):
+    """Gives the values that Arrow takes, where its base class gives those of JSON."""
+
+    _outer: tuple[Type, ...] = ()
+    _in_json = _is_skipping = False
+
+    def __init__(self, payload: bytes, skipped: frozenset[str]) -> None:
+        super().__init__(payload)
+        self._skipped = skipped
+
+    def value(self, one: Type) -> object:
+        if self._in_json or one.kind != "record":
+            return super().value(one)
+        outer, is_json = self._outer, _is_json(one, self._outer)
+        self._outer, self._in_json = (*outer, one), is_json
+        value = self._some_fields(one) if self._skipped and not outer else super().value(one)
+        self._outer, self._in_json = outer, False
+        return json_text(value) if is_json else value
+
+    def _some_fields(self, record: Type) -> object:
+        found = {}
+        for each in record.fields:
+            self._is_skipping = each.name in self._skipped
+            found[each.name] = self.value(each.type)
+        return found
+
+    def _scalar(self, one: Type) -> object:
+        if self._in_json:
+            return super()._scalar(one)
+        if one.kind in ("int", "long"):
+            return self._long()
+        if one.kind in ("bytes", "fixed"):
+            data = self._take(one.size if one.kind == "fixed" else self._long())
+            return None if self._is_skipping else _of_bytes(one, data)
+        if one.kind == "float":
+            return struct.unpack("<f", self._take(4))[0]
+        if one.kind == "double":
+            return struct.unpack("<d", self._take(8))[0]
+        return super()._scalar(one)
+
+    def _string(self) -> str:
+        data = self._take(self._long())
+        return "" if self._is_skipping else data.decode()

@@ -1,0 +1,172 @@
+"""The type that an array's values need, and conversions to another type that lose nothing."""
+
+from __future__ import annotations
+
+import json
+import math
+from decimal import Decimal
+from typing import Any, Final
+
+import msgspec
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyarrow import types
+
+from partitions.registry.formats import InvalidData
+from partitions.tools.tables.formats import numbers, times
+from partitions.tools.tables.formats.arrow_types import (
+    JSON_TEXT,
+    Mark,
+    Path,
+    bare,
+    children_of,
+    detail_of,
+    item_of,
+    mark_of,
+    settled,
+    struct_of,
+    with_item,
+    with_leaves,
+)
+from partitions.tools.tables.formats.selection import Selection, is_selected, within
+
+encode_json: Final = msgspec.json.Encoder(decimal_format="number").encode
+
+
+def json_text(value: object) -> str | None:
+    """The form of a value in a column of JSON."""
+    return None if value is None else encode_json(value).decode()
+
+
+def place_of(path: Path) -> str:
+    """The subject of a sentence about a field."""
+    return f"The field {'.'.join(path)[:80]!r}" if path else "It"
+
+
+def no_column(path: Path) -> InvalidData:
+    """The error for a field that was not in the sample."""
+    return InvalidData(f"{place_of(path)} has no column.")
+
+
+def observed(array: pa.Array) -> pa.DataType:
+    """The array's type, with what its values show about decimals and times."""
+    kind = array.type
+    if types.is_struct(kind):
+        return pa.struct({name: observed(each) for name, each in children_of(array).items()})
+    if types.is_list(kind) or types.is_map(kind):
+        return with_item(kind, observed(array.items if types.is_map(kind) else array.values))
+    if mark_of(kind) is Mark.NUMBER:
+        texts = array.storage.drop_null().to_pylist()
+        return numbers.of_decimals(map(Decimal, texts), int(detail_of(kind) or 0))
+    return times.observed(array) if types.is_timestamp(kind) or types.is_duration(kind) else kind
+
+
+def converted(
+    array: pa.Array, wanted: pa.DataType, selection: Selection = None, path: Path = ()
+) -> pa.Array:
+    """The array in the settled wanted type.
+
+    Raises one of MISFITS where Arrow's own cast would round, or drop a field that is selected.
+    """
+    kind, final = array.type, settled(wanted)
+    if kind == final:
+        return array
+    if array.null_count == len(array):
+        return pa.nulls(len(array), final)
+    if bare(wanted) == JSON_TEXT:
+        texts = _as_json(array)
+        is_text = final == JSON_TEXT
+        return texts if is_text else pa.ExtensionArray.from_storage(final, texts.cast(pa.string()))
+    if types.is_nested(kind) and kind.id == wanted.id:
+        return _converted_children(array, wanted, selection, path)
+    if types.is_nested(kind) or types.is_nested(wanted) or types.is_null(wanted):
+        raise _misfit(path, kind, final)
+    try:
+        return _converted_leaves(array, wanted, path)
+    except (pa.ArrowInvalid, pa.ArrowNotImplementedError) as error:
+        raise InvalidData(f"{place_of(path)} does not fit {final}: {error}") from None
+
+
+def _misfit(path: Path, kind: pa.DataType, final: pa.DataType) -> InvalidData:
+    return InvalidData(f"{place_of(path)} is {settled(kind)!s:.80}, and its column {final!s:.80}.")
+
+
+def _converted_children(
+    array: pa.Array, wanted: pa.DataType, selection: Selection, path: Path
+) -> pa.Array:
+    is_null = array.is_null()
+    if types.is_list(wanted):
+        items = converted(array.values, wanted.value_type, None, path)
+        return pa.ListArray.from_arrays(array.offsets, items, mask=is_null)
+    if types.is_map(wanted):
+        keys = converted(array.keys, wanted.key_type, None, path)
+        items = converted(array.items, wanted.item_type, None, path)
+        return pa.MapArray.from_arrays(array.offsets, keys, items, mask=is_null)
+    own, absent = children_of(array), pa.nulls(len(array))
+    children = {
+        x.name: converted(
+            own.pop(x.name, absent), x.type, within(selection, x.name), (*path, x.name)
+        )
+        for x in wanted
+    }
+    if surplus := [name for name in own if is_selected(selection, name)]:
+        raise no_column((*path, min(surplus)))
+    return struct_of(children, is_null)
+
+
+def _converted_leaves(array: pa.Array, wanted: pa.DataType, path: Path) -> pa.Array:
+    final, may_cut = settled(wanted), mark_of(wanted) is Mark.CUT
+    rounds = InvalidData(f"{place_of(path)} has a value that {final} would round.")
+    if array.type == pa.string() and types.is_timestamp(final):
+        array = times.parsed(array, final.tz)
+    mark = mark_of(array.type)
+    if mark is Mark.CUT and not may_cut:
+        raise rounds
+    if isinstance(array, pa.ExtensionArray):
+        array = array.storage
+    if mark is Mark.NUMBER and types.is_decimal(final):
+        return pa.array([x and numbers.shortest(Decimal(x)) for x in array.to_pylist()], final)
+    if mark_of(wanted) is Mark.NO_UNIT and types.is_integer(array.type):
+        for number in array.unique().to_pylist():
+            times.require_microseconds(number, place_of(path))
+    if {array.type, final} & {pa.string(), JSON_TEXT}:
+        return array.cast(final)
+    if may_cut and times.has_unit(array.type) and array.type.unit == "ns":
+        # A time before 1970 is negative, and its digits are cut towards the past.
+        whole = pc.floor_temporal(array, 1, "microsecond") if types.is_timestamp(final) else array
+        return whole.cast(final, safe=False)
+    result = _cast(array, final)
+    is_same = pc.or_(pc.equal(_cast(result, array.type), array), array.is_null(nan_is_null=True))
+    if is_same.false_count:
+        raise rounds
+    return result
+
+
+def _cast(array: pa.Array, final: pa.DataType) -> pa.Array:
+    """Arrow casts between times and integers only of the same width."""
+    for one, other in ((array.type, final), (final, array.type)):
+        if types.is_temporal(one) and types.is_integer(other):
+            return array.cast(pa.int32() if one.bit_width == 32 else pa.int64()).cast(final)
+    return array.cast(final)
+
+
+def _as_json(array: pa.Array) -> pa.Array:
+    if bare(array.type) == JSON_TEXT:
+        return array.storage.cast(JSON_TEXT) if isinstance(array, pa.ExtensionArray) else array
+    kind = with_leaves(array.type, lambda x: pa.string() if types.is_temporal(bare(x)) else x)
+    values = converted(array, kind).to_pylist(maps_as_pydicts="strict")
+    return pa.array([json_text(_for_json(each, kind)) for each in values], JSON_TEXT)
+
+
+def _for_json(value: Any, kind: pa.DataType) -> object:
+    """msgspec would quote the JSON within a value, and write NaN as null."""
+    if isinstance(value, dict):
+        is_map = types.is_map(kind)
+        return {
+            k: _for_json(x, item_of(kind) if is_map else kind[k].type) for k, x in value.items()
+        }
+    if isinstance(value, list):
+        return [_for_json(each, item_of(kind)) for each in value]
+    if isinstance(value, float) and not math.isfinite(value):
+        return msgspec.Raw(json.dumps(value))
+    return msgspec.Raw(value) if isinstance(value, str) and bare(kind) == JSON_TEXT else value

@@ -1,0 +1,148 @@
+"""Parses JSON with all digits, and infers the type of what no schema declares."""
+
+from __future__ import annotations
+
+import json
+import re
+from codecs import BOM_UTF8
+from collections import defaultdict
+from contextlib import suppress
+from decimal import Decimal
+from functools import reduce
+from itertools import chain
+from typing import Any, Final
+
+import msgspec
+import pyarrow as pa
+from pyarrow import types
+
+from partitions.tools.tables.formats import numbers, times
+from partitions.tools.tables.formats.arrow_types import (
+    DEPTH_MAX,
+    FIELDS_MAX,
+    JSON_TEXT,
+    MIXED,
+    fields_of,
+    item_of,
+    with_item,
+)
+from partitions.tools.tables.formats.conversion import observed
+from partitions.tools.tables.formats.merging import merged
+from partitions.tools.tables.formats.selection import Selection, is_selected, within
+
+NotFinite: Final = msgspec.Raw
+"""NaN and the infinities are kept as they were written, because msgspec would write null."""
+SCALARS: Final = {
+    NotFinite: pa.float64(),
+    bool: pa.bool_(),
+    str: pa.string(),
+    Decimal: pa.float64(),
+    type(None): pa.null(),
+}
+_UNUSED_NAMES_MAX: Final = 200
+"""So many fields that a query does not use are noted in a batch, for messages about wrong names."""
+_NOT_FOR_MSGSPEC: Final = re.compile(rb"NaN|Infinity|\\u[dD][89a-fA-F]")
+_decode: Final = msgspec.json.Decoder(float_hook=Decimal).decode
+_decode_names: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
+
+
+def load(data: bytes) -> Any:
+    """Programs on Windows may write a byte order mark first, and Python writes NaN as it is.
+
+    Text that was cut within an emoji has half a surrogate pair, which only its own field fails on.
+    """
+    data = data.removeprefix(BOM_UTF8)
+    try:
+        return _decode(data)
+    except msgspec.DecodeError:
+        if not _NOT_FOR_MSGSPEC.search(data):
+            raise
+    return json.loads(data.decode(), parse_float=Decimal, parse_constant=NotFinite)
+
+
+def load_lazily(data: bytes) -> Any:
+    """Like `load`, but an object's fields may remain text, which `inferred` parses if needed."""
+    try:
+        return _decode_names(data)
+    except msgspec.DecodeError:
+        return load(data)
+
+
+def _loaded(value: Any) -> Any:
+    return load(bytes(value)) if type(value) is msgspec.Raw else value
+
+
+def inferred(
+    values: list[Any], declared: pa.DataType, selection: Selection = None, depth: int = 0
+) -> pa.DataType:
+    """The declared type, completed for these values. Unused fields that it lacks are null."""
+    if types.is_struct(declared):
+        found = _of_objects([x for x in values if type(x) is dict], declared, selection, depth)
+        return declared if found == JSON_TEXT else found
+    if types.is_list(declared):
+        items = [item for each in values if type(each) is list for item in each]
+        return pa.list_(inferred(items, declared.value_type, None, depth + 1))
+    if types.is_map(declared):
+        items = [_loaded(x) for each in values if type(each) is dict for x in each.values()]
+        return with_item(declared, inferred(items, item_of(declared), None, depth + 1))
+    if declared == pa.timestamp("us", "UTC"):
+        return _of_times([each for each in values if type(each) is str], declared)
+    return _undeclared(values, selection, depth) if types.is_null(declared) else declared
+
+
+def _undeclared(values: list[Any], selection: Selection, depth: int) -> pa.DataType:
+    classes = set(map(type, values)) - {type(None)}
+    if classes in ({dict}, {list}):
+        if depth >= DEPTH_MAX:
+            return JSON_TEXT
+        if classes == {dict}:
+            return _of_objects(list(filter(None, values)), pa.struct([]), selection, depth)
+        return inferred(values, pa.list_(pa.null()), None, depth)
+    found = [SCALARS.get(each, MIXED) for each in classes - {int}]
+    if int in classes:
+        found.append(numbers.of_integers([each for each in values if type(each) is int]))
+    return reduce(merged, found, pa.null())
+
+
+def _of_objects(
+    objects: list[dict[str, Any]], declared: pa.StructType, selection: Selection, depth: int
+) -> pa.DataType:
+    kinds = fields_of(declared)
+    fields: dict[str, list[Any]] = defaultdict(list)
+    if selection is None:
+        for each in objects:
+            for name, value in each.items():
+                fields[name].append(value)
+        names = list(fields)
+    else:
+        names = _noted(list(dict.fromkeys(chain.from_iterable(objects))), selection)
+        for name in names:
+            if is_selected(selection, name):
+                fields[name] = [_loaded(each[name]) for each in objects if name in each]
+    # Arrow's interface to other libraries ends a name at a zero byte.
+    if len(names) > FIELDS_MAX or any("\0" in name for name in names):
+        return JSON_TEXT
+    for name in names:
+        kinds.setdefault(name, pa.null())
+        if name in fields:
+            kinds[name] = inferred(fields[name], kinds[name], within(selection, name), depth + 1)
+    return pa.struct(kinds)
+
+
+def _noted(names: list[str], selection: Selection) -> list[str]:
+    """An odd name that the query does not use has no effect on it."""
+    return [
+        name
+        for place, name in enumerate(names)
+        if is_selected(selection, name) or (place < _UNUSED_NAMES_MAX and "\0" not in name)
+    ]
+
+
+def _of_times(texts: list[str], declared: pa.DataType) -> pa.DataType:
+    """Text that is no time does not count. It is an error when it is read."""
+    with suppress(pa.ArrowInvalid):
+        return observed(times.parsed(pa.array(texts, pa.string()), declared.tz))
+    if len(texts) == 1:
+        return declared
+    halves = texts[: len(texts) // 2], texts[len(texts) // 2 :]
+    return merged(*(_of_times(each, declared) for each in halves))

@@ -1,0 +1,308 @@
+"""JSON as Arrow arrays: by Arrow's reader where that is exact, and else record by record."""
+
+from __future__ import annotations
+
+import math
+from base64 import b64decode
+from collections.abc import Callable
+from decimal import Decimal
+from functools import lru_cache, partial
+from struct import Struct
+from typing import Any, Final
+
+import msgspec
+import pyarrow as pa
+import pyarrow.compute as pc
+import pyarrow.json
+from pyarrow import types
+
+from partitions.registry.formats import InvalidData
+from partitions.tools.tables.formats import times
+from partitions.tools.tables.formats.arrow_types import (
+    JSON_TEXT,
+    Mark,
+    Path,
+    bare,
+    fields_of,
+    item_of,
+    joined,
+    mark_of,
+    settled,
+    with_item,
+    with_leaves,
+)
+from partitions.tools.tables.formats.conversion import (
+    converted,
+    encode_json,
+    json_text,
+    no_column,
+    place_of,
+)
+from partitions.tools.tables.formats.json_types import (
+    SCALARS,
+    NotFinite,
+    inferred,
+    load,
+    load_lazily,
+)
+from partitions.tools.tables.formats.numbers import EXACT_MAX, is_number
+from partitions.tools.tables.formats.resolution import Shape
+from partitions.tools.tables.formats.selection import Selection, is_selected, within
+from partitions.tools.tables.formats.steps import SAME, Step
+
+_NATIVE: Final = (*SCALARS.values(), pa.int32(), pa.int64())
+_REALS: Final = {16: Struct("<e"), 32: Struct("<f"), 64: Struct("<d")}
+_PICKED_AT_ONCE: Final = 128
+"""So few values stay in the processor's cache between their copy and their parsing."""
+_CONNECT_TIMESTAMP: Final = pa.timestamp("ms", "UTC")
+
+
+class JsonDecoder:
+    """Infers the types that `declared` leaves open. JSON has no rules for versions, so no step."""
+
+    def __init__(self, declared: pa.DataType, title: str | None = None) -> None:
+        self._declared = declared
+        self.shape = Shape("by name", declared, (title,) if title else ())
+
+    def type_of(self, values: pa.BinaryArray, selection: Selection = None) -> pa.DataType:
+        way = load if selection is None else load_lazily
+        return inferred(list(map(way, values.to_pylist())), self._declared, selection)
+
+    def decode(
+        self,
+        values: pa.BinaryArray,
+        wanted: pa.DataType,
+        selection: Selection = None,
+        step: Step = SAME,
+    ) -> pa.Array:
+        read = _as_declared(wanted, self._declared)
+        written = with_leaves(read, _as_written)
+        if selection is not None and types.is_struct(wanted):
+            # Each value has been parsed on its own, so now they can be one list.
+            text = encode_json(_picked(values, wanted, selection))
+            whole = read_at_once(pa.array([text]), pa.list_(written))
+            array = None if whole is None else whole.values
+            rows = load(text) if array is None else ()
+        else:
+            array = read_at_once(values, written)
+            rows = map(load, values.to_pylist()) if array is None else ()
+        if array is None:
+            array = pa.array(list(map(_checker(read, ()), rows)), written)
+        return converted(array, wanted)
+
+
+def _as_declared(wanted: pa.DataType, declared: pa.DataType) -> pa.DataType:
+    """Connect's decimals and times have the scale and the unit of their own schema, whatever
+    their column has."""
+    if types.is_struct(wanted) and types.is_struct(declared):
+        own = fields_of(declared)
+        return pa.struct({x.name: _as_declared(x.type, own.get(x.name, pa.null())) for x in wanted})
+    if wanted.id == declared.id and (types.is_list(wanted) or types.is_map(wanted)):
+        return with_item(wanted, _as_declared(item_of(wanted), item_of(declared)))
+    if mark_of(declared) is Mark.BASE64 and is_number(wanted):
+        return declared
+    if declared in (_CONNECT_TIMESTAMP, pa.date32()) and types.is_temporal(bare(wanted)):
+        return declared
+    return wanted
+
+
+def _as_written(kind: pa.DataType) -> pa.DataType:
+    if types.is_timestamp(bare(kind)) or types.is_date(kind):
+        return pa.string()
+    return JSON_TEXT if bare(kind) == JSON_TEXT else settled(kind)
+
+
+def _picked(values: pa.BinaryArray, wanted: pa.DataType, selection: Selection) -> list[Any]:
+    """The values without their unused fields, which msgspec checks but does not decode."""
+    try:
+        decode = _picker(_names(wanted, selection)).decode
+    except ValueError:  # msgspec takes no names that need escapes.
+        return [_of_selected(load(each), selection) for each in values.to_pylist()]
+
+    def carefully(data: bytes) -> Any:
+        try:
+            return decode(data)
+        except msgspec.DecodeError:
+            return _of_selected(load(data), selection)
+
+    found = []
+    for start in range(0, len(values), _PICKED_AT_ONCE):
+        some = values.slice(start, _PICKED_AT_ONCE).to_numpy(zero_copy_only=False)
+        try:
+            found += list(map(decode, some))
+        except msgspec.DecodeError:
+            found += map(carefully, some)
+    return found
+
+
+_Names = tuple[tuple[str, "_Names | None"], ...]
+"""The fields to keep, each with its own, or with None for the whole value."""
+
+
+def _names(kind: pa.DataType, selection: Selection) -> _Names | None:
+    """The query's own spellings are kept too, so that it is noticed if a record has one."""
+    if selection is None or not types.is_struct(kind):
+        return None
+    known = {each.name: _names(each.type, within(selection, each.name)) for each in kind}
+    return tuple((dict.fromkeys(selection) | known).items())
+
+
+@lru_cache(maxsize=16)
+def _picker(names: _Names | None) -> msgspec.json.Decoder[Any]:
+    def class_of(some: _Names | None) -> Any:
+        if some is None:
+            return msgspec.Raw
+        fields = [(f"field{n}", class_of(inner), None) for n, (_, inner) in enumerate(some)]
+        rename = {f"field{n}": name for n, (name, _) in enumerate(some)}
+        return msgspec.defstruct("Some", fields, rename=rename, omit_defaults=True, gc=False) | None
+
+    return msgspec.json.Decoder(class_of(names))
+
+
+def _of_selected(value: Any, used: Selection) -> Any:
+    if used is None or type(value) is not dict:
+        return value
+    return {k: _of_selected(x, within(used, k)) for k, x in value.items() if is_selected(used, k)}
+
+
+def read_at_once(values: pa.BinaryArray, kind: pa.DataType) -> pa.Array | None:
+    """The values by Arrow's reader, or None if that fails or may have changed one of them."""
+    if not _is_native(kind):
+        return None
+    # No JSON has "}\n{" inside it. So values cannot merge, and the count shows if one has split.
+    lines = joined(b'{"v":', values, b"}\n")
+    reading = pyarrow.json.ReadOptions(use_threads=False, block_size=len(lines) + 1)
+    parsing = pyarrow.json.ParseOptions(pa.schema({"v": kind}), unexpected_field_behavior="error")
+    try:
+        table = pyarrow.json.read_json(pa.BufferReader(lines), reading, parsing)
+        table.validate(full=True)
+    except pa.ArrowException:
+        return None
+    array = table["v"].chunk(0)
+    is_whole = len(table) == len(array) == len(values) and array.type == kind
+    return array if is_whole and _is_exact(array) else None
+
+
+def _is_native(kind: pa.DataType) -> bool:
+    if types.is_struct(kind) or types.is_list(kind):
+        return all(_is_native(kind.field(n).type) for n in range(kind.num_fields))
+    return kind in _NATIVE
+
+
+def _is_exact(array: pa.Array) -> bool:
+    if types.is_struct(array.type):
+        return all(map(_is_exact, array.flatten()))
+    if types.is_list(array.type):
+        return _is_exact(array.values)
+    return array.type != pa.float64() or not pc.less(pc.abs(array), float(EXACT_MAX)).false_count
+
+
+@lru_cache(maxsize=64)
+def _checker(kind: pa.DataType, path: Path) -> Callable[[Any], Any]:
+    """A function that prepares a value for `pa.array`, which alone would drop fields and round."""
+    if bare(kind) == JSON_TEXT:
+        return json_text
+    ways = _nested_ways(kind, path) if types.is_nested(kind) else _scalar_ways(kind, path)
+
+    def check(value: Any) -> Any:
+        way = ways.get(type(value))
+        result = way(value) if way else None
+        if result is None and value is not None:
+            expected = "object" if types.is_struct(kind) else settled(kind)
+            raise InvalidData(
+                f"{place_of(path)} is {json_text(value)!s:.60}, which is no {expected!s:.60}."
+            )
+        return result
+
+    return check
+
+
+Ways = dict[type, Callable[[Any], Any]]
+"""The conversion for each class that a column takes. It gives None for what does not fit."""
+
+
+def _nested_ways(kind: pa.DataType, path: Path) -> Ways:
+    if types.is_map(kind):
+        item = _checker(kind.item_type, path)
+        return {dict: lambda value: [(name, item(each)) for name, each in value.items()]}
+    if not types.is_struct(kind):
+        item = _checker(kind.value_type, path)
+        return {list: lambda value: list(map(item, value))}
+    fields = {field.name: _checker(field.type, (*path, field.name)) for field in kind}
+
+    def struct(value: dict[str, Any]) -> dict[str, Any]:
+        try:
+            return {name: fields[name](each) for name, each in value.items()}
+        except KeyError as error:
+            raise no_column((*path, error.args[0])) from None
+
+    return {dict: struct}
+
+
+def _scalar_ways(marked: pa.DataType, path: Path) -> Ways:
+    kind, mark = settled(marked), mark_of(marked)
+
+    def time(number: int | Decimal) -> str | None:
+        """A number counts the column's unit."""
+        if mark is Mark.NO_UNIT:
+            times.require_microseconds(number, place_of(path))
+        return pa.scalar(number, kind).cast(pa.string()).as_py() if type(number) is int else None
+
+    if types.is_integer(kind):
+        least = -(2 ** (kind.bit_width - 1)) if types.is_signed_integer(kind) else 0
+        integer = partial(_integer, least, least + 2**kind.bit_width)
+        return {int: integer, Decimal: integer}
+    if types.is_floating(kind):
+        real = partial(_real, _REALS[kind.bit_width])
+        return {int: real, Decimal: real, NotFinite: lambda raw: float(bytes(raw))}
+    if types.is_decimal(kind):
+        ways: Ways = dict.fromkeys((int, Decimal, str), partial(_decimal, kind))
+        return ways | {str: partial(_of_base64, kind)} if mark is Mark.BASE64 else ways
+    if types.is_timestamp(kind) or types.is_date(kind):
+        return {str: str, int: time, Decimal: time}
+    if types.is_time(kind):
+        return {str: partial(_time_of_day, kind)}
+    if types.is_boolean(kind):
+        return {bool: bool}
+    return {} if types.is_null(kind) else {str: str}
+
+
+def _integer(least: int, end: int, number: int | Decimal) -> int | None:
+    is_whole = least <= number < end and number == int(number)
+    return int(number) if is_whole else None
+
+
+def _decimal(kind: pa.DataType, value: int | Decimal | str) -> Decimal | None:
+    try:
+        number = Decimal(value)
+    except ArithmeticError:
+        return None
+    is_near = -kind.scale <= number.adjusted() < kind.precision - kind.scale
+    return number if number.is_finite() and (is_near or not number) else None
+
+
+def _of_base64(kind: pa.DataType, text: str) -> Decimal | None:
+    """Connect writes the digits without the point, as an integer with the highest byte first."""
+    try:
+        data = b64decode(text, validate=True)
+        return (
+            _decimal(kind, f"{int.from_bytes(data, signed=True)}e-{kind.scale}") if data else None
+        )
+    except ValueError:
+        return None
+
+
+def _real(layout: Struct, number: int | Decimal) -> float | None:
+    """A fraction is rounded to the column's precision, but an integer has to stay exact.
+
+    Beyond the range of a double it is infinite, as Python and DuckDB read it.
+    """
+    nearest: float = layout.unpack(layout.pack(float(number)))[0]
+    if isinstance(number, int):
+        return nearest if nearest == number else None
+    return nearest if math.isfinite(nearest) or layout is _REALS[64] else None
+
+
+def _time_of_day(kind: pa.DataType, text: str) -> Any:
+    """Arrow parses a time only as part of a timestamp."""
+    return pa.scalar(f"1970-01-01T{text}").cast(pa.timestamp(kind.unit)).value

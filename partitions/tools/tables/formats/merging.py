@@ -1,0 +1,111 @@
+"""One type for the values of several. Fields are matched by their names."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable
+
+import pyarrow as pa
+from pyarrow import types
+
+from partitions.tools.tables.formats import numbers, times
+from partitions.tools.tables.formats.arrow_types import (
+    FIELDS_MAX,
+    JSON_TEXT,
+    MIXED,
+    Mark,
+    fields_of,
+    folded,
+    item_of,
+    marked,
+    with_item,
+)
+from partitions.tools.tables.formats.selection import Selection, is_selected, within
+
+
+def merged(one: pa.DataType, other: pa.DataType) -> pa.DataType:
+    """A type for the values of both."""
+    if one == other or types.is_null(other):
+        return one
+    if types.is_null(one):
+        return other
+    if types.is_struct(one) and types.is_struct(other):
+        fields = fields_of(one)
+        for field in other:
+            fields[field.name] = merged(fields.get(field.name, pa.null()), field.type)
+        return pa.struct(fields) if len(fields) <= FIELDS_MAX else JSON_TEXT
+    if types.is_list(one) and types.is_list(other):
+        return pa.list_(merged(one.value_type, other.value_type))
+    if types.is_map(one) and types.is_map(other):
+        return pa.map_(merged(one.key_type, other.key_type), merged(one.item_type, other.item_type))
+    return _merged_leaves(one, other)
+
+
+def _merged_leaves(one: pa.DataType, other: pa.DataType) -> pa.DataType:
+    def are(*kinds: Callable[[pa.DataType], bool]) -> bool:
+        return all(any(is_kind(each) for is_kind in kinds) for each in (one, other))
+
+    if are(numbers.is_number):
+        return numbers.merged(one, other)
+    if are(times.has_unit):
+        return times.merged(one, other)
+    if are(types.is_string, types.is_binary):
+        return pa.binary()
+    return JSON_TEXT if are(JSON_TEXT.equals, types.is_struct) else MIXED
+
+
+def completed(declared: pa.DataType, found: pa.DataType) -> pa.DataType:
+    """The declared type, with the found one wherever it says nothing."""
+    if types.is_struct(declared) and types.is_struct(found):
+        fields = fields_of(declared)
+        for field in found:
+            fields[field.name] = completed(fields.get(field.name, pa.null()), field.type)
+        return pa.struct(fields)
+    if declared.id == found.id and (types.is_list(found) or types.is_map(found)):
+        return with_item(declared, completed(item_of(declared), item_of(found)))
+    return found if types.is_null(declared) else declared
+
+
+def extended(kind: pa.DataType, unwritten: pa.DataType) -> pa.DataType:
+    """The type with those further fields of an unwritten version that displace none in SQL."""
+    if types.is_struct(kind) and types.is_struct(unwritten):
+        fields, taken = fields_of(kind), set(map(folded, kind.names))
+        for field in unwritten:
+            if field.name in fields:
+                fields[field.name] = extended(fields[field.name], field.type)
+            elif folded(field.name) not in taken:
+                fields[field.name] = field.type
+                taken.add(folded(field.name))
+        return pa.struct(fields)
+    if kind.id == unwritten.id and (types.is_list(kind) or types.is_map(kind)):
+        return with_item(kind, extended(item_of(kind), item_of(unwritten)))
+    return unwritten if types.is_null(kind) else kind
+
+
+def alike(names: Iterable[str]) -> list[str]:
+    """The names that differ from another one only in case."""
+    listed = list(names)
+    counts = Counter(map(folded, listed))
+    return [name for name in listed if counts[folded(name)] > 1]
+
+
+def usable(
+    kind: pa.DataType, selection: Selection, *, for_sql: bool, is_nested: bool = True
+) -> pa.DataType:
+    """The type with JSON for each struct that its readers cannot take.
+
+    Parquet has no struct without fields. The names in a nested struct of DuckDB are not empty, and
+    differ in more than their case. That matters only for the names that are selected.
+    """
+    if types.is_list(kind) or types.is_map(kind):
+        return with_item(kind, usable(item_of(kind), None, for_sql=for_sql))
+    if not types.is_struct(kind):
+        return kind
+    if not kind.num_fields:
+        return marked(JSON_TEXT, Mark.EMPTY)
+    used = {name: within(selection, name) for name in kind.names if is_selected(selection, name)}
+    if for_sql and is_nested and (names := alike(used)):
+        return marked(JSON_TEXT, Mark.ALIKE, ", ".join(names))
+    if for_sql and is_nested and "" in used:
+        return JSON_TEXT
+    return pa.struct({x.name: usable(x.type, used.get(x.name), for_sql=for_sql) for x in kind})

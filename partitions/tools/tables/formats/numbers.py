@@ -1,0 +1,83 @@
+"""Which type holds some numbers exactly."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from decimal import MAX_EMAX, MAX_PREC, MIN_EMIN, Context, Decimal
+from typing import Final
+
+import pyarrow as pa
+from pyarrow import types
+
+from partitions.tools.tables.formats.arrow_types import (
+    DIGITS_MAX,
+    NUMBER,
+    Mark,
+    bare,
+    mark_of,
+    marked,
+)
+
+EXACT_MAX: Final = 2**53
+"""A double holds every integer up to this one."""
+_LARGE: Final = marked(pa.int64(), Mark.LARGE)
+_ZEROS_MAX: Final = 18
+"""Zeros at the end count for the scale up to this place. More would leave few whole digits."""
+_EXACT: Final = Context(MAX_PREC, Emin=MIN_EMIN, Emax=MAX_EMAX)
+
+
+def is_number(kind: pa.DataType) -> bool:
+    """Whether all values of the type are numbers."""
+    ways = types.is_integer, types.is_floating, types.is_decimal
+    return mark_of(kind) is Mark.NUMBER or any(is_kind(bare(kind)) for is_kind in ways)
+
+
+def of_integers(integers: list[int]) -> pa.DataType:
+    """The type for integers that have no schema."""
+    largest = max(*integers, ~min(integers))
+    if largest < 2**63:
+        return pa.int64() if largest < EXACT_MAX else _LARGE
+    return pa.decimal128(DIGITS_MAX) if largest < 10**DIGITS_MAX - 1 else NUMBER
+
+
+def of_decimals(numbers: Iterable[Decimal], scale: int) -> pa.DataType:
+    """The type for decimals whose schema allows more digits than SQL has, with this scale."""
+    whole, scale = 1, min(scale, _ZEROS_MAX)
+    for number in numbers:
+        if not number.is_finite():
+            return NUMBER
+        whole = max(whole, number.adjusted() + 1 if number else 0)
+        scale = max(scale, min(_scale(number), _ZEROS_MAX), _scale(shortest(number)))
+    return _measured(whole, scale)
+
+
+def shortest(number: Decimal) -> Decimal:
+    """The same number without zeros at its end."""
+    return number.normalize(_EXACT)
+
+
+def _scale(number: Decimal) -> int:
+    return -int(number.as_tuple().exponent)
+
+
+def _measured(whole: int, scale: int) -> pa.DataType:
+    if whole + scale > DIGITS_MAX:
+        return NUMBER
+    return marked(pa.decimal128(whole + scale, scale), Mark.MEASURED)
+
+
+def merged(one: pa.DataType, other: pa.DataType) -> pa.DataType:
+    """A type for two different types of numbers."""
+    marks, both = {mark_of(one), mark_of(other)}, (bare(one), bare(other))
+    if Mark.NUMBER in marks:
+        return NUMBER
+    if any(map(types.is_floating, both)):
+        return NUMBER if Mark.LARGE in marks or any(map(types.is_decimal, both)) else pa.float64()
+    scale = max(getattr(each, "scale", 0) for each in both)
+    if marks == {Mark.MEASURED}:
+        return _measured(max(each.precision - each.scale for each in both), scale)
+    if all(map(types.is_unsigned_integer, both)):
+        return pa.uint64()
+    if any(map(types.is_decimal, both)) or pa.uint64() in both:
+        return pa.decimal128(DIGITS_MAX, scale)
+    return _LARGE if Mark.LARGE in marks else pa.int64()

@@ -1,0 +1,90 @@
+"""Which unit holds some times. Nanoseconds reach only 292 years, and Go writes the year 1."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyarrow import types
+
+from partitions.registry.formats import InvalidData
+from partitions.tools.tables.formats.arrow_types import MIXED, Mark, bare, mark_of, marked
+
+_NANOSECONDS: Final = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
+_SURELY_MICROSECONDS: Final = range(10**14, 25 * 10**16)
+"""These are the years 1973 to 9892. As milliseconds, they would be after the year 5000."""
+
+
+def has_unit(kind: pa.DataType) -> bool:
+    """Whether it is a timestamp, a duration or a time of day."""
+    return any(way(bare(kind)) for way in (types.is_timestamp, types.is_duration, types.is_time))
+
+
+def _with_unit(kind: pa.DataType, unit: str) -> pa.DataType:
+    if types.is_timestamp(kind):
+        return pa.timestamp(unit, kind.tz)
+    return pa.duration(unit) if types.is_duration(kind) else pa.time64(unit)
+
+
+def cut(kind: pa.DataType) -> pa.DataType:
+    """The same kind of time in microseconds, for values that have further digits."""
+    return marked(_with_unit(bare(kind), "us"), Mark.CUT)
+
+
+def for_duckdb(kind: pa.DataType) -> pa.DataType:
+    """DuckDB's intervals have microseconds, and it would cut finer durations silently."""
+    if not types.is_duration(bare(kind)) or bare(kind).unit != "ns":
+        return kind
+    return cut(kind) if mark_of(kind) is Mark.FINE else pa.duration("us")
+
+
+def observed(array: pa.Array) -> pa.DataType:
+    """The type of these timestamps or durations, marked if only some units can hold them."""
+    kind, counts = array.type, array.view(pa.int64())
+    if array.null_count == len(array):
+        return kind
+    if kind.unit == "ns":
+        is_whole = pc.equal(pc.multiply(pc.divide(counts, 1000), 1000), counts)
+        return marked(kind, Mark.FINE) if is_whole.false_count else kind
+    largest = max(map(abs, pc.min_max(counts).as_py().values()))
+    return marked(kind, Mark.FAR) if largest * _NANOSECONDS[kind.unit] >= 2**63 else kind
+
+
+def merged(one: pa.DataType, other: pa.DataType) -> pa.DataType:
+    """The finer unit. Where no unit holds the values of both, it is the microsecond."""
+    marks, both = {mark_of(one), mark_of(other)}, (bare(one), bare(other))
+    if _with_unit(both[0], "us") != _with_unit(both[1], "us"):
+        return MIXED
+    if Mark.CUT in marks or marks == {Mark.FAR, Mark.FINE}:
+        return cut(one)
+    finer = min(both, key=lambda each: _NANOSECONDS[each.unit])
+    if Mark.FAR in marks:
+        return marked(_with_unit(finer, "us") if finer.unit == "ns" else finer, Mark.FAR)
+    return marked(finer, Mark.FINE) if Mark.FINE in marks else finer
+
+
+def parsed(texts: pa.StringArray, zone: str | None) -> pa.Array:
+    """Times of RFC 3339, which allows any number of digits: in microseconds if that is exact,
+    otherwise in nanoseconds, and otherwise cut."""
+    micros = pa.timestamp("us", zone)
+    try:
+        return texts.cast(micros)
+    except pa.ArrowInvalid:
+        texts = pc.replace_substring_regex(pc.ascii_upper(texts), r"(\.\d{6}\d*?)0*(\D|$)", r"\1\2")
+    for kind in (micros, pa.timestamp("ns", zone)):
+        try:
+            return texts.cast(kind)
+        except pa.ArrowInvalid:
+            continue
+    return pc.replace_substring_regex(texts, r"(\.\d{6})\d+", r"\1").cast(micros).view(cut(micros))
+
+
+def require_microseconds(number: object, place: str) -> None:
+    """SQL's `timestamp` takes a number only if no other unit makes sense for it."""
+    if number and not (isinstance(number, int) and abs(number) in _SURELY_MICROSECONDS):
+        raise InvalidData(
+            f"{place} is {number!s:.40}, and SQL's `timestamp` does not say what that counts. In "
+            "--schema, give it timestamp_s, timestamp_ms or timestamp_ns, or convert it in the "
+            "query with to_timestamp() or make_timestamp()."
+        )

@@ -1,0 +1,97 @@
+"""How the versions and event types of a topic's keys or values become one type."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator, Mapping
+from functools import reduce
+from typing import Final
+
+import pyarrow as pa
+
+from partitions.tools.tables.formats.arrow_types import Path
+from partitions.tools.tables.formats.merging import extended, merged
+from partitions.tools.tables.formats.resolution import Part, connected, resolve, short_name
+from partitions.tools.tables.formats.selection import Selection
+from partitions.tools.tables.formats.steps import SAME, AsField, Step, chain, kept_integers
+from partitions.tools.tables.schemas import History, Version
+
+VALUE: Final = "_value"
+"""This column has a value that has no fields."""
+_NO_VALUES: Final = pa.array([], pa.binary())
+
+
+class Layout:
+    """The step and the event type of each version. It depends on schemas, and on no value."""
+
+    def __init__(self, history: History) -> None:
+        self._history = history
+        versions = [*history.written, *history.unwritten]
+        keys = {each: list(_keys(each, each in history.of_subject)) for each in versions}
+        numbers = connected(keys.values())
+        families = {each: numbers[keys[each][0]] for each in versions}
+
+        binary = [each for each in versions if each.format != "JSON"]
+        parts = [Part(x.decoder.shape, families[x], x in history.written) for x in binary]
+        self.steps: dict[Version, Step] = dict.fromkeys(versions, SAME)
+        self.steps.update(zip(binary, resolve(parts), strict=True))
+        self.has_messages_as_json = False
+        """Whether some messages are JSON in VALUE, while others have their fields as columns."""
+        self._keep_fields_as_columns(binary)
+
+        newest = {families[each]: each.decoder.shape.names for each in reversed(history.written)}
+        self.event_types = {x: next(iter(newest[families[x]]), None) for x in history.written}
+        self.has_event_types = len(set(self.event_types.values()) - {None}) > 1
+
+    def _keep_fields_as_columns(self, binary: list[Version]) -> None:
+        """A lone number or text among records would make JSON of them all."""
+        with_fields = {
+            each
+            for each in self._history.written
+            if each.id is None or pa.types.is_struct(self.steps[each].type(each.decoder.shape.type))
+        }
+        for each in binary:
+            if with_fields and each in self._history.written and each not in with_fields:
+                self.steps[each] = chain(self.steps[each], AsField(VALUE))
+                self.has_messages_as_json |= each.decoder.shape.kind == "json"
+
+    def type(self, observed: Mapping[Version, pa.DataType]) -> pa.DataType:
+        """One type for what was observed of each written version, in the order of the columns."""
+        unwritten = [
+            self.steps[each].type(each.decoder.type_of(_NO_VALUES))
+            for each in reversed(self._history.unwritten)
+        ]
+        if not observed:
+            return reduce(merged, unwritten, pa.null())
+        written = (self.steps[each].type(kind) for each, kind in observed.items())
+        return reduce(extended, unwritten, reduce(merged, written))
+
+    def kept_integers(self) -> set[Path]:
+        """The fields whose newest type cannot hold all integers of an older written one."""
+        return {path for x in self._history.written for path in kept_integers(self.steps[x])}
+
+    def changes(self, earlier: Layout, selection: Selection) -> bool:
+        """Whether the versions that were written before are now read in another way."""
+        if selection is None and self.has_event_types != earlier.has_event_types:
+            return True
+        if selection != {} and self.has_messages_as_json != earlier.has_messages_as_json:
+            return True
+        return any(
+            self.steps[each].only(selection) != earlier.steps[each].only(selection)
+            or (earlier.has_event_types and self.event_types[each] != name)
+            for each, name in earlier.event_types.items()
+        )
+
+
+def _keys(version: Version, is_of_subject: bool) -> Iterator[Hashable]:
+    """Versions that share a key are versions of one event type.
+
+    Within a subject, Avro ignores namespaces, and the title of a JSON Schema can change.
+    """
+    shape = version.decoder.shape
+    branches = [each.shape for each in shape.fields] if shape.kind == "union" else []
+    names = [name for each in (shape, *branches) for name in each.names]
+    yield from ((version.format, name) for name in [*names, *([] if shape.names else [None])])
+    if is_of_subject and version.format == "AVRO":
+        yield from (("short name", short_name(name)) for name in names)
+    if is_of_subject and version.format == "JSON":
+        yield "subject"

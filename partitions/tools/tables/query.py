@@ -1,0 +1,246 @@
+"""Runs a query in DuckDB, inside this process, with the topics that it names as tables."""
+
+from __future__ import annotations
+
+import re
+import threading
+from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import wait
+from dataclasses import replace
+from tempfile import TemporaryDirectory
+from typing import Any, Final, Protocol
+
+import duckdb
+import pyarrow as pa
+
+from partitions.client import Client
+from partitions.tools.admin import connecting
+from partitions.tools.admin.topic_partitions import why_unlisted
+from partitions.tools.errors import Failed, Invalid
+from partitions.tools.notices import Progress, note
+from partitions.tools.tables import doubts
+from partitions.tools.tables.formats.arrow_types import Mark, marked, settled, with_leaves
+from partitions.tools.tables.formats.merging import alike
+from partitions.tools.tables.options import SAMPLE_ALL, Options, SampleTooSmall
+from partitions.tools.tables.table import TopicTable
+from partitions.tools.tables.usage import Usage, usage_of
+from partitions.tools.target import Target
+from partitions.tools.threads import CHECK_S, started
+
+STOP_S: Final = 1.0
+_SETTINGS: Final[dict[str, Any]] = {
+    "autoinstall_known_extensions": False,
+    "autoload_known_extensions": False,
+    "python_enable_replacements": False,
+}
+_QUERIES: Final = ("SELECT", "MULTI")
+"""DuckDB counts DESCRIBE and SUMMARIZE as the first kind of statement, and PIVOT as the second."""
+_NO_TABLE: Final = re.compile(r"Table with name ([\w.-]+) does not exist!")
+_MISTAKES: Final = (duckdb.ParserException, duckdb.BinderException, duckdb.CatalogException)
+_NEEDS_QUOTES: Final = "a topic with . or - in its name needs double quotes"
+_NEEDS_KEEP: Final = "_error, _raw_key and _raw_value are columns only with --errors keep"
+
+
+class Writer(Protocol):
+    """Writes a result. If it has not called `on_print`, it can be called again."""
+
+    def __call__(
+        self, result: duckdb.DuckDBPyRelation, *, on_print: Callable[[], None]
+    ) -> None: ...
+
+
+def run_query(
+    text: str,
+    target: Target,
+    options: Options,
+    schemas: Mapping[str, str],
+    write: Writer,
+    check: Callable[[], object],
+) -> None:
+    """`schemas` has columns in SQL by topic. The query runs in another thread. This one reports
+    progress, and keeps calling `check`, which ends the query by raising."""
+    with TemporaryDirectory(prefix="quorate-sql-") as spill:
+        database = duckdb.connect(config=_SETTINGS | {"temp_directory": spill})
+        query, progress = _Query(database, target, options, schemas), Progress("records")
+        running = started(lambda: query.run(text, write))
+        try:
+            while not wait([running], CHECK_S).done:
+                check()
+                progress.look(query.fetched)
+            running.result()
+        finally:
+            query.stopped.set()
+            database.interrupt()
+            if wait([running], STOP_S).done:
+                database.close()
+
+
+class _Table(TopicTable):
+    """Keeps its failure, of which DuckDB passes on only a traceback as text."""
+
+    failure: Failed | None = None
+
+    def __iter__(self) -> Iterator[pa.RecordBatch]:
+        try:
+            yield from super().__iter__()
+        except Failed as error:
+            self.failure = error
+            raise
+
+
+class _NeedsAllRecords(Exception):
+    """The sample does not show the columns that the query needs."""
+
+
+class _NeedsAllColumns(Exception):
+    """The query uses a column in a way that `usage` has not seen."""
+
+
+class _Query:
+    def __init__(
+        self,
+        database: duckdb.DuckDBPyConnection,
+        target: Target,
+        options: Options,
+        schemas: Mapping[str, str],
+    ) -> None:
+        self._database, self._target = database, target
+        self._options, self._schemas = options, schemas
+        self._tables: list[_Table] = []
+        self._warned: set[str] = set()
+        self._has_printed = self._lacks_errors = False
+        self.fetched = 0
+        self.stopped = threading.Event()
+
+    def run(self, text: str, write: Writer) -> None:
+        try:
+            self._database.sql("set TimeZone = 'UTC'")
+            self._database.sql("set enable_progress_bar = false")
+            statements = self._database.extract_statements(text)
+            if len(statements) != 1 or statements[0].type.name not in _QUERIES:
+                raise Invalid("give one query, such as SELECT or DESCRIBE; topics are only read")
+            usage = usage_of(self._database, text)
+            self._lacks_errors = self._options.errors != "keep" and doubts.names_errors(usage)
+            topics = self._topics(usage)
+            if unused := self._schemas.keys() - topics:
+                raise Invalid(f"--schema names {min(unused)}, which is no topic of the query")
+            while True:  # Each of the two causes occurs at most once.
+                try:
+                    return self._attempt(text, usage, topics, write)
+                except _NeedsAllRecords:
+                    note("quorate: the sample is too small for this query: now as with --sample 0")
+                    self._options = replace(self._options, sample=0)
+                except _NeedsAllColumns:
+                    usage = replace(usage, selection=None)
+        except duckdb.Error as error:
+            raise self._failure(error) from None
+
+    def _attempt(self, text: str, usage: Usage, topics: list[str], write: Writer) -> None:
+        self._tables = [self._table(topic, usage) for topic in topics]
+        sampled = [each for each in self._tables if not each.is_sample_whole]
+        if any(doubts.computes_with_unknown_types(each, usage) for each in sampled):
+            raise _NeedsAllRecords
+        for table in self._tables:
+            doubts.require_numbers(table, usage)
+            self._database.register(table.topic, table)
+        try:
+            result = self._database.sql(text)
+        except duckdb.BinderException:
+            if doubts.lacks_names(self._tables, usage):
+                if sampled:
+                    raise _NeedsAllRecords from None
+                for sentence in filter(None, (x.unreadable(even_some=True) for x in self._tables)):
+                    self._warn(sentence)  # These values may have the missing field.
+            self._warn_of_columns(usage)
+            if usage.selection is None:
+                raise
+            self._bind_to_all_columns(text)
+            raise _NeedsAllColumns from None
+        self._warn_of_columns(usage)
+        try:
+            write(result, on_print=self._on_print)
+        except duckdb.Error:
+            is_too_small = any(isinstance(each.failure, SampleTooSmall) for each in sampled)
+            if is_too_small and not self._has_printed:
+                raise _NeedsAllRecords from None
+            raise
+
+    def _bind_to_all_columns(self, text: str) -> None:
+        """DuckDB's error about a wrong name then suggests the right one."""
+        for table in self._tables:
+            empty = pa.Table.from_batches([], pa.schema(settled(table.outline)))
+            self._database.register(table.topic, empty)
+        self._database.sql(text)
+
+    def _topics(self, usage: Usage) -> list[str]:
+        listed = {each.name or "" for each in connecting.run(self._target, Client.metadata).topics}
+        inexact = {name.lower() for name in usage.tables - listed}
+        topics = sorted(x for x in listed if x in usage.tables or x.lower() in inexact)
+        if twins := ", ".join(alike(topics)):
+            raise Invalid(f"SQL cannot tell the topics {twins} apart: they differ only in case")
+        for name, last in usage.qualified.items():  # DuckDB has the schemas `main` and `temp`.
+            if name.lower() in map(str.lower, listed):
+                raise Invalid(f'write the topic {name} as "{name}"', _NEEDS_QUOTES)
+            if last.lower() in map(str.lower, topics):
+                self._warn(f"{name} can only mean the topic {last}; {_NEEDS_QUOTES}")
+        return topics
+
+    def _table(self, topic: str, usage: Usage) -> _Table:
+        options = self._options
+        if columns := self._schemas.get(topic):
+            empty = self._database.sql(f"select unnest(null::struct({columns}))")
+            fields = zip(empty.to_arrow_table().schema, map(str, empty.types), strict=True)
+            schema = {
+                x.name: pa.json_() if kind == "JSON" else with_leaves(x.type, _without_unit)
+                for x, kind in fields
+            }
+            options = replace(options, schema=schema)
+        table = _Table(
+            self._target, topic, options, self._on_poll, selection=usage.selection, for_sql=True
+        )
+        if sentence := table.unreadable():
+            if options.errors != "keep":
+                raise Failed(
+                    sentence, "--errors keep shows each cause, and --value-format bytes the data"
+                )
+            self._warn(sentence)
+        return table
+
+    def _warn_of_columns(self, usage: Usage) -> None:
+        for table in self._tables:
+            for sentence in doubts.warnings(table, usage):
+                self._warn(sentence)
+
+    def _warn(self, sentence: str) -> None:
+        if sentence not in self._warned:
+            self._warned.add(sentence)
+            note(f"quorate: warning: {sentence}")
+
+    def _on_print(self) -> None:
+        self._has_printed = True
+
+    def _on_poll(self, count: int) -> None:
+        self.fetched += count
+        if self.stopped.is_set():
+            raise Failed("the query has ended")
+
+    def _failure(self, error: Exception) -> Failed:
+        for table in self._tables:
+            if table.failure:
+                return table.failure
+        if missing := _NO_TABLE.search(str(error)):
+            return connecting.run(self._target, why_unlisted, missing[1])
+        reason = " ".join(str(error).partition("\n\nLINE ")[0].split())
+        advice = _NEEDS_QUOTES if 'near "-"' in reason or "because schema" in reason else ""
+        if self._lacks_errors and isinstance(error, duckdb.BinderException):
+            advice = advice or _NEEDS_KEEP
+        is_sampled = not all(each.is_sample_whole for each in self._tables)
+        if is_sampled and isinstance(error, duckdb.BinderException):
+            advice = advice or SAMPLE_ALL
+        return (Invalid if isinstance(error, _MISTAKES) else Failed)(reason, advice)
+
+
+def _without_unit(kind: pa.DataType) -> pa.DataType:
+    """Arrow gives `timestamp` and `timestamptz` a unit that the user has not named."""
+    is_plain = pa.types.is_timestamp(kind) and kind.unit == "us"
+    return marked(kind, Mark.NO_UNIT) if is_plain else kind

@@ -1,0 +1,231 @@
+"""Finds the decoder for each key or value that names a schema of the registry."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterator
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import cached_property, lru_cache
+from typing import Any, Final, NamedTuple
+from uuid import UUID
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from partitions.registry.formats import InvalidData
+from partitions.tools.errors import Denied, NotFound
+from partitions.tools.registry_client import serdes
+from partitions.tools.registry_client.client import RegistryClient
+from partitions.tools.registry_client.connecting import registry_of
+from partitions.tools.tables.formats.avro import AvroDecoder
+from partitions.tools.tables.formats.decoding import Decoder
+from partitions.tools.tables.formats.json_values import JsonDecoder
+from partitions.tools.tables.formats.resolution import Shape
+from partitions.tools.tables.formats.selection import Selection
+from partitions.tools.tables.formats.steps import SAME, Step
+from partitions.tools.target import Target
+
+_FRAME_BYTES: Final = 5
+VERSIONS_MAX: Final = 100
+"""So many of a subject's newest versions give columns even if the sample has no record of them."""
+
+
+class Group(NamedTuple):
+    """Some keys or values of a batch, with the numbers of their rows."""
+
+    rows: pa.Array
+    values: pa.BinaryArray
+
+    def part(self, start: int, size: int) -> Group:
+        return Group(self.rows.slice(start, size), self.values.slice(start, size))
+
+    def where(self, wanted: pa.BooleanArray) -> Group:
+        if not wanted.false_count:
+            return self
+        return Group(self.rows.filter(wanted), self.values.filter(wanted))
+
+
+def _grouped(pairs: list[tuple[int, bytes]]) -> Group:
+    rows, values = zip(*pairs, strict=True)
+    return Group(pa.array(rows, pa.int64()), pa.array(values, pa.binary()))
+
+
+def by_schema(
+    values: pa.BinaryArray, headers: list[Any], field: str
+) -> dict[int | UUID | None, Group]:
+    """The values that are not null, without their frames, by the schema that they name."""
+    name = serdes.HEADERS[field]
+    present = Group(pa.array(np.flatnonzero(values.is_valid())), values.drop_null())
+    if not len(present.rows):
+        return {}
+    if not any(key == name for some in filter(None, headers) for key, _ in some):
+        if not pc.starts_with(values, "\0").true_count:
+            return {None: present}
+        starts = pc.binary_slice(present.values, 0, _FRAME_BYTES).unique()
+        if len(starts) == 1 and (frame := serdes.frame_of(starts[0].as_py())):
+            return {frame.schema: _without_start(present, _FRAME_BYTES)}
+    found = defaultdict(list)
+    for row, data in zip(present.rows.to_pylist(), present.values.to_pylist(), strict=True):
+        schema, payload = serdes.frame_of(data, dict(headers[row]).get(name)) or (None, data)
+        found[schema].append((row, payload))
+    return {schema: _grouped(pairs) for schema, pairs in found.items()}
+
+
+def _without_start(group: Group, size: int) -> Group:
+    return Group(group.rows, pc.binary_replace_slice(group.values, 0, size, b""))
+
+
+class Refusal(NamedTuple):
+    """The decoder of values that cannot be decoded."""
+
+    cause: str
+
+    @property
+    def shape(self) -> Shape:
+        return Shape("null")
+
+    def type_of(self, values: pa.BinaryArray, selection: Selection = None) -> pa.DataType:
+        raise InvalidData(self.cause)
+
+    def decode(
+        self,
+        values: pa.BinaryArray,
+        wanted: pa.DataType,
+        selection: Selection = None,
+        step: Step = SAME,
+    ) -> pa.Array:
+        raise InvalidData(self.cause)
+
+
+@dataclass(frozen=True)
+class Version:
+    """A schema, and for Protobuf one of its messages. Plain JSON has no `id`."""
+
+    id: int | UUID | None
+    message: str | None
+    decoder: Decoder = field(compare=False)
+    format: str = field(default="JSON", compare=False)
+    text: str = field(default="", compare=False)
+
+
+class History(NamedTuple):
+    """The versions that give a topic its columns. Both lists begin with the newest."""
+
+    written: list[Version]
+    unwritten: list[Version]
+    of_subject: set[Version]
+    """These are in the topic's own subject."""
+
+
+class Schemas:
+    """The schemas of a topic's keys or values. The registry is only asked when one is needed."""
+
+    def __init__(self, target: Target, topic: str, field: str) -> None:
+        self._target, self._topic, self._field = target, topic, field
+        self._decoder = lru_cache(serdes.SCHEMAS_KEPT_MAX)(decoder_of)
+        self._subjects: dict[str, list[int]] = {}
+        self.is_named = bool(target.registry.named)
+
+    @cached_property
+    def _client(self) -> RegistryClient:
+        return RegistryClient(registry_of(self._target))
+
+    @cached_property
+    def _lookup(self) -> serdes.Decoder:
+        return serdes.Decoder(self._client)
+
+    def versions(self, wanted: int | UUID, group: Group) -> Iterator[tuple[Version, Group]]:
+        """The values of one schema with their decoders. Raises Failed about the registry."""
+        try:
+            schema = self._lookup.schema(self._topic, self._field, wanted)
+        except InvalidData as error:
+            yield Version(wanted, None, Refusal(str(error))), group
+            return
+        is_protobuf = schema.schema_type == "PROTOBUF"
+        for message, some in _by_message(schema, group) if is_protobuf else [(None, group)]:
+            yield self._version(wanted, schema, message), some
+
+    def _version(self, number: int | UUID, schema: Any, message: str | None) -> Version:
+        decoder = self._decoder(schema, message)
+        return Version(number, message, decoder, schema.schema_type, schema.canonical)
+
+    def ids_of(self, field: str) -> list[int]:
+        """The schemas of the topic's subject for keys or values, if the user may list them."""
+        return self._ids(f"{self._topic}-{field}")
+
+    def _ids(self, subject: str) -> list[int]:
+        if subject not in self._subjects:
+            found = []
+            with suppress(NotFound, Denied):
+                for version in self._client.versions(subject)[-VERSIONS_MAX:]:
+                    found.append(self._client.version(subject, version).id or 0)
+            self._subjects[subject] = found
+        return self._subjects[subject]
+
+    def history(self, written: Collection[Version]) -> History:
+        """A later schema has a higher id, unless it was registered in another subject before.
+        So subjects decide the order as far as they can."""
+        listed = list(self._of_subject([each.message for each in written if each.message]))
+        by_text = {(each.text, each.message): each for each in listed}
+        same = {x: x if x in listed else by_text.get((x.text, x.message), x) for x in written}
+        ordered = sorted(written, key=lambda each: _number(same[each]))
+        names = Counter(x.decoder.shape.names[:1] for x in written if same[x] not in listed)
+        several = [name for some, count in names.items() if count > 1 for name in some]
+        subjects = [each for name in several for each in (name, f"{self._topic}-{name}")]
+        for ids in (*map(self._ids, subjects), self.ids_of(self._field)):
+            places = {number: place for place, number in enumerate(ids)}
+            known = {x: places[number] for x in ordered if (number := _number(same[x])) in places}
+            in_order = iter(sorted(known, key=known.__getitem__))
+            ordered = [next(in_order) if each in known else each for each in ordered]
+        unwritten = [each for each in listed if each not in same.values()]
+        own = {*listed, *(each for each in written if same[each] in listed)}
+        return History(ordered[::-1], unwritten[::-1], own)
+
+    def _of_subject(self, messages: list[str]) -> Iterator[Version]:
+        for number in dict.fromkeys(self.ids_of(self._field)):
+            with suppress(InvalidData, NotFound, Denied):
+                schema = self._lookup.schema(self._topic, self._field, number)
+                own = schema.message_names()
+                used = [each for each in own if each in messages] if messages else own[:1]
+                for message in used if own else [None]:
+                    version = self._version(number, schema, message)
+                    if not isinstance(version.decoder, Refusal):
+                        yield version
+
+
+def _number(version: Version) -> int:
+    return version.id if isinstance(version.id, int) else 0
+
+
+def _by_message(schema: Any, group: Group) -> list[tuple[str | None, Group]]:
+    """A zero byte stands for the first message of a Protobuf schema, which is the usual one."""
+    if schema.message_names() and not pc.starts_with(group.values, "\0").false_count:
+        return [(schema.message_names()[0], _without_start(group, 1))]
+    found = defaultdict(list)
+    for row, payload in zip(group.rows.to_pylist(), group.values.to_pylist(), strict=True):
+        try:
+            message, start = schema.message_at(payload)
+        except InvalidData:
+            message, start = None, 0
+        found[message].append((row, payload[start:]))
+    return [(message, _grouped(pairs)) for message, pairs in found.items()]
+
+
+def decoder_of(schema: Any, message: str | None) -> Decoder:
+    """The libraries of a format are imported when a topic has it."""
+    try:
+        if schema.schema_type == "AVRO":
+            return AvroDecoder(schema.root)
+        if schema.schema_type == "JSON":
+            from partitions.tools.tables.formats.json_schema import declared_type
+
+            return JsonDecoder(declared_type(schema.root), schema.root.get("title", str))
+        if message not in schema.message_names():
+            return Refusal("It names no message of its schema.")
+        from partitions.tools.tables.formats.protobuf import ProtobufDecoder
+
+        return ProtobufDecoder(schema.descriptor(message))
+    except InvalidData as error:
+        return Refusal(str(error))

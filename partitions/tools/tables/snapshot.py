@@ -1,0 +1,179 @@
+"""Which records a table has. The offsets are fixed once, so that every pass reads the same."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping
+from typing import Final
+
+from partitions.client import Client, TopicPartition
+from partitions.client.offsets import EARLIEST, LATEST
+from partitions.tools.admin.connecting import run
+from partitions.tools.admin.topic_partitions import PartitionSelection, existing, positions
+from partitions.tools.errors import Denied, Failed
+from partitions.tools.tables.fetching import NOTHING_UNUSED, Gap, Records, Unused, fetch
+from partitions.tools.tables.latest import LatestValues
+from partitions.tools.tables.options import Offsets, Options
+from partitions.tools.target import Target
+
+_ROUNDS_MAX: Final = 5
+"""So often, `latest` reads on. Transactions leave unused offsets too, so there has to be an end."""
+
+
+class Snapshot:
+    """The committed records that a topic has now, within the bounds of the options."""
+
+    def __init__(
+        self,
+        target: Target,
+        topic: str,
+        options: Options,
+        on_poll: Callable[[int], None],
+        unused: Unused = NOTHING_UNUSED,
+    ) -> None:
+        has_times = options.since_ms is not None or options.until_ms is not None
+        self._unused = Unused(unused.keys, unused.timestamps and not has_times)
+        if options.latest:
+            self._unused = NOTHING_UNUSED
+        self._target, self._topic, self._options, self._on_poll = target, topic, options, on_poll
+        self._whole: dict[int, range] = {}
+        self._without_late: dict[int, range] = {}
+        self.ranges: dict[int, range] = {}
+        self._topic_id = run(target, self._find_ranges)
+
+    async def _find_ranges(self, client: Client) -> bytes:
+        options = self._options
+        places = await existing(client, [PartitionSelection(self._topic, options.partitions)])
+        for bound in (options.start_offset, options.end_offset):
+            if isinstance(bound, Mapping):
+                await existing(client, [PartitionSelection(self._topic, tuple(bound))])
+        topic_id = await client.topic_id(self._topic)
+
+        async def at(time_ms: int | None) -> dict[int, int]:
+            if time_ms is None:
+                return {}
+            found = await positions(client, dict.fromkeys(places, time_ms), committed=True)
+            return {place[1]: offset for place, offset in found.required().items() if offset >= 0}
+
+        ends, firsts, since = await at(LATEST), await at(EARLIEST), await at(options.since_ms)
+        until = await at(options.until_ms)
+        # Timestamps need not rise with offsets, and no request finds the last record before a time.
+        # So only the user can tell that the rest of a partition has no row.
+        late = {}
+        if options.until_ms is not None and options.lateness_ms is not None:
+            late = await at(min(options.until_ms + options.lateness_ms, 2**63 - 1))
+        for partition, end in ends.items():
+            start = _bound(options.start_offset, partition, firsts[partition])
+            if options.since_ms is not None:
+                start = max(start, since.get(partition, end))
+            stop = min(end, late.get(partition, end), _bound(options.end_offset, partition, end))
+            self.ranges[partition] = range(start, stop)
+            self._without_late[partition] = range(start, min(stop, until.get(partition, stop)))
+            self._whole[partition] = range(firsts[partition], end)
+        return topic_id
+
+    @property
+    def is_sample_whole(self) -> bool:
+        """Whether the sample has every record."""
+        size = self._options.sample
+        return not size or sum(map(len, self.ranges.values())) <= size
+
+    def sample(self, is_enough: Callable[[], bool]) -> Iterator[Records]:
+        """Records from both ends of each partition. Offsets need not have values, so more follow
+        until it `is_enough`: at last from outside the bounds, for an empty table's columns."""
+        size, ranges = self._options.sample, self.ranges
+        if self.is_sample_whole:
+            yield from _records(self._within(ranges))
+        else:
+            each = -(-size // (2 * sum(map(bool, ranges.values()))))
+            yield from _records(self._within({n: x[:each] for n, x in ranges.items()}))
+            tails = {n: x[each:][-each:] for n, x in self._without_late.items()}
+            yield from _records(self._within(tails))
+        newest = {partition: offsets[-100:] for partition, offsets in self._whole.items()}
+        for further in (_records(self._within(ranges)), _records(self._fetch(newest))):
+            while not is_enough() and (records := next(further, None)):
+                yield records
+
+    def read(self) -> Iterator[Records | Gap]:
+        """One pass over all records."""
+        yield from self._latest() if self._options.latest else self._within(self.ranges)
+        if run(self._target, Client.topic_id, self._topic) != self._topic_id:
+            raise Failed(f"topic {self._topic} was deleted and created again while it was read")
+
+    def _within(self, ranges: dict[int, range]) -> Iterator[Records | Gap]:
+        for found in self._fetch(ranges):
+            yield self._in_time(found) if isinstance(found, Records) else found
+
+    def _fetch(self, ranges: dict[int, range]) -> Iterator[Records | Gap]:
+        return fetch(self._target, self._topic, ranges, self._on_poll, self._unused)
+
+    def _in_time(self, records: Records) -> Records:
+        if self._options.since_ms is not None:
+            records = records.where(records.timestamps >= self._options.since_ms)
+        if self._options.until_ms is not None:
+            records = records.where(records.timestamps < self._options.until_ms)
+        return records
+
+    def _latest(self) -> Iterator[Records | Gap]:
+        """Compaction can remove a value for a newer one past the end, and leaves only an unused
+        offset. So such partitions are read on, for the keys that have no row yet."""
+        latest, ranges = LatestValues(), self.ranges
+        for number in range(1 + _ROUNDS_MAX):
+            latest.choose(_records(self._within(ranges)))
+            counts: Counter[int] = Counter()
+            for found in self._fetch(ranges):
+                if isinstance(found, Records):
+                    counts.update(found.partitions.tolist())
+                    found = latest.select(self._in_time(found), keyless=number == 0)
+                yield found
+            ends = {n: x.stop for n, x in ranges.items() if counts[n] < len(x)}
+            if not ends or not self._may_be_compacted():
+                break
+            ranges = self._from(ends)
+            for partition in [*filter(self._has_given_end, ranges)]:
+                yield from self._unknown_key(latest, partition, ranges.pop(partition).stop)
+        yield from latest.missing()
+
+    def _may_be_compacted(self) -> bool:
+        from partitions.tools.admin import (
+            configs,  # It imports all settings, which slows each query's start.
+        )
+
+        try:
+            rows = run(self._target, configs.describe, configs.Owner(configs.TOPIC, self._topic))
+        except Denied:
+            return True
+        return not any(row["name"] == "cleanup.policy" and row["value"] == "delete" for row in rows)
+
+    def _from(self, starts: dict[int, int]) -> dict[int, range]:
+        """The offsets from these to the present ends of their partitions."""
+        places = {TopicPartition(self._topic, partition): LATEST for partition in starts}
+        ends = run(self._target, positions, places, committed=True).required()
+        return {partition: range(starts[partition], end) for (_, partition), end in ends.items()}
+
+    def _has_given_end(self, partition: int) -> bool:
+        options = self._options
+        return options.until_ms is not None or _bound(options.end_offset, partition, -1) >= 0
+
+    def _unknown_key(self, latest: LatestValues, partition: int, end: int) -> Iterator[Gap]:
+        """No newer value can stand for the one at an end that the user has given."""
+        cause = (
+            "its key has no record before the given end, where compaction may have removed one; "
+            "without that end, the latest values are complete"
+        )
+        later = {partition: range(self._without_late[partition].stop, end)}
+        for records in _records(self._fetch(later)):
+            for key, offset in zip(records.keys.to_pylist(), records.offsets.tolist(), strict=True):
+                if key is not None and not latest.knows(key):
+                    yield Gap(partition, offset, cause)
+                    return
+
+
+def _bound(given: Offsets, partition: int, default: int) -> int:
+    offset = given.get(partition) if isinstance(given, Mapping) else given
+    return default if offset is None else offset
+
+
+def _records(source: Iterator[Records | Gap]) -> Iterator[Records]:
+    """Gaps are left to the pass that gives the rows, which meets them too."""
+    return (each for each in source if isinstance(each, Records))

@@ -1,0 +1,135 @@
+"""What a query names, found in DuckDB's tree of it. In doubt, it counts as using everything."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from duckdb import DuckDBPyConnection
+
+from partitions.tools.errors import Invalid
+from partitions.tools.tables.formats.arrow_types import Path, folded
+from partitions.tools.tables.formats.selection import Selection, selection_of
+
+Node = dict[str, Any]
+_EVERYTHING: Final[Path] = ()
+_TABLES: Final = ("BASE_TABLE", "SUBQUERY", "JOIN")
+
+
+@dataclass(frozen=True)
+class Usage:
+    """A name counts for every table of the query."""
+
+    tables: set[str]
+    qualified: dict[str, str] = field(default_factory=dict)
+    """For each table that is written like `a.b` without quotes, it has the last part."""
+    selection: Selection = None
+    computed: Selection = None
+    """The part of the selection that is not only cast, or passed on to the result."""
+    references: list[list[Path]] = field(default_factory=list)
+    """For each name that the query does not define itself, it has the fields that it can mean."""
+
+
+def usage_of(database: DuckDBPyConnection, text: str) -> Usage:
+    """Raises Invalid for a statement that lists tables."""
+    literal = text.replace("'", "''")
+    serializing = f"select json_serialize_sql('{literal}', skip_null := true, skip_empty := true)"
+    nodes: list[Node] = []
+
+    def collect(node: Node) -> Node:
+        nodes.append(node)
+        return node
+
+    [(serialized,)] = database.sql(serializing).fetchall()
+    tree = json.loads(serialized, object_hook=collect)
+    if tree["error"]:  # DuckDB gives no tree of a PIVOT.
+        words = re.findall(r"[\w.-]+", text)
+        return Usage(set(words))
+    return _Tree(tree["statements"][0]["node"], nodes).usage()
+
+
+class _Tree:
+    def __init__(self, root: Node, nodes: list[Node]) -> None:
+        self._root, self._nodes = root, nodes
+        self._tables = self._all("BASE_TABLE")
+        names = [each["table_name"] for each in self._tables]
+        names += [x["alias"] for x in self._all(*_TABLES) if "alias" in x and "class" not in x]
+        self._table_names = set(map(folded, names))
+        self._orders = [x["expression"] for x in nodes if "null_order" in x and "expression" in x]
+        by_all = {id(each) for each in self._orders if _is_order_by_all(each)}
+        self._stars = [each for each in self._all("STAR") if id(each) not in by_all]
+
+    def _all(self, *kinds: str) -> list[Node]:
+        return [each for each in self._nodes if each.get("type") in kinds]
+
+    def usage(self) -> Usage:
+        if any("query" not in each for each in self._all("SHOW_REF")):
+            raise Invalid("each topic is a table, and `quorate topic list` shows them")
+        named = [(node, path, self._meanings(path)) for node, path in self._names()]
+        paths = [each for _, _, meanings in named for each in meanings]
+        passed = self._passed_on({folded(path[0]) for _, path, _ in named})
+        computed = [each for node, _, some in named if id(node) not in passed for each in some]
+        unnamed = [_EVERYTHING] if self._uses_unnamed_columns() else []
+        aliases = {folded(each["alias"]) for each in self._nodes if "alias" in each}
+        aliases -= self._table_names
+        qualified = (each["qualified_name"]["path"] for each in self._tables)
+        return Usage(
+            {each["table_name"] for each in self._tables},
+            {".".join(parts): parts[-1] for parts in qualified if len(parts) > 1},
+            None if self._stars else selection_of(paths + unnamed),
+            selection_of(computed + unnamed),
+            [meanings for _, path, meanings in named if folded(path[0]) not in aliases],
+        )
+
+    def _names(self) -> Iterator[tuple[Node, Path]]:
+        for node in self._nodes:
+            found = [node["column_names"]] if node.get("type") == "COLUMN_REF" else []
+            found += [[name] for name in node.get("using_columns", ())]
+            if "function_name" in node:  # In `city.upper()`, the column looks like a schema.
+                found.append(node.get("qualified_name", {}).get("path", [])[:-1])
+            yield from ((node, tuple(names)) for names in found if names)
+
+    def _meanings(self, path: Path) -> list[Path]:
+        """`a.b` is a field of the column `a`, or a column of the table `a`. `a` alone is a row."""
+        ends = (n for n, name in enumerate(path, 1) if folded(name) in self._table_names)
+        return [path, *(path[end:] for end in ends)]
+
+    def _uses_unnamed_columns(self) -> bool:
+        """Whether the query can compute with a column that it does not name."""
+        return (
+            bool(self._all("POSITIONAL_REFERENCE", "PIVOT"))
+            or any(each.get("ref_type") == "NATURAL" for each in self._all("JOIN"))
+            or any(each["show_type"] != "DESCRIBE" for each in self._all("SHOW_REF"))
+            or any("column_name_alias" in each for each in self._tables)
+            or any(x.get("function_name") in ("query", "query_table") for x in self._nodes)
+            or (bool(self._stars) and self._hides_names_of_stars())
+        )
+
+    def _hides_names_of_stars(self) -> bool:
+        items = {id(x) for node in self._nodes for x in node.get("select_list", ())}
+        return (
+            any(id(each) not in items or each.get("rename_list") for each in self._stars)
+            or any(each["class"] in ("CONSTANT", "STAR") for each in self._orders)
+            or any("column_name_alias" in each or "aliases" in each for each in self._nodes)
+            or bool(self._all("SET_OPERATION_NODE"))
+        )
+
+    def _passed_on(self, names: set[str]) -> set[int]:
+        """The nodes whose values are only cast, or only put into the result."""
+        passed = {id(each["child"]) for each in self._all("OPERATOR_CAST")}
+        if any(each["class"] == "STAR" for each in self._orders):
+            return passed
+        places = {x["literal"].get("text") for x in self._orders if x["class"] == "CONSTANT"}
+        for place, item in enumerate(self._root.get("select_list", ()), 1):
+            is_sorted = str(place) in places or folded(item.get("alias", "")) in names
+            if item["class"] == "COLUMN_REF" and not is_sorted:
+                passed.add(id(item))
+        return passed
+
+
+def _is_order_by_all(order: Node) -> bool:
+    """DuckDB writes it like `columns(*)`, but gives it no place in the text."""
+    return order["class"] == "STAR" and not order.get("query_location_length")

@@ -1,0 +1,52 @@
+"""The number of records between two offsets."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from partitions.client import sockets
+from partitions.records import Record, build_batch, parse_header
+from partitions.tools.admin.queues import progress
+
+WIDE = 2**40
+
+
+def batch(first: int, kept: Any, last: int) -> bytes:
+    records = [Record(offset, value=b"v") for offset in kept]
+    fields = {"base_offset": first, "last_offset_delta": last - first}
+    return bytes(build_batch(records, base_timestamp=1, **fields))
+
+
+LOG = [batch(0, range(10), 9), batch(10, [15, 900], 999), batch(WIDE, [WIDE], WIDE)]
+
+
+@pytest.fixture(autouse=True)
+def leader(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Answers a Fetch with one batch."""
+
+    async def fetch(client: Any, partition: Any, offset: int, **_: Any) -> Any:
+        found = next((each for each in LOG if parse_header(each).last_offset >= offset), b"")
+        return SimpleNamespace(records=found, aborted_transactions=None)
+
+    monkeypatch.setattr(progress, "fetch", fetch)
+
+
+def count(first: int, end: int) -> int:
+    return sockets.run(progress.RecordCounter(None).count(("t", 0), first, end))
+
+
+@pytest.mark.parametrize(
+    ("first", "end", "records"),
+    [(0, WIDE + 1, 13), (3, 7, 4), (16, WIDE + 1, 2), (5, 900, 6), (1000, WIDE, 0)],
+)
+def test_gaps_do_not_count(first: int, end: int, records: int) -> None:
+    assert count(first, end) == records
+
+
+def test_offsets_that_are_not_read_count(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert count(WIDE, WIDE + 5) == 5
+    monkeypatch.setattr(progress, "BYTES_MAX", 1)
+    assert count(0, 1000) == 1000

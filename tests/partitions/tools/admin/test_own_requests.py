@@ -1,0 +1,70 @@
+"""Commands get the same from our own requests as from brokers of releases without them."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from cli.exits import ExitCode
+from partitions import wire
+from partitions.api import VERSIONS
+from partitions.client import ANY, ClientError, TopicPartition, compaction, tiering
+from partitions.records import Record, build_batch
+from raftlog.testing.reactor import EPOCH_MS
+from tests.partitions.tools.admin.test_tiering import SETTINGS, TIERED, batch, until
+
+pytestmark = pytest.mark.parametrize("simulated", [SETTINGS], indirect=True, ids=[""])
+
+
+def as_earlier_release(cluster, monkeypatch):
+    """A new client, to which brokers list only Kafka's APIs."""
+    monkeypatch.setattr(VERSIONS, "_with_own", VERSIONS._keys)
+    return cluster.client()
+
+
+def test_a_broker_without_the_request_is_not_sent_it(simulated, monkeypatch):
+    client = as_earlier_release(simulated, monkeypatch)
+    with pytest.raises(ClientError, match="lacks DescribeTiers: it is not quorate, or an earlier"):
+        simulated.run(client.request(ANY, wire.describe_tiers.DescribeTiersRequest()))
+
+
+def test_both_ways_tell_the_same_about_tiers(simulated, monkeypatch):
+    client = simulated.client()
+    simulated.run(client.create_topic("t", 1, 1, TIERED))
+    for number in range(4):
+        simulated.run(client.produce("t", 0, batch(number)))
+    ((node, replica),) = simulated.replicas("t", 0).items()
+    until(simulated, lambda: replica.tiered_end_offset == 3)
+    later_us = simulated.reactor.now_us() + 1_000_000  # the manifest follows the segments
+    until(simulated, lambda: simulated.reactor.now_us() > later_us)
+
+    async def told(client):
+        (cluster,) = await tiering.folders(client)
+        (topic,) = await tiering.folders(client, cluster)
+        stored = await tiering.stored_partitions(client, f"{cluster}/{topic}", [0, 1])
+        state = (await tiering.states(client, (await client.brokers())[node], ["t"]))[place]
+        with pytest.raises(ClientError, match="look again"):
+            await tiering.resume(client, ANY, place, "id")
+        return stored, state | {"pending_seconds": 0}
+
+    place = TopicPartition("t", 0)
+    stored, state = simulated.run(told(client))
+    assert [(each.topic, each.start, each.end) for each in stored] == [("t", 0, 3)]
+    assert (state["remote_end"], state["open_transaction"], state["stop"]) == (3, None, None)
+    assert simulated.run(told(as_earlier_release(simulated, monkeypatch))) == (stored, state)
+
+
+def test_compaction_is_requested_and_watched_without_an_admin_port(quorate, simulated, monkeypatch):
+    client = simulated.client()
+    simulated.run(client.create_topic("t", 1, 1, {"cleanup.policy": "compact"}))
+    for _ in range(3):
+        same = build_batch([Record(key=b"k", value=b"v")], base_timestamp=EPOCH_MS)
+        simulated.run(client.produce("t", 0, bytes(same)))
+    result = quorate("topic", "compact", "t", "--now", "-o", "json")
+    assert result.code == ExitCode.OK, result
+    (row,) = json.loads(result.out)
+    assert row["compacted"] and (row["dirty_ratio"], row["error"]) == (0, None)
+    (replica,) = simulated.replicas("t", 0).values()
+    later_ms = simulated.run(compaction.request(as_earlier_release(simulated, monkeypatch), "t"))
+    until(simulated, lambda: replica.config.compaction_requested_ms == later_ms)

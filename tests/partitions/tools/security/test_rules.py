@@ -1,0 +1,182 @@
+"""What `quorate security check` finds, from settings as brokers have them."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from metadata.settings import BrokerSettings, load_settings
+from partitions.tools.security.facts import AccessRule, Broker, Facts
+from partitions.tools.security.rules import findings
+from raftlog.engine.network.certificates import Certificate
+
+NOW = datetime(2026, 12, 24, tzinfo=UTC)
+AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+CLOSED = {
+    "node.id": "1",
+    "log.dirs": "/data",
+    "listeners": "SECURE://b1.example:9093",
+    "listener.security.protocol.map": "SECURE:SASL_SSL",
+    "peer.listener": "b1.example:9192",
+    "security.inter.broker.protocol": "SSL",
+    "ssl.keystore.location": "/own.pem",
+    "ssl.truststore.location": "/ca.pem",
+    "authorizer.class.name": AUTHORIZER,
+    "super.users": "User:admin",
+}
+PLAIN_USERS = 'org.apache.kafka.common.security.plain.PlainLoginModule required user_a="b";'
+
+
+def settings(**changes: str) -> BrokerSettings:
+    """Those of a closed broker, with changes; two underscores stand for a dot."""
+    changed = {name.replace("__", "."): value for name, value in changes.items()}
+    return load_settings(flags={**CLOSED, **changed})
+
+
+def problems(facts: Facts) -> list[str]:
+    return [found.problem for found in findings(facts)]
+
+
+def of_broker(**changes: str) -> list[str]:
+    return problems(Facts(NOW, {1: Broker(settings(**changes))}))
+
+
+def test_nothing_is_found_in_a_closed_cluster() -> None:
+    certificate = Certificate("CN=b1", NOW + timedelta(days=31), self_signed=False)
+    rules = (
+        AccessRule("User:*", "describe", "topic", "*"),
+        AccessRule("User:*", "read", "topic", "news"),
+        AccessRule("User:ops", "all", "cluster", "kafka-cluster"),
+    )
+    broker = Broker(settings(), {"SECURE": certificate})
+    assert findings(Facts(NOW, {1: broker}, rules, {"admin": 15_000})) == []
+
+
+@pytest.mark.parametrize(
+    ("changes", "part"),
+    [
+        (
+            {"security__inter__broker__protocol": "PLAINTEXT", "unsafe__open__peers": "true"},
+            "can join as a broker",
+        ),
+        (
+            {"security__inter__broker__protocol": "PLAINTEXT", "peer__secret": "x"},
+            "connections between brokers are not encrypted",
+        ),
+        ({"listener__security__protocol__map": "SECURE:PLAINTEXT"}, "neither encryption nor login"),
+        ({"listener__security__protocol__map": "SECURE:SASL_PLAINTEXT"}, "has no encryption"),
+        (
+            {
+                "listener__security__protocol__map": "SECURE:SASL_PLAINTEXT",
+                "sasl__enabled__mechanisms": "PLAIN",
+                "listener__name__secure__plain__sasl__jaas__config": PLAIN_USERS,
+            },
+            "without encryption (PLAIN)",
+        ),
+        ({"listener__security__protocol__map": "SECURE:SSL"}, "listener SECURE has no login"),
+        ({"authorizer__class__name": ""}, "access rules are off"),
+        ({"super__users": "User:admin;User:ANONYMOUS"}, "without a login may do everything"),
+        ({"allow__everyone__if__no__acl__found": "true"}, "are open to everybody"),
+        ({"admin__listener": "b1.example:9644"}, "reaches admin.listener"),
+        ({"store__listener": "b1.example:2380"}, "reaches store.listener"),
+        ({"store__listener": "b1.example:2380", "store__secret": "x"}, "store.listener has no enc"),
+        ({"store__etcd__listener": "b1.example:2379"}, "reaches store.etcd.listener"),
+        (
+            {
+                "listener__security__protocol__map": "SECURE:SASL_SSL,ETCD:SSL",
+                "store__etcd__listener": "b1.example:2379",
+            },
+            "reaches store.etcd.listener",
+        ),
+        (
+            {"ssl__cipher__suites": "ECDHE-RSA-AES128-GCM-SHA256, AES128-GCM-SHA256"},
+            "accepts weak ciphers: AES128-GCM-SHA256",
+        ),
+        (
+            {"ssl__cipher__suites": "ECDHE-RSA-AES128-GCM-SHA256:AES128-SHA"},
+            "accepts weak ciphers: AES128-SHA",
+        ),
+        (
+            {"ssl__cipher__suites": "TLS_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256"},
+            "accepts weak ciphers: TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256",
+        ),
+    ],
+)
+def test_what_is_open_on_a_broker_is_found(changes: dict[str, str], part: str) -> None:
+    (problem,) = of_broker(**changes)
+    assert part in problem
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {
+            "listeners": "SECURE://127.0.0.1:9093",
+            "listener__security__protocol__map": "SECURE:PLAINTEXT",
+        },
+        {"listener__security__protocol__map": "SECURE:SSL", "ssl__client__auth": "required"},
+        {
+            "listener__security__protocol__map": "SECURE:SSL",
+            "listener__name__secure__ssl__client__auth": "required",
+        },
+        {
+            "listener__security__protocol__map": "SECURE:SASL_SSL,ADMIN:SSL",
+            "admin__listener": "b1.example:9644",
+            "listener__name__admin__ssl__client__auth": "required",
+        },
+        {
+            "listener__security__protocol__map": "SECURE:SASL_SSL,ETCD:SSL",
+            "store__etcd__listener": "b1.example:2379",
+            "listener__name__etcd__ssl__client__auth": "required",
+        },
+        {"admin__listener": "127.0.0.1:9644", "store__listener": "[::1]:2380"},
+        {"ssl__cipher__suites": "AES128-GCM-SHA256", "ssl__enabled__protocols": "TLSv1.3"},
+    ],
+)
+def test_what_is_closed_is_not_found(changes: dict[str, str]) -> None:
+    assert of_broker(**changes) == []
+
+
+@pytest.mark.parametrize(
+    ("certificate", "part"),
+    [
+        (Certificate("CN=b", NOW - timedelta(days=1), self_signed=False), "has expired"),
+        (Certificate("CN=b", NOW + timedelta(days=13), self_signed=False), "expires on 2027-01-06"),
+        (Certificate("CN=b", NOW + timedelta(days=99), self_signed=True), "is self-signed"),
+    ],
+)
+def test_certificates(certificate: Certificate, part: str) -> None:
+    (problem,) = problems(Facts(NOW, {1: Broker(settings(), {"PEER": certificate})}))
+    assert part in problem
+
+
+@pytest.mark.parametrize(
+    ("rule", "part"),
+    [
+        (AccessRule("User:*", "all", "topic", "a", prefix=True), "all on topic a..."),
+        (AccessRule("User:ANONYMOUS", "write", "topic", "*"), "write on topic *"),
+        (AccessRule("User:*", "alter", "cluster", "kafka-cluster"), "alter on the cluster"),
+    ],
+)
+def test_rules_for_everybody(rule: AccessRule, part: str) -> None:
+    (problem,) = problems(Facts(NOW, {1: Broker(settings())}, (rule,)))
+    assert part in problem
+
+
+def test_users_with_few_iterations_are_named_up_to_a_number() -> None:
+    users = {f"user{n}": 4096 for n in range(7)} | {"strong": 16_384}
+    (problem,) = problems(Facts(NOW, {1: Broker(settings())}, (), users))
+    assert problem.endswith(": user0, user1, user2, user3, user4 and 2 more")
+
+
+def test_the_most_dangerous_comes_first_and_names_its_brokers() -> None:
+    plain = {"listener__security__protocol__map": "SECURE:PLAINTEXT", "super__users": ""}
+    peers = {"security__inter__broker__protocol": "PLAINTEXT", "unsafe__open__peers": "true"}
+    brokers = {
+        1: Broker(settings(**plain)),
+        2: Broker(settings(**plain, **peers)),
+        3: Broker(settings(**plain)),
+    }
+    found = [(each.problem.split()[0], each.brokers) for each in findings(Facts(NOW, brokers))]
+    assert found == [("whoever", (2,)), ("listener", (1, 2, 3))]
