@@ -30,9 +30,9 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from bench.cluster import led_topic_on
 from bench.table import say
 from cli.main import main
-from cli.read_table import read_table
 from partitions.registry import formats
 from partitions.testbroker import kafka_broker
+from partitions.tools.tables.read_table import read_table
 
 RECORDS = int(os.environ.get("RECORDS", "500000"))
 MEGABYTES = [int(each) for each in os.environ.get("MEGABYTES", "300 3000").split()]

@@ -11,8 +11,8 @@ import click
 from click.core import ParameterSource
 
 from cli import variables
-from cli.input import destination
-from cli.input.addresses import DEFAULT_BOOTSTRAP, DEFAULT_META, AddressList, AddressText
+from cli.input.addresses import AddressList, AddressText
+from cli.input.connection_options import announced, cluster_choice, on_command_line
 from cli.input.encoding import not_text
 from cli.input.former_spellings import also_spelled
 from cli.input.param_type import ParamType
@@ -21,8 +21,19 @@ from cli.input.values import Duration, Seconds
 from cli.meta_credentials import Credentials, credential_options
 from cli.terminal.output import note
 from metadata.input.text import is_utf8
+from partitions.tools import destination
+from partitions.tools.addresses import DEFAULT_BOOTSTRAP, DEFAULT_META
 from partitions.tools.client_settings import profiles, registries
-from partitions.tools.target import DEFAULT_TIMEOUT_S, Target
+from partitions.tools.target import (
+    BOOTSTRAP_VARIABLE,
+    CLIENT_CONFIG_VARIABLE,
+    DEFAULT_TIMEOUT_S,
+    META_VARIABLE,
+    PROFILE_VARIABLE,
+    TIMEOUT_MAX_S,
+    TIMEOUT_MIN_S,
+    Target,
+)
 from raftlog.addresses import Address
 
 __all__ = ["DEFAULT_BOOTSTRAP", "DEFAULT_META", "Address", "AddressList", "AddressText", "Target"]
@@ -186,17 +197,16 @@ class Members:
 
 def target_options(command: Command) -> Command:
     """Add `--bootstrap`, `--timeout`, `--profile`, `--client-config` and `--client-setting`, passed
-    on as one Target. `cli.input.destination` decides what they mean together."""
+    on as one Target. `destination` decides what they mean together."""
 
     def target(given: dict[str, Any]) -> Target:
         ctx = click.get_current_context()
         for name in ("bootstrap", "profile", "client_config", "client_settings"):
             del given[name]
         given.pop("schema_registry", None)
-        found = destination.cluster_of(ctx)
-        settings = tuple(found.settings.items())
-        ctx.with_resource(destination.announced(ctx, found, "cluster"))
-        return Target(found.addresses, given.pop("timeout_s"), settings, found.registry)
+        found = destination.cluster_of(cluster_choice(ctx))
+        ctx.with_resource(announced(ctx, found, "cluster"))
+        return found.target(given.pop("timeout_s"))
 
     return passed_as("target", target, _target_options(), command)
 
@@ -221,10 +231,10 @@ def registry_target_options(command: Command) -> Command:
     def target(given: dict[str, Any]) -> Target:
         for name in ("schema_registry", "bootstrap", "profile", "client_config", "client_settings"):
             del given[name]
-        found = destination.registry_of(click.get_current_context())
+        found = destination.registry_of(cluster_choice(click.get_current_context()))
         for warning in found.warnings:
             note(f"quorate: warning: {warning}")
-        return Target((), given.pop("timeout_s"), tuple(found.settings.items()), found.registry)
+        return found.target(given.pop("timeout_s"))
 
     about = "The cluster whose registry is meant. Only the registry is asked."
     return passed_as("target", target, [registry_option, *_target_options(about)], command)
@@ -236,8 +246,9 @@ def members_options(command: Command) -> Command:
     def members(given: dict[str, Any]) -> Members:
         ctx = click.get_current_context()
         del given["addresses"], given["profile"]
-        found = destination.store_of(ctx)
-        ctx.with_resource(destination.announced(ctx, found, "store"))
+        addresses = on_command_line(ctx, "addresses") or ()
+        found = destination.store_of(addresses, on_command_line(ctx, "profile"))
+        ctx.with_resource(announced(ctx, found, "store"))
         credentials = Credentials.take(given, found.settings)
         return Members(found.addresses, given.pop("timeout_s"), credentials)
 
@@ -281,7 +292,7 @@ def _address_option() -> Callable[[Any], Any]:
         multiple=True,
         default=[DEFAULT_META],
         show_default=True,
-        envvar=variables.META_VARIABLE,
+        envvar=META_VARIABLE,
         help="Addresses of the store's members; one that responds is enough. May be repeated. "
         "[env: QUORATE_META]",
     )
@@ -291,7 +302,7 @@ def _timeout_option() -> Callable[[Any], Any]:
     return click.option(
         "--timeout",
         "timeout_s",
-        type=Seconds(min=0.1, max=3600),
+        type=Seconds(min=TIMEOUT_MIN_S, max=TIMEOUT_MAX_S),
         default=DEFAULT_TIMEOUT_S,
         show_default=True,
         help="Time limit for a response.",
@@ -302,7 +313,7 @@ def _profile_option() -> Callable[[Any], Any]:
     return click.option(
         "--profile",
         metavar="NAME",
-        envvar=variables.PROFILE_VARIABLE,
+        envvar=PROFILE_VARIABLE,
         shell_complete=complete_profiles,
         help="Address and login of `quorate profile`. [env: QUORATE_PROFILE]",
     )
@@ -320,7 +331,7 @@ def _target_options(
             metavar="HOST:PORT,...",
             default=DEFAULT_BOOTSTRAP,
             show_default=True,
-            envvar=variables.BOOTSTRAP_VARIABLE,
+            envvar=BOOTSTRAP_VARIABLE,
             help=f"{about} [env: QUORATE_BOOTSTRAP]",
         ),
         also_spelled("bootstrap", "--bootstrap-servers", "--broker-list"),
@@ -331,7 +342,7 @@ def _target_options(
             "--command-config",
             "client_config",
             type=UserPath(dir_okay=False),
-            envvar=variables.CLIENT_CONFIG_VARIABLE,
+            envvar=CLIENT_CONFIG_VARIABLE,
             help="A file with the settings of a Java or librdkafka client. Put passwords there: "
             "other users can read the arguments of commands. [env: QUORATE_CLIENT_CONFIG]",
         ),

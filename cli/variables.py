@@ -5,12 +5,14 @@ from __future__ import annotations
 from typing import Final
 
 from partitions.tools.client_settings import registries
+from partitions.tools.target import (
+    BOOTSTRAP_VARIABLE,
+    CLIENT_CONFIG_VARIABLE,
+    META_VARIABLE,
+    PROFILE_VARIABLE,
+)
 from raftlog import launcher
 
-BOOTSTRAP_VARIABLE: Final = "QUORATE_BOOTSTRAP"
-CLIENT_CONFIG_VARIABLE: Final = "QUORATE_CLIENT_CONFIG"
-META_VARIABLE: Final = "QUORATE_META"
-PROFILE_VARIABLE: Final = "QUORATE_PROFILE"
 OUTPUT_VARIABLE: Final = "QUORATE_OUTPUT"
 LOG_FORMAT_VARIABLE: Final = "QUORATE_LOG_FORMAT"
 BACKUP_PASSPHRASE_VARIABLE: Final = "QUORATE_BACKUP_PASSPHRASE"

@@ -18,9 +18,9 @@ from hypothesis import HealthCheck, settings
 from tests import isolation  # It comes first, to see the imports of the others.
 
 # isort: split
-from cli.input.destination import has_profile
 from cli.terminal.output import note
 from partitions.tools import notices
+from partitions.tools.destination import has_profile
 from raftlog.boundary import watching
 from tests import own_process
 

@@ -21,7 +21,7 @@ from tests.releases.spellings import sources
 
 pytestmark = pytest.mark.filterwarnings("ignore:(raftlog|metadata).* is deprecated")
 
-DOTTED = rf"(?:{'|'.join((*PACKAGES, 'tests', 'bench'))})(?:\.\w+)+"
+DOTTED = rf"(?:{'|'.join((*PACKAGES, 'tests', 'bench', 'docs.generators'))})(?:\.\w+)+"
 NO_CODE = re.compile(
     r"metadata\.(authentication|authorizer|broker|log|max|name|recovery|request|version)\b"
     r"|.*\.(py|md|edn|json|jsonl|toml|yaml|txt|html|properties|librdkafka)$"
@@ -29,6 +29,7 @@ NO_CODE = re.compile(
 )
 """Settings, files and loggers, and what tests make up."""
 OF_EARLIER_RELEASES = "tests/releases/interface.py"
+ISOLATED_IN_EARLIER_RELEASES = ("tests/isolation/sitecustomize.py", "cli.input.destination")
 
 
 @cache
@@ -64,7 +65,8 @@ def test_a_string_that_is_a_dotted_name_names_something() -> None:
     files = python_texts() | texts("pyproject.toml")
     del files[OF_EARLIER_RELEASES]
     named = matches(rf'"({DOTTED}(?::\w+)?)"', files)
-    assert [(file, name) for file, name in named if not exists(name)] == []
+    gone = [(file, name) for file, name in named if not exists(name)]
+    assert gone == [ISOLATED_IN_EARLIER_RELEASES]
 
 
 def test_what_is_run_with_python_m_exists() -> None:

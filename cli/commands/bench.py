@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 
 from cli.bench.plan import Plan, Span, random_values, values_in
-from cli.input import destination
 from cli.input.completion import complete_topics
 from cli.input.former_spellings import also_spelled
 from cli.input.paths import InputFile, UserPath
@@ -31,6 +30,7 @@ from cli.shared_options import (
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.output import echo, emit_json, emit_rows, note
 from metadata.input.units import BYTES, MILLISECONDS
+from partitions.tools import destination
 from partitions.tools.errors import Failed, Invalid
 
 if TYPE_CHECKING:

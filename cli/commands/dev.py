@@ -16,14 +16,13 @@ from typing import TYPE_CHECKING
 import click
 
 from cli import parent_exit
-from cli.input import destination
 from cli.input.former_spellings import also_spelled
 from cli.input.paths import InputFile, UserPath
 from cli.input.values import Seconds
 from cli.shared_options import DEFAULT_BOOTSTRAP, Address, Target, output_option
 from cli.terminal.output import echo, emit_json, note
 from metadata.input.text import is_utf8, shell_word
-from partitions.tools import extras
+from partitions.tools import destination, extras
 from partitions.tools.errors import Failed, Invalid, PreconditionFailed
 from partitions.tools.words import counted
 

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.commands.backup.options import rate_option
-from cli.input import destination
 from cli.input.addresses import AddressText
 from cli.input.paths import UserPath
 from cli.input.values import Seconds
@@ -22,8 +21,8 @@ from cli.shared_options import (
     wait_option,
 )
 from cli.terminal.output import echo, emit_json, emit_rows, note
+from partitions.tools import destination
 from partitions.tools.errors import Differs, Failed, Invalid, TimedOut
-from partitions.tools.target import Target
 
 if TYPE_CHECKING:
     from cli.copying.mirrors import Document, Pair
@@ -58,7 +57,7 @@ def pair_options(command: Command) -> Command:
             found = destination.other_cluster(*named, "--from")
             for warning in found.warnings:
                 note(f"quorate: warning: {warning}")
-            source = Target(found.addresses, target.timeout_s, tuple(found.settings.items()))
+            source = found.target(target.timeout_s)
         topics, excluded = given.pop("topics"), given.pop("excluded")
         return Pair(source=source, target=target, topics=topics, excluded=excluded)
 

@@ -9,8 +9,7 @@ from typing import Any
 
 import click
 
-from cli.input.addresses import KAFKA_PORT, META_PORT, parse_addresses
-from cli.input.destination import merged, typed_settings
+from cli.input.connection_options import cluster_choice
 from cli.input.former_spellings import former_name
 from cli.input.passwords import read_password
 from cli.input.paths import InputFile
@@ -22,18 +21,15 @@ from cli.shared_options import (
     output_option,
 )
 from cli.terminal.output import emit_record, emit_rows, note
-from cli.variables import (
-    META_VARIABLE,
-    PASSWORD_VARIABLE,
-    PROFILE_VARIABLE,
-    SECRET_VARIABLE,
-    USER_VARIABLE,
-)
+from cli.variables import PASSWORD_VARIABLE, SECRET_VARIABLE, USER_VARIABLE
 from metadata.input.text import printable
+from partitions.tools.addresses import KAFKA_PORT, META_PORT, parse_addresses
 from partitions.tools.client_settings import profiles
 from partitions.tools.client_settings.client_files import ADDRESSES, is_path, read_client_file
 from partitions.tools.client_settings.profiles import Profile
+from partitions.tools.destination import merged, typed_settings
 from partitions.tools.errors import AlreadyExists, Invalid, NotFound
+from partitions.tools.target import META_VARIABLE, PROFILE_VARIABLE
 from raftlog.addresses import InvalidAddress
 
 HIDDEN = "(hidden)"
@@ -214,7 +210,8 @@ def _changed(former: Profile, given: dict[str, Any]) -> Profile:
     from partitions.tools.client_settings.key_stores import with_contents
 
     file: Path | None = given["client_config"]
-    layers = [file and read_client_file(file), typed_settings(click.get_current_context())]
+    typed = typed_settings(cluster_choice(click.get_current_context()).client_settings)
+    layers = [file and read_client_file(file), typed]
     for warning in [text for layer in layers if layer for text in layer.warnings()]:
         note(f"quorate: warning: {printable(warning)}")
     settings = merged([former.settings, *(layer.settings for layer in layers if layer)])

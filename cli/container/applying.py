@@ -25,7 +25,7 @@ from partitions.tools.apply.applying import apply_declarations
 from partitions.tools.apply.declarations import Difference
 from partitions.tools.apply.file import read_declarations
 from partitions.tools.errors import Failed, PreconditionFailed
-from partitions.tools.target import Target
+from partitions.tools.target import BOOTSTRAP_VARIABLE, Target
 from raftlog import launcher
 from raftlog.addresses import join
 
@@ -64,7 +64,7 @@ def start_beside(here: Container) -> None:
     """Start `quorate container apply`. It ends with this process, which becomes the broker."""
     own = here.settings.listeners[0]
     host = "localhost" if own.host in ("", "0.0.0.0", "::") else own.host
-    environment = {variables.BOOTSTRAP_VARIABLE: join(host, own.port)} | here.environment
+    environment = {BOOTSTRAP_VARIABLE: join(host, own.port)} | here.environment
     file = () if here.config is None else ("--config", str(here.config))
     command = launcher.quorate("container", "apply", *file, "--stop-with-stdin")
     theirs, ours = os.pipe()

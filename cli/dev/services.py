@@ -13,11 +13,11 @@ from dataclasses import dataclass, field
 from subprocess import Popen
 from typing import Final
 
-from cli import variables
 from cli.dev import ports, security
 from cli.dev.plan import HOST, Plan
 from cli.supervision import processes
 from partitions.tools.client_settings import registries
+from partitions.tools.target import BOOTSTRAP_VARIABLE, CLIENT_CONFIG_VARIABLE
 from raftlog import launcher
 from raftlog.addresses import Address
 
@@ -27,8 +27,8 @@ CONSOLE_PORT: Final = 8080
 REGISTRY: Final = "schema_registry"
 REGISTRY_PORT: Final = 8081
 _UNSET: Final = (
-    variables.CLIENT_CONFIG_VARIABLE,
-    variables.BOOTSTRAP_VARIABLE,
+    CLIENT_CONFIG_VARIABLE,
+    BOOTSTRAP_VARIABLE,
     registries.VARIABLE,
 )
 """The user's variables may be those of another cluster."""

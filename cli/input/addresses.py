@@ -1,49 +1,14 @@
-"""Addresses as people write them, and click's types for them."""
+"""click's types for addresses."""
 
 from __future__ import annotations
 
-import re
-from contextlib import suppress
-from typing import Any, Final
+from typing import Any
 
 import click
 
 from cli.input.param_type import ParamType
-from raftlog.addresses import Address, InvalidAddress, split
-
-KAFKA_PORT: Final = 9092
-META_PORT: Final = 7001
-DEFAULT_BOOTSTRAP = f"127.0.0.1:{KAFKA_PORT}"
-DEFAULT_META = f"127.0.0.1:{META_PORT}"
-_PROTOCOL: Final = re.compile(r"^(plaintext|ssl|sasl_plaintext|sasl_ssl)://", re.IGNORECASE)
-
-
-def parse_address(text: str, port: int) -> Address:
-    """`host:port`, or a host alone, which has `port`. Raises InvalidAddress."""
-    if not text.isdecimal():
-        with suppress(InvalidAddress):
-            return Address(*split(f"{text}:{port}"))
-    return Address(*split(text))
-
-
-def parse_addresses(text: str, port: int) -> tuple[Address, ...]:
-    """Addresses between commas or spaces. Those of brokers may begin with a security protocol, as
-    listeners do: see `protocols_in`. Raises InvalidAddress."""
-    parts = _parts(text)
-    if not parts:
-        raise InvalidAddress("no address given; expected host:port")
-    if port == KAFKA_PORT:
-        parts = [_PROTOCOL.sub("", part) for part in parts]
-    return tuple(parse_address(part, port) for part in parts)
-
-
-def protocols_in(text: str) -> set[str]:
-    """The security protocols before addresses, as in SSL://host:9093."""
-    return {found[1].upper() for part in _parts(text) if (found := _PROTOCOL.match(part))}
-
-
-def _parts(text: str) -> list[str]:
-    return text.replace(",", " ").split()
+from partitions.tools.addresses import DEFAULT_META, META_PORT, parse_address, parse_addresses
+from raftlog.addresses import Address, InvalidAddress
 
 
 class AddressText(ParamType[Address]):

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
-from cli.input.destination import cluster_of
-from partitions.tools.target import Target
+from cli.input.connection_options import cluster_choice
+from partitions.tools.destination import cluster_of
 from raftlog.addresses import Address
 
 if TYPE_CHECKING:
@@ -83,8 +83,7 @@ def _matching(
     from partitions.tools.admin.connecting import ask, complete, connected
 
     try:
-        cluster = cluster_of(ctx)
-        target = Target(cluster.addresses, PATIENCE_S, tuple(cluster.settings.items()))
+        target = cluster_of(cluster_choice(ctx)).target(PATIENCE_S)
         with connected(target) as client:
             known = complete(ask(client, target.bootstrap[0], PATIENCE_S, names))
     except Exception:  # a completion must never print anything, whatever it is

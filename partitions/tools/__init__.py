@@ -8,7 +8,8 @@
 - `librdkafka`: the producers and consumers of records.
 - `client_settings`: profiles, and the files of Java's and librdkafka's clients.
 
-A `target` says which cluster an operation uses, and `errors` has the ways in which it can fail.
+`destination` decides which cluster a user means. An operation gets it as a `target`, and fails with
+one of the `errors`.
 
 Rules:
 

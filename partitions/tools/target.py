@@ -3,11 +3,20 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from typing import Final
 
 from partitions.tools.client_settings.registries import RegistrySettings
 from raftlog.addresses import Address
 
 DEFAULT_TIMEOUT_S = 10.0
+TIMEOUT_MIN_S: Final = 0.1
+TIMEOUT_MAX_S: Final = 3600
+
+# These variables of the environment choose a cluster or a store.
+BOOTSTRAP_VARIABLE: Final = "QUORATE_BOOTSTRAP"
+CLIENT_CONFIG_VARIABLE: Final = "QUORATE_CLIENT_CONFIG"
+META_VARIABLE: Final = "QUORATE_META"
+PROFILE_VARIABLE: Final = "QUORATE_PROFILE"
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,12 +13,12 @@ from typing import NamedTuple
 
 from confluent_kafka.admin import ResourceType
 
-from cli.input.addresses import parse_addresses
 from jepsen.systems import kafka_jars as jars
 from jepsen.systems.quorate import Quorate
 from partitions.client import Client as OwnClient
 from partitions.client import TopicPartition, imports, sockets
 from partitions.records import HEADER_BYTES, Codec, Record, build_batch, decompress, parse_header
+from partitions.tools.addresses import parse_addresses
 from tests.interop.old_clients import checks
 from tests.interop.old_clients.checks import LARGE_BYTES, latest
 from tests.interop.old_clients.clients import CODECS, Client

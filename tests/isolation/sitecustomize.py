@@ -153,7 +153,8 @@ def install() -> Rules:
     check = rules.audit
     sys.addaudithook(lambda event, arguments: event in WATCHED and check(event, arguments))
     changes = {
-        "cli.input.destination": rules.move_defaults,
+        "partitions.tools.destination": rules.move_defaults,
+        "cli.input.destination": rules.move_defaults,  # its name in earlier releases
         "confluent_kafka.cimpl": rules.watch_librdkafka,
     }
     early = sorted(changes.keys() & sys.modules.keys())

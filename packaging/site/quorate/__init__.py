@@ -29,9 +29,9 @@ __all__ = [
 ]
 
 if TYPE_CHECKING:
-    from cli.read_table import read_table
     from partitions.testbroker import bad_day, kafka_broker
     from partitions.tools.tables.options import UnreadableRecord
+    from partitions.tools.tables.read_table import read_table
     from quorate import store, suite, testbroker
     from raftlog import __version__
 else:

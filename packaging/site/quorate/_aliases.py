@@ -16,7 +16,7 @@ MODULES = {"store": "metadata", "suite": "jepsen.adapter", "testbroker": "partit
 MEMBERS = {
     "bad_day": "partitions.testbroker",
     "kafka_broker": "partitions.testbroker",
-    "read_table": "cli.read_table",
+    "read_table": "partitions.tools.tables.read_table",
     "UnreadableRecord": "partitions.tools.tables.options",
 }
 LAYERS = ("cli", "jepsen", "partitions", "metadata", "raftlog")

@@ -19,7 +19,7 @@ Offsets = int | Mapping[int, int] | None
 
 @dataclass(frozen=True, kw_only=True)
 class Options:
-    """`cli.read_table.read_table` explains these fields."""
+    """`quorate.read_table` explains these fields."""
 
     since_ms: int | None = None
     until_ms: int | None = None

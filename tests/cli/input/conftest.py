@@ -9,7 +9,7 @@ from contextlib import suppress
 
 import pytest
 
-from cli.input import destination
+from partitions.tools import destination
 
 
 class Listener(socketserver.TCPServer):

@@ -11,13 +11,14 @@ import pytest
 from click.shell_completion import ShellComplete
 
 from cli.exits import ExitCode
-from cli.input.addresses import parse_addresses
-from cli.input.destination import cluster_of
+from cli.input.connection_options import cluster_choice
 from cli.main import cli
 from cli.shared_options import Target, target_options
 from metadata.input.files import InvalidFile
+from partitions.tools.addresses import parse_addresses
 from partitions.tools.client_settings import profiles
 from partitions.tools.client_settings.client_files import read_client_file
+from partitions.tools.destination import cluster_of
 from partitions.tools.errors import Failed
 from partitions.tools.librdkafka import clients
 
@@ -26,7 +27,7 @@ SCRAM = "org.apache.kafka.common.security.scram.ScramLoginModule"
 
 def decided(*arguments):
     command = click.command()(target_options(lambda target: None))
-    return cluster_of(command.make_context("c", list(arguments)))
+    return cluster_of(cluster_choice(command.make_context("c", list(arguments))))
 
 
 def read(text):
@@ -93,7 +94,7 @@ def test_tls_that_only_seems_to_be_on_is_told():
 
 
 def test_a_protocol_before_an_address_must_be_the_real_one(monkeypatch):
-    monkeypatch.setattr("cli.input.destination.KAFKA_PORT", 9092)
+    monkeypatch.setattr("partitions.tools.destination.KAFKA_PORT", 9092)
     with pytest.raises(Failed, match="set it to SSL"):
         decided("-b", "SSL://a:1")
 

@@ -1,4 +1,4 @@
-"""Every command connects where, and how, `cli.input.destination` says."""
+"""Every command connects where, and how, `partitions.tools.destination` says."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import click
 import pytest
 
 from cli.exits import ExitCode
-from cli.input.destination import DESTRUCTIVE
+from cli.input.connection_options import DESTRUCTIVE
 from cli.input.encoding import takes_bytes
 from cli.input.former_spellings import Spelling
 from partitions.tools.errors import Unreachable

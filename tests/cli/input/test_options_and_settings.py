@@ -8,9 +8,9 @@ import pytest
 
 from cli.commands.queue.queues import sender
 from cli.exits import ExitCode
-from cli.input.addresses import parse_addresses
 from cli.shared_options import Target
 from metadata.input.files import InvalidFile
+from partitions.tools.addresses import parse_addresses
 from partitions.tools.client_settings.client_files import read_client_file
 from partitions.tools.librdkafka import clients
 

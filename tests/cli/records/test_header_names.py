@@ -6,11 +6,11 @@ import json
 from unittest.mock import AsyncMock
 
 from cli.exits import ExitCode
-from cli.input.addresses import parse_addresses
 from cli.shared_options import Target
 from partitions.client import TopicPartition
 from partitions.client.records import produce
 from partitions.records import Record, build_batch
+from partitions.tools.addresses import parse_addresses
 from partitions.tools.admin.connecting import run
 from partitions.tools.librdkafka import headers as fetching
 

@@ -22,7 +22,7 @@ KAFKA = "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.username=alice\n
 def own_profiles(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     monkeypatch.delenv("QUORATE_SCHEMA_REGISTRY", raising=False)
-    monkeypatch.setattr("cli.input.destination.KAFKA_PORT", 9092)
+    monkeypatch.setattr("partitions.tools.destination.KAFKA_PORT", 9092)
 
 
 @pytest.fixture

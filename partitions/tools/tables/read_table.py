@@ -7,17 +7,22 @@ import time
 import warnings
 from collections.abc import Iterable, Mapping
 from datetime import date, timedelta
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
-import click
-
-from cli.shared_options import registry_option, target_options
 from metadata.input.dates import moment_ms
-from metadata.input.units import duration_ms
+from metadata.input.files import expanded
+from metadata.input.units import SECONDS, duration_ms
 from partitions.tools import extras
+from partitions.tools.destination import ClusterChoice, cluster_of
 from partitions.tools.errors import Invalid
 from partitions.tools.tables.options import SAMPLE, Offsets, Options
-from partitions.tools.target import DEFAULT_TIMEOUT_S, Target
+from partitions.tools.target import (
+    CLIENT_CONFIG_VARIABLE,
+    DEFAULT_TIMEOUT_S,
+    TIMEOUT_MAX_S,
+    TIMEOUT_MIN_S,
+)
 
 if TYPE_CHECKING:
     from partitions.tools.tables.table import TopicTable
@@ -86,32 +91,58 @@ def read_table(
         sample=sample,
         errors=errors,
     )
-    given = {
-        "bootstrap": bootstrap,
-        "registry": registry,
-        "profile": profile,
-        "client-config": client_config,
-        "timeout": timeout,
-    }
-    words = [f"--{name}={value}" for name, value in given.items() if value is not None]
-    words += [f"-X{name}={value}" for name, value in (client_settings or {}).items()]
-    try:
-        with _target.make_context("read_table", words) as context:
-            target = _target.invoke(context)
-    except click.ClickException as error:
-        raise Invalid(error.format_message()) from None
-    table = TopicTable(target, topic, options)
+    timeout_s = _timeout_s(timeout)
+    choice = ClusterChoice(
+        bootstrap=_text(bootstrap),
+        registry=_text(registry),
+        profile=_text(profile),
+        client_config=_client_file(client_config),
+        client_settings=[_setting(*each) for each in (client_settings or {}).items()],
+    )
+    cluster = cluster_of(choice)
+    for sentence in cluster.warnings:
+        warnings.warn(sentence, stacklevel=2)
+    table = TopicTable(cluster.target(timeout_s), topic, options)
     for sentence in filter(None, (table.unreadable(), *table.cautions())):
         warnings.warn(sentence, stacklevel=2)
     return table
 
 
-@click.command()
-@registry_option
-@target_options
-def _target(target: Target) -> Target:
-    """The options of the commands find the cluster, so that both always mean the same one."""
-    return target
+def _text(value: object) -> str | None:
+    return None if value is None else str(value)
+
+
+def _timeout_s(timeout: object) -> float:
+    """Like `--timeout`, this also takes a text with a unit."""
+    text = str(DEFAULT_TIMEOUT_S if timeout is None else timeout)
+    try:
+        seconds = float(text)
+    except ValueError:
+        try:
+            seconds = float(SECONDS.amount(text))
+        except ValueError as error:
+            raise Invalid(f"timeout={timeout!r}: {error}") from None
+    if not TIMEOUT_MIN_S <= seconds <= TIMEOUT_MAX_S:
+        raise Invalid(f"timeout={timeout!r}: give {TIMEOUT_MIN_S} to {TIMEOUT_MAX_S} seconds")
+    return seconds
+
+
+def _client_file(given: str | os.PathLike[str] | None) -> Path | None:
+    name = (os.environ.get(CLIENT_CONFIG_VARIABLE) or None) if given is None else os.fspath(given)
+    if name is None:
+        return None
+    path = expanded(name)
+    if os.path.isdir(path):
+        raise Invalid(f"the client file {name!r} is a directory")
+    if os.path.exists(path) and not os.access(path, os.R_OK):
+        raise Invalid(f"the client file {name!r} is not readable")
+    return path
+
+
+def _setting(name: str, value: object) -> tuple[str, str]:
+    if not (name := str(name).strip()):
+        raise Invalid("client_settings has a setting without a name")
+    return name, str(value).strip()
 
 
 def _lateness_ms(lateness: timedelta | str | None) -> int | None:

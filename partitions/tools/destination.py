@@ -1,45 +1,35 @@
-"""Where a command connects, and how: the one place that decides it.
+"""Where a command or `read_table` connects, and how: the one place that decides it.
 
-An address on the command line wins. Otherwise the environment, the client file and the profile have
-to agree, and the default counts only if none of them names an address. Settings are those of the
-profile, then of the client file, then of `-X`.
+An address that is given as an argument wins. Otherwise the environment, the client file and the
+profile have to agree, and the default counts only if none of them names an address. Settings are
+those of the profile, then of the client file, then of `-X`.
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
-import click
-from click.core import ParameterSource
-
-from cli.input.addresses import KAFKA_PORT, META_PORT, parse_addresses, protocols_in
-from cli.terminal.output import note
-from cli.variables import (
+from metadata.input.text import printable
+from partitions.tools.addresses import KAFKA_PORT, META_PORT, parse_addresses, protocols_in
+from partitions.tools.client_settings import profiles, registries
+from partitions.tools.client_settings.registries import RegistrySettings
+from partitions.tools.errors import Failed, Invalid
+from partitions.tools.target import (
     BOOTSTRAP_VARIABLE,
     CLIENT_CONFIG_VARIABLE,
     META_VARIABLE,
     PROFILE_VARIABLE,
+    Target,
 )
-from metadata.input.text import printable
-from partitions.tools.client_settings import profiles, registries
-from partitions.tools.client_settings.registries import RegistrySettings
-from partitions.tools.errors import Failed, Invalid, TimedOut, Unreachable
 from raftlog.addresses import Address, InvalidAddress, normal_host
 
 if TYPE_CHECKING:
     from partitions.tools.client_settings.client_files import ClientSettings
 
-DESTRUCTIVE: Final = frozenset(
-    (
-        *("delete", "del", "delete-offsets", "remove", "unset", "revoke", "trim", "compact"),
-        *("reset-offsets", "abort", "decommission", "replace", "refill", "upgrade", "promote"),
-    )
-)
-"""The last words of commands that destroy something, or that cannot be undone."""
 _ADDRESSES: Final = "bootstrap.servers"
 _ALTERNATIVES: Final = (
     ("ssl.ca.location", "ssl.ca.pem"),
@@ -49,16 +39,30 @@ _ALTERNATIVES: Final = (
 """Ways to give one thing. A later one replaces an earlier one."""
 
 
+class ClusterChoice(NamedTuple):
+    """The arguments with which a user names a cluster. None leaves one to the environment."""
+
+    bootstrap: str | None = None
+    registry: str | None = None
+    profile: str | None = None
+    client_config: Path | None = None
+    client_settings: Sequence[tuple[str, str]] = ()
+
+
 class Destination(NamedTuple):
     """A cluster or a store."""
 
     addresses: tuple[Address, ...]
     origin: str
-    """What names the addresses; empty for the command line."""
+    """What names the addresses; empty for an argument."""
     settings: dict[str, str]
     """A Kafka client's settings, without addresses; for a store, the variables of its profile."""
     warnings: tuple[str, ...] = ()
     registry: RegistrySettings = RegistrySettings()
+
+    def target(self, timeout_s: float) -> Target:
+        """This cluster for operations, whose requests get `timeout_s`."""
+        return Target(self.addresses, timeout_s, tuple(self.settings.items()), self.registry)
 
     def __str__(self) -> str:
         origin = f" ({self.origin})" if self.origin else ""
@@ -72,24 +76,24 @@ class _Named(NamedTuple):
     text: str
 
 
-def cluster_of(ctx: click.Context) -> Destination:
-    """The cluster of a command with `target_options`. Raises Failed and InvalidFile."""
-    named, layers, profile, is_chosen = _places(ctx)
+def cluster_of(choice: ClusterChoice) -> Destination:
+    """The cluster that these arguments mean. Raises Failed and InvalidFile."""
+    named, layers, profile, is_chosen = _places(choice)
     if not named and is_chosen:
         raise _usage(f"{layers[0].origin} has no address of a cluster: give --bootstrap")
     found = _cluster(named, layers, profile, "--bootstrap")
-    return found._replace(registry=_registry(ctx, named, layers))
+    return found._replace(registry=_registry(choice, named, layers))
 
 
-def registry_of(ctx: click.Context) -> Destination:
+def registry_of(choice: ClusterChoice) -> Destination:
     """For a command that only asks a schema registry: it has settings, but no addresses."""
-    named, layers, profile, _ = _places(ctx)
+    named, layers, profile, _ = _places(choice)
     found = _cluster([], layers, profile, "")
-    return found._replace(addresses=(), registry=_registry(ctx, named, layers))
+    return found._replace(addresses=(), registry=_registry(choice, named, layers))
 
 
 def _registry(
-    ctx: click.Context, clusters: list[_Named], layers: list[ClientSettings]
+    choice: ClusterChoice, clusters: list[_Named], layers: list[ClientSettings]
 ) -> RegistrySettings:
     """The default is only that of a cluster at the default address: ids mean other schemas in
     another cluster's registry."""
@@ -97,8 +101,8 @@ def _registry(
     named = [(each.origin, each.settings.get(registries.URL, "")) for each in layers[::-1]]
     named.append((registries.VARIABLE, os.environ.get(registries.VARIABLE, "")))
     named = [(origin, text) for origin, text in named if text.strip()]
-    if (typed := _given(ctx, "schema_registry")) is not None:
-        named = [("", typed)]
+    if choice.registry is not None:
+        named = [("", choice.registry)]
     elif named and named[0][0] == "-X":
         named = named[:1]
     is_local = True
@@ -111,21 +115,23 @@ def _registry(
 
 
 def _places(
-    ctx: click.Context,
+    choice: ClusterChoice,
 ) -> tuple[list[_Named], list[ClientSettings], profiles.Profile | None, bool]:
     """Who names the cluster, the layers of settings, the profile, and whether that was named."""
-    typed, file = typed_settings(ctx), _given(ctx, "client_config", CLIENT_CONFIG_VARIABLE)
+    typed = typed_settings(choice.client_settings)
+    file = choice.client_config or os.environ.get(CLIENT_CONFIG_VARIABLE)
     layers = [_of_file(file)] if file else []
     # A file with an address describes a cluster of its own, to which the current profile's login
     # does not belong.
-    profile, is_chosen = _profile(ctx, implied=not (layers and layers[0].settings.get(_ADDRESSES)))
+    has_address = layers and layers[0].settings.get(_ADDRESSES)
+    profile, is_chosen = _profile(choice.profile, implied=not has_address)
     if profile is not None:
         layers.insert(0, _of_profile(profile))
     named = [_Named(each.origin, each.settings.get(_ADDRESSES, "")) for each in layers[::-1]]
     named.append(_Named(BOOTSTRAP_VARIABLE, os.environ.get(BOOTSTRAP_VARIABLE, "")))
     if typed is not None:
         layers.append(typed)
-    first = _given(ctx, "bootstrap")
+    first = choice.bootstrap
     if first is None and typed is not None:
         first = typed.settings.get(_ADDRESSES)
     named = [each for each in named if each.text.strip()] if first is None else [_Named("", first)]
@@ -162,9 +168,9 @@ def _cluster(
     return Destination(addresses, origin, with_contents(settings), tuple(warnings))
 
 
-def store_of(ctx: click.Context) -> Destination:
-    """The store of a command with `members_options`. Raises Failed and InvalidFile."""
-    profile, is_chosen = _profile(ctx, implied=True)
+def store_of(addresses: Sequence[str], profile_name: str | None) -> Destination:
+    """The key-value store that these arguments mean. Raises Failed and InvalidFile."""
+    profile, is_chosen = _profile(profile_name, implied=True)
     variables = {} if profile is None else profile.meta
     origin = "" if profile is None else f"profile {profile.name}"
     named = [
@@ -172,8 +178,8 @@ def store_of(ctx: click.Context) -> Destination:
         _Named(META_VARIABLE, os.environ.get(META_VARIABLE, "")),
     ]
     named = [each for each in named if each.text.strip()]
-    if typed := _given(ctx, "addresses"):
-        named = [_Named("", ",".join(typed))]
+    if addresses:
+        named = [_Named("", ",".join(addresses))]
     if not named and is_chosen:
         raise _usage(f"{origin} has no address of a store: give --address")
     return Destination(*_agreed(named, META_PORT, "--address"), variables, _exposed(profile))
@@ -190,9 +196,8 @@ def is_preset() -> bool:
     return any(map(os.environ.get, (BOOTSTRAP_VARIABLE, CLIENT_CONFIG_VARIABLE)))
 
 
-def typed_settings(ctx: click.Context) -> ClientSettings | None:
-    """Those of `-X`."""
-    given = _given(ctx, "client_settings")
+def typed_settings(given: Sequence[tuple[str, str]]) -> ClientSettings | None:
+    """Translate the settings of `-X`; None if there are none."""
     if not given:
         return None
     from metadata.input.properties import Property
@@ -210,37 +215,13 @@ def merged(layers: Sequence[dict[str, str]]) -> dict[str, str]:
     return found
 
 
-@contextmanager
-def announced(ctx: click.Context, destination: Destination, kind: str) -> Iterator[None]:
-    """Tell the user where the command goes: before it destroys something, and when it gets no
-    response. `kind` is "cluster" or "store"."""
-    for warning in destination.warnings:
-        note(f"quorate: warning: {printable(warning)}")
-    if ctx.command.name in DESTRUCTIVE:
-        note(f"{kind}: {destination}")
-    try:
-        yield
-    except (Unreachable, TimedOut) as error:
-        is_named = any(str(address) in error.message for address in destination.addresses)
-        if destination.origin or not is_named:
-            error.adding(f" [{kind}: {destination}]")
-        raise
-
-
-def _given(ctx: click.Context, name: str, variable: str = "") -> Any:
-    """The value of an option on the command line, or else of the variable, or None."""
-    if ctx.get_parameter_source(name) is ParameterSource.COMMANDLINE:
-        return ctx.params[name]
-    return os.environ.get(variable) or None
-
-
 def _usage(message: str) -> Failed:
     return Invalid(printable(message))
 
 
-def _profile(ctx: click.Context, *, implied: bool) -> tuple[profiles.Profile | None, bool]:
+def _profile(given: str | None, *, implied: bool) -> tuple[profiles.Profile | None, bool]:
     """The profile, and whether it was named. `implied`: else the current one counts."""
-    chosen = _given(ctx, "profile", PROFILE_VARIABLE)
+    chosen = (os.environ.get(PROFILE_VARIABLE) or None) if given is None else given
     name = profiles.current() if chosen is None and implied else chosen
     if name is None or name == profiles.NONE:
         return None, False

@@ -1,0 +1,57 @@
+"""Takes from a command line where to connect; `partitions.tools.destination` decides it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any, Final
+
+import click
+from click.core import ParameterSource
+
+from cli.terminal.output import note
+from metadata.input.text import printable
+from partitions.tools.destination import ClusterChoice, Destination
+from partitions.tools.errors import TimedOut, Unreachable
+
+DESTRUCTIVE: Final = frozenset(
+    (
+        *("delete", "del", "delete-offsets", "remove", "unset", "revoke", "trim", "compact"),
+        *("reset-offsets", "abort", "decommission", "replace", "refill", "upgrade", "promote"),
+    )
+)
+"""The last words of commands that destroy something, or that cannot be undone."""
+
+
+def cluster_choice(ctx: click.Context) -> ClusterChoice:
+    """What the command line of a command with `target_options` says about the cluster."""
+    return ClusterChoice(
+        bootstrap=on_command_line(ctx, "bootstrap"),
+        registry=on_command_line(ctx, "schema_registry"),
+        profile=on_command_line(ctx, "profile"),
+        client_config=on_command_line(ctx, "client_config"),
+        client_settings=on_command_line(ctx, "client_settings") or (),
+    )
+
+
+def on_command_line(ctx: click.Context, name: str) -> Any:
+    """The value of an option, or None if it comes from the environment or is the default."""
+    is_typed = ctx.get_parameter_source(name) is ParameterSource.COMMANDLINE
+    return ctx.params[name] if is_typed else None
+
+
+@contextmanager
+def announced(ctx: click.Context, destination: Destination, kind: str) -> Iterator[None]:
+    """Tell the user where the command goes: before it destroys something, and when it gets no
+    response. `kind` is "cluster" or "store"."""
+    for warning in destination.warnings:
+        note(f"quorate: warning: {printable(warning)}")
+    if ctx.command.name in DESTRUCTIVE:
+        note(f"{kind}: {destination}")
+    try:
+        yield
+    except (Unreachable, TimedOut) as error:
+        is_named = any(str(address) in error.message for address in destination.addresses)
+        if destination.origin or not is_named:
+            error.adding(f" [{kind}: {destination}]")
+        raise
