@@ -12,6 +12,9 @@ from tests.releases import ROOT, protection, spellings
 from tests.releases.printed_types import printed
 from tests.releases.spellings import Spellings
 
+RECORDS = re.compile(r"(metadata\.cluster|partitions\.coordinators)\.[\w.]*records\.")
+"""`log dump` prints these as values of any type, so mypy cannot tell."""
+
 
 def relied_on(now: Spellings, former: Spellings, classes: set[str]) -> Spellings:
     """Leave out the classes that are not printed, and the events that the manual does not quote.
@@ -22,7 +25,7 @@ def relied_on(now: Spellings, former: Spellings, classes: set[str]) -> Spellings
     record: Spellings = {}
     for (kind, owner), found in now.items():
         had = before.get((kind, owner), set())
-        if kind in ("fields", "members") and not (had or owner in classes):
+        if kind in ("fields", "members") and not (had or owner in classes or RECORDS.match(owner)):
             continue
         kept = {
             f"?{each}" if f"?{each}" in had else each
