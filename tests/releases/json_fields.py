@@ -75,24 +75,24 @@ def describe(broker: Broker) -> set[str]:
     found = set()
     for command, line in zip(commands, printed.splitlines(), strict=True):
         out, errors = json.loads(line)
-        paths = {path for document in _documents(out) for path in _paths(document, "")}
+        paths = {path for document in documents(out) for path in paths_in(document)}
         assert paths, f"{command}: {errors}"
         found |= {f"json {command}: {path}" for path in paths}
     return found
 
 
-def _documents(text: str) -> Iterator[Any]:
+def documents(text: str) -> Iterator[Any]:
     while text := text.lstrip():
         document, end = json.JSONDecoder().raw_decode(text)
         yield document
         text = text[end:]
 
 
-def _paths(value: Any, path: str) -> Iterator[str]:
+def paths_in(value: Any, path: str = "") -> Iterator[str]:
     if isinstance(value, dict):
         for name, each in value.items():
             yield f"{path}.{name}"
-            yield from _paths(each, f"{path}.{name}")
+            yield from paths_in(each, f"{path}.{name}")
     elif isinstance(value, list):
         for each in value:
-            yield from _paths(each, f"{path}[]")
+            yield from paths_in(each, f"{path}[]")
