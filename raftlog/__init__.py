@@ -19,7 +19,7 @@ The modules, from the inside out:
 
 - `types`, `messages`, `ready`, `errors`, `storage`, `seams`: shared types; frozen values and
   protocols, no behaviour.
-- `boundary`: which unexpected exceptions end a request or a turn, and which the process.
+- `boundary`: which unexpected exceptions end a request or a periodic run, and which the process.
 - `core`: the Raft algorithm for one group, without I/O. It takes events and the time, and returns
   `Ready`.
 - `codec`: encodes and decodes the messages of one group.

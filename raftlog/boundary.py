@@ -1,4 +1,4 @@
-"""The boundary of a fault: an unexpected exception ends one request, or one turn of a duty.
+"""The boundary of a fault: an unexpected exception ends one request, or one periodic run.
 
 Whoever catches such an exception gives it to `Boundary.contain`, which decides by its traceback. If
 it has passed through a protected module, that module's state may be half changed, and the process
@@ -28,7 +28,7 @@ EVENT = "unexpected exception contained"
 RECENT_US = 15 * 60 * 1_000_000
 """Health shows a place for so long after its last exception."""
 PAUSE_US = 5_000_000
-"""A duty whose turn has failed is tried again after this time, unless it has set its own."""
+"""A failed run is tried again after this time, unless its periodic task has set another."""
 PLACES_MAX = 200
 """Further places are counted together, as `OTHERS`."""
 OTHERS = "others"
@@ -147,7 +147,7 @@ class Boundary:
         """Decide about an exception that was caught at `place`, such as "request Produce". That is
         a metric's label, so it has no names of topics or clients.
 
-        True: end the request or the turn, and go on. False: the process ends, so answer nothing.
+        True: end the request or the run, and go on. False: the process ends, so answer nothing.
         """
         is_fatal = self.is_fatal(error)
         is_expected = not is_fatal and _tell_watchers(place, error)
@@ -233,39 +233,39 @@ def boundary_of(reactor: Reactor) -> Boundary:
     return boundary or Boundary(reactor.now_us, strict=True)
 
 
-class Duty:
-    """Work that is done in turns, with one timer. A turn that fails is tried again."""
+class PeriodicTask:
+    """Runs some work again and again, with one timer. A run that fails is tried again."""
 
-    def __init__(self, reactor: Reactor, name: str, turn: Callable[[], object]) -> None:
-        """`turn` does the work, and calls `after` if there is more to do."""
+    def __init__(self, reactor: Reactor, name: str, work: Callable[[], object]) -> None:
+        """`work` is one run, and calls `after` if there is more to do."""
         self._reactor = reactor
         self._boundary = boundary_of(reactor)
-        self._place = f"duty {name}"
-        self._turn = turn
+        self._place = f"duty {name}"  # "duty" is the released spelling in metrics and logs
+        self._work = work
         self._timer: Timer | None = None
 
     @property
     def is_due(self) -> bool:
-        """Is a turn scheduled?"""
+        """Is a run scheduled?"""
         return self._timer is not None
 
     def after(self, delay_us: int) -> None:
-        """Schedule the next turn, in place of one that is scheduled."""
+        """Schedule the next run, in place of one that is scheduled."""
         self.cancel()
         self._timer = self._reactor.call_at(self._reactor.now_us() + delay_us, self._fire)
 
     def cancel(self) -> None:
-        """No turn follows, until `after` or `run`."""
+        """No run follows, until `after` or `run`."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
 
     def run(self) -> bool:
-        """Take a turn now. True if it raised nothing."""
-        return self.step(self._turn)
+        """Run the work now. True if it raised nothing."""
+        return self.step(self._work)
 
     def step(self, callback: Callable[..., object], *args: object) -> bool:
-        """Run a later part of a turn, such as the callback of a job. True if it raised nothing."""
+        """Continue a run, for example in the callback of a job. True if it raised nothing."""
         if self._boundary.run(self._place, callback, *args):
             return True
         if self._timer is None:

@@ -174,8 +174,8 @@ def run(work: Coroutine[Any, Any, T], done: Callable[[T | E], None], expected: t
 
 
 class Task:
-    """Background work, which begins at the end of this pass. As with a `Duty`, an unexpected
-    exception goes to the boundary, and the work begins again after a pause."""
+    """Background work, which begins at the end of this pass. As with a `PeriodicTask`, an
+    unexpected exception goes to the boundary, and the work begins again after a pause."""
 
     def __init__(
         self,

@@ -103,7 +103,7 @@ def test_growth_with_a_cause_is_shown_and_fails_nothing(monkeypatch):
     "lack",
     [
         {"series": {LASTING: sampled(lambda at: 0)[:60]}},
-        {"duties": Counter(compactions=0)},
+        {"periodic_tasks": Counter(compactions=0)},
         {"verdicts": {"queue": Verdict(None)}},
         {"verdicts": {"keyed": Ledger().verdict()}},
     ],

@@ -47,8 +47,9 @@ def main(
 ) -> None:
     """Use all features of three brokers at once, on disks whose syncs take 2 ms longer.
 
-    It needs Linux and a C compiler. The exit code is 1 if a record is lost, a process ends, a duty
-    never runs, or something grows without cause in the second half. The data is then kept.
+    It needs Linux and a C compiler. The exit code is 1 if a record is lost, a process ends, a
+    periodic task never runs, or something grows without cause in the second half. The data is then
+    kept.
     """
     plan = Plan(60 * minutes, partitions, rate, leak or "")
     if not plan.filling_s <= plan.seconds / 2:
@@ -71,14 +72,14 @@ def main(
             "plan": plan._asdict(),
             "page": str(page),
             "failures": failures,
-            "duties": result.duties,
+            "periodic_tasks": result.periodic_tasks,
             "verdicts": result.verdicts,
             "series": {str(name): points for name, points in result.series.items()},
         }
     )
     (folder / "results.json").write_bytes(document)
     lines = [
-        ", ".join(f"{count:,} {duty}" for duty, count in result.duties.items()),
+        ", ".join(f"{count:,} {task}" for task, count in result.periodic_tasks.items()),
         *(f"failure: {each}" for each in failures),
         f"{'failed' if failures else 'passed'}: {page}",
     ]

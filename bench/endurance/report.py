@@ -29,7 +29,7 @@ class Result:
     plan: Plan
     series: dict[Series, Points] = field(default_factory=dict)
     verdicts: dict[str, Verdict] = field(default_factory=dict)
-    duties: Counter[str] = field(default_factory=Counter)
+    periodic_tasks: Counter[str] = field(default_factory=Counter)
     restarts: list[Window] = field(default_factory=list)
     errors: list[str] = field(default_factory=list)
 
@@ -44,7 +44,9 @@ class Result:
             if not verdict.valid:
                 details = brief(verdict.anomalies or verdict.doubts(), 400)
                 found.append(f"workload {name}: {verdict.counts() or 'undecided'} {details}")
-        found += [f"there were no {duty}" for duty, count in self.duties.items() if not count]
+        found += [
+            f"there were no {task}" for task, count in self.periodic_tasks.items() if not count
+        ]
         failing = [(name, it) for name, it in self.trends().items() if it.fails]
         found += [f"{name} grows: {it}" for name, it in failing if it.medians]
         if unknown := [name for name, it in failing if not it.medians]:
@@ -73,8 +75,8 @@ def html(result: Result) -> bytes:
         *_plots(result),
         element("h2", "Workloads"),
         table(("Workload", "Valid", "Operations that succeeded"), verdicts),
-        element("h2", "Duties"),
-        table(("Duty", "Count"), [(duty, f"{n:,}") for duty, n in result.duties.items()]),
+        element("h2", "Periodic tasks"),
+        table(("Task", "Count"), [(task, f"{n:,}") for task, n in result.periodic_tasks.items()]),
         element("h2", "Growth"),
         table(("Series", "Medians in the second half", "Verdict", "Reason"), trends),
     )

@@ -38,7 +38,7 @@ RATES = {"queue": 6, "subscribe": 6, "txn": 4, "share": 12, "table": 8, "delay":
 """The suite's workloads, with their operations a second. `bank` uses the store."""
 CLIENTS = 2
 VALUE_BYTES, VALUE_S = 100_000, 0.25
-DUTIES = {
+PERIODIC_TASKS = {
     "parts of the write-ahead log": "quorate_wal_rolls_total",
     "compactions": "quorate_compactions_total",
     "scrubbed bytes": "quorate_scrub_read_bytes_total",
@@ -145,14 +145,14 @@ class _Run:
 
     async def _rewrite_a_key(self) -> None:
         """No setting shortens the time between the store's snapshots, but large values do."""
-        duties, name = self._result.duties, "large values in the store"
-        duties[name] = 0
+        periodic_tasks, name = self._result.periodic_tasks, "large values in the store"
+        periodic_tasks[name] = 0
         keys = await trio.to_thread.run_sync(StoreKeys, self._cluster.store(LASTING))
         with closing(keys):
             while self._now_s() < self._plan.seconds:
                 with suppress(Failed, Unknown):
                     await trio.to_thread.run_sync(keys.put, {"large": "x" * VALUE_BYTES})
-                    duties[name] += 1
+                    periodic_tasks[name] += 1
                 await trio.sleep(VALUE_S)
 
     async def _back_up(self) -> None:
@@ -163,7 +163,7 @@ class _Run:
             f"--client-config={os.devnull}",
             f"--store={','.join(map(cluster.store, cluster.nodes))}",
         )
-        self._result.duties["prunes"] = 0
+        self._result.periodic_tasks["prunes"] = 0
         with (self._folder / "backup.log").open("ab") as log:
             run = partial(trio.run_process, stdout=log, stderr=subprocess.STDOUT, check=False)
 
@@ -179,7 +179,7 @@ class _Run:
                     await trio.sleep(min(plan.cycle_s / 2, left_s))
                     if any(target.glob("points/v2/**/*.gz")):
                         await check("prune", f"--older-than={round(plan.cycle_s)}s")
-                        self._result.duties["prunes"] += 1
+                        self._result.periodic_tasks["prunes"] += 1
                 if process.returncode is not None:
                     self._result.errors.append(f"the backup has ended by itself: see {log.name}")
                 process.send_signal(signal.SIGINT)
@@ -198,12 +198,14 @@ class _Run:
             self._restarting = None
             times = round(began_s * 1e9), round(self._now_s() * 1e9)
             self._result.restarts.append(Window("restart", f"{node} ({end.__name__})", *times))
-            self._result.duties["restarts"] += 1
+            self._result.periodic_tasks["restarts"] += 1
 
     async def _count(self, node: int) -> None:
         """Call it once at the end of each process."""
         counters = await trio.to_thread.run_sync(self._cluster.counters, node)
-        self._result.duties.update({duty: counters[name] for duty, name in DUTIES.items()})
+        self._result.periodic_tasks.update(
+            {task: counters[name] for task, name in PERIODIC_TASKS.items()}
+        )
         if count := counters["quorate_contained_exceptions_total"]:
             self._result.errors.append(f"broker {node} had {count} exceptions: see {node}.log")
 

@@ -125,7 +125,7 @@ def keep_the_reserve_from_compactions(patch: Patch) -> None:
 
 @mutant()
 def end_the_broker_for_one_partition(patch: Patch) -> None:
-    """A duty that meets a fault of one partition's files does not take the replica offline."""
+    """A periodic task meets a fault of one partition's files, and leaves the replica online."""
     for module in compaction, sweep:
         patch.setattr(module, "offline_if_damaged", nullcontext)
 

@@ -1,4 +1,4 @@
-"""Operators who administer the cluster at random, several at once, while all periodic duties run
+"""Operators who administer the cluster at random, several at once, while all periodic tasks run
 every second or so.
 
 They send what the commands send, and plan by one broker's image, which may be outdated. The cluster

@@ -35,7 +35,7 @@ from metadata.store.member import Member
 from metadata.store.tls import Tls
 from raftlog import system
 from raftlog.addresses import client_url, is_address, is_loopback, is_name, join, split
-from raftlog.boundary import Duty
+from raftlog.boundary import PeriodicTask
 from raftlog.errors import Misconfigured, PeerFault
 from raftlog.host import RaftHost
 from raftlog.host.limited_log import Complaints
@@ -225,7 +225,7 @@ class EtcdPort:
         self._clients: dict[_Client, None] = {}
         self._boundary = member.boundary
         self._call_soon: Callable[[Callable[[], None]], object] = member.reactor.call_soon
-        self._memory_check = Duty(member.reactor, "store memory check", self._check_memory)
+        self._memory_check = PeriodicTask(member.reactor, "store memory check", self._check_memory)
 
     def _check_memory(self) -> None:
         """Disconnect clients that do not read, when memory is short."""

@@ -26,7 +26,7 @@ from metadata.store.state.machine import ENTRY_BYTES_MAX, GROUP, Objects, StoreM
 from metadata.store.state.members import Listed
 from metadata.store.tls import Tls
 from raftlog.addresses import is_loopback, split
-from raftlog.boundary import Duty
+from raftlog.boundary import PeriodicTask
 from raftlog.engine import Engine, MachineReplica
 from raftlog.errors import CorruptLog, Misconfigured
 from raftlog.host import Complaints, RaftHost
@@ -78,7 +78,7 @@ class _Opened:
         properties = self._peers.properties
         self.member = member_of(engine, rpc, self._replica, properties, self._limits)
         self.member.upgrades.on_raised = self._mark.applied
-        self._addresses = Duty(
+        self._addresses = PeriodicTask(
             reactor, "store addresses", lambda: self._peers.changed(*self._present)
         )
         self.member.membership.on_present = self._use_addresses

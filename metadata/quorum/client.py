@@ -296,9 +296,9 @@ class BrokerLifecycle:
     def _next(self, delay_us: int) -> None:
         if self._timer is not None:
             self._timer.cancel()
-        self._timer = self._reactor.call_at(self._reactor.now_us() + delay_us, self._turn)
+        self._timer = self._reactor.call_at(self._reactor.now_us() + delay_us, self._run_once)
 
-    def _turn(self) -> None:
+    def _run_once(self) -> None:
         self._step(self._tick)
 
     def _step(self, callback: Callable[..., None], *args: object) -> None:

@@ -64,7 +64,7 @@ from metadata.rpc import UNREACHABLE, Answer, OnAnswer, Rpc, contain_call
 from metadata.settings import BrokerLayers
 from metadata.settings.tiering import URL
 from metadata.settings.tiering.url import plain_url
-from raftlog.boundary import Duty
+from raftlog.boundary import PeriodicTask
 from raftlog.logs import get_logger
 from raftlog.ready import SoftState
 from raftlog.seams import Reactor
@@ -126,7 +126,7 @@ class Controller:
         self._active = False
         self._items: deque[Callable[[], None]] = deque()
         """Items of requests that wait, in order."""
-        self._expiry = Duty(reactor, "fencing", self._expire)
+        self._expiry = PeriodicTask(reactor, "fencing", self._expire)
         reservations = StopReservations(reactor, app, self._deciding, lambda: self._active)
         app.watch_leadership(self._leadership)
         for operation, handler in (

@@ -15,7 +15,7 @@ from typing import Any
 
 from metadata.quorum.replica import MetadataReplica
 from metadata.rpc import Answer, OnAnswer, Rpc
-from raftlog.boundary import Duty
+from raftlog.boundary import PeriodicTask
 from raftlog.cbor_schema import ANYTHING, Int, Items
 from raftlog.core.membership import MAX_MEMBERS, members_of
 from raftlog.engine import Engine
@@ -36,7 +36,7 @@ class ControllerPlacement:
     """Checks a voter's connections while it is the controller."""
 
     def __init__(self, reactor: Reactor, rpc: Rpc, engine: Engine, app: MetadataReplica) -> None:
-        self._duty = Duty(reactor, "placement of the controller", self._look)
+        self._task = PeriodicTask(reactor, "placement of the controller", self._look)
         self._rpc = rpc
         self._engine = engine
         self._app = app
@@ -47,7 +47,7 @@ class ControllerPlacement:
 
     def start(self) -> None:
         """Start the periodic checks."""
-        self._duty.after(LOOK_US)
+        self._task.after(LOOK_US)
 
     def _heard(self) -> set[int]:
         """The members of the group that this one is connected to, and itself."""
@@ -68,7 +68,7 @@ class ControllerPlacement:
         if missed & self._missed:
             for voter in node.configuration.voters:
                 if voter.node in heard and voter != node.me:
-                    answered = self._duty.later(partial(self._answered, voter, node.term))
+                    answered = self._task.later(partial(self._answered, voter, node.term))
                     self._rpc.call(voter.node, HEARD, [], answered, LOOK_US, _NODES)
         self._missed = missed
 

@@ -29,7 +29,7 @@ from metadata.cluster.leaders import (
     OutOfSyncRow,
 )
 from metadata.rpc import Rpc
-from raftlog.boundary import Duty
+from raftlog.boundary import PeriodicTask
 from raftlog.cbor_schema import BOOL
 from raftlog.seams import Reactor
 from raftlog.types import ReplicaId
@@ -64,7 +64,7 @@ class LeaderNotices:
         """The peers for which this broker is no relay."""
         self._send_own_only: set[int] = set()
         """The peers that are no relays for this broker."""
-        self._pushes = Duty(reactor, "notices of leaders", self._push)
+        self._pushes = PeriodicTask(reactor, "notices of leaders", self._push)
         rpc.listen(TOPIC, ROWS, self._receive)
         rpc.listen(RESIGNED, ROWS, self._receive)
         rpc.listen(OUT_OF_SYNC, OUT_OF_SYNC_ROWS, self._receive_out_of_sync)

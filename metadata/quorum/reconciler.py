@@ -28,7 +28,7 @@ from metadata.quorum.controller_operations import ALTER_WISHES, ITEMS_MAX, LIST_
 from metadata.quorum.disk_reports import collect
 from metadata.quorum.replica import MetadataReplica
 from metadata.rpc import Answer, Rpc
-from raftlog.boundary import Duty
+from raftlog.boundary import PeriodicTask
 from raftlog.logs import get_logger
 from raftlog.ready import SoftState
 from raftlog.seams import Reactor
@@ -37,11 +37,11 @@ from raftlog.types import ReplicaId
 log = get_logger()
 
 LOOK_US = 1_000_000
-"""The interval of the questions for the disks, and of turns while nothing changes."""
+"""The interval of the questions for the disks, and of runs while nothing changes."""
 SOON_US = 50_000
-"""The time from a change to the next turn, so that several changes share one."""
+"""The time from a change to the next run, so that several changes share one."""
 PARTITIONS_PER_PAUSE = 2_000
-"""A turn looks at all partitions, so the pauses between turns grow by one for so many."""
+"""A run looks at all partitions, so the pauses between runs grow by one for so many."""
 STUCK_US = 3_000_000
 """A problem that lasts so long is a warning: shorter ones come with every election."""
 WARNINGS_MAX = 20
@@ -69,18 +69,18 @@ class Reconciler:
         self._settings = settings
         self._hears = hears
         self._restart_us = restart_us
-        self._looks = Duty(reactor, "disks of the brokers", self._look)
-        self._turns = Duty(reactor, "balancing", self._begin_turn)
+        self._looks = PeriodicTask(reactor, "disks of the brokers", self._look)
+        self._runs = PeriodicTask(reactor, "balancing", self._begin_run)
         self._is_active = False
-        self._turn: object | None = None
-        """Stands for the turn that is under way. The steps of any other are dropped."""
+        self._current_run: object | None = None
+        """Stands for the run that is under way. The steps of any other are dropped."""
         self._has_news = False
-        """Something has changed since the last turn began."""
+        """Something has changed since the last run began."""
         self._may_be_uneven = False
         self._usable: dict[int, int] = {}
         """How many percent of each broker's disk automatic balancing may use."""
         self._signs: object = None
-        """What the last look has seen, as far as a change of it calls for a turn."""
+        """What the last look has seen, as far as a change of it calls for a run."""
         self._history = History()
         self._plan: Plan | None = None
         self._problems = Durations[tuple[str, str]]()
@@ -114,7 +114,7 @@ class Reconciler:
         else:
             decision = cancel_for_broker(image, item["node"])
         # Only reports from after the request may show that the wish is met.
-        self._plan, self._turn, self._has_news = None, None, False
+        self._plan, self._current_run, self._has_news = None, None, False
         self._wake()
         return Decision(decision.records, {})
 
@@ -122,17 +122,17 @@ class Reconciler:
         rows = islice(listed(image, self._plan), ITEMS_MAX)
         return Decision((), {"wishes": [row._asdict() for row in rows]})
 
-    # --- reasons for a turn
+    # --- reasons for a run
 
     def _leadership(self, state: SoftState) -> None:
         if self._is_active == self._controller.active:
             return
         self._is_active = self._controller.active
         self._history, self._problems = History(), Durations()
-        self._plan, self._turn, self._has_news = None, None, False
+        self._plan, self._current_run, self._has_news = None, None, False
         self._controller.disks.forget()
         self._looks.cancel()
-        self._turns.cancel()
+        self._runs.cancel()
         if self._is_active:
             self._looks.after(0)
             self._brokers_changed()
@@ -194,30 +194,30 @@ class Reconciler:
     def _wake(self) -> None:
         if self._is_active and not self._has_news:
             self._has_news = True
-            if self._turn is None:
+            if self._current_run is None:
                 self._pause(SOON_US)
 
     def _pause(self, pause_us: int) -> None:
-        self._turns.after(pause_us * (1 + len(self._app.image.groups) // PARTITIONS_PER_PAUSE))
+        self._runs.after(pause_us * (1 + len(self._app.image.groups) // PARTITIONS_PER_PAUSE))
 
-    # --- a turn
+    # --- a run
 
     def _next(self, step: Callable[..., None], *given: object) -> Callable[..., None]:
-        """A later step of this turn. After an exception, the duty begins another turn."""
-        turn = self._turn
+        """A later step of this run. After an exception, the periodic task begins another run."""
+        current = self._current_run
 
         def call(*results: object) -> None:
-            if self._turn is turn:
-                self._turns.step(step, *given, *results)
+            if self._current_run is current:
+                self._runs.step(step, *given, *results)
 
         return call
 
-    def _begin_turn(self) -> None:
-        self._turn, self._has_news = None, False
+    def _begin_run(self) -> None:
+        self._current_run, self._has_news = None, False
         if not self._is_active or not self._may_have_work(self._controller.wishes.image):
             self._plan, self._problems = None, Durations()
             return
-        self._turn = object()
+        self._current_run = object()
         self._controller.wishes.decide(
             lambda image: Decision((), image), self._next(self._ask), self._next(self._refused)
         )
@@ -263,7 +263,7 @@ class Reconciler:
 
     def _decided(self, plan: Plan, changed: list[Place] | None) -> None:
         if changed is None:
-            self._end_turn(has_work=True)
+            self._end_run(has_work=True)
             return
         now_us, moves = self._reactor.now_us(), plan.moves
         if changed:
@@ -279,13 +279,13 @@ class Reconciler:
         self._problems.update(found, now_us)
         if moves.is_even and not self._has_news:
             self._may_be_uneven = False
-        self._end_turn(has_work=plan.has_work)
+        self._end_run(has_work=plan.has_work)
 
     def _refused(self, answer: Answer) -> None:
         log.warning("balancing refused", error=answer.error, reason=answer.message)
-        self._end_turn(has_work=True)
+        self._end_run(has_work=True)
 
-    def _end_turn(self, *, has_work: bool) -> None:
-        self._turn = None
+    def _end_run(self, *, has_work: bool) -> None:
+        self._current_run = None
         if self._has_news or has_work:
             self._pause(SOON_US if self._has_news else LOOK_US)

@@ -14,7 +14,7 @@ from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.quorum.proposals import Proposals
 from metadata.quorum.replica import MetadataReplica
 from metadata.rpc import Answer, OnAnswer
-from raftlog.boundary import Duty
+from raftlog.boundary import PeriodicTask
 from raftlog.seams import Reactor
 
 RESERVED_US: Final = 120_000_000
@@ -37,7 +37,7 @@ class StopReservations:
         self._proposals = proposals
         self._is_active = is_active
         self._number = self._expires_us = 0
-        self._ending = Duty(reactor, "reservation for stopping", self._end_if_over)
+        self._ending = PeriodicTask(reactor, "reservation for stopping", self._end_if_over)
         app.watch(self._image_changed)
 
     def reserve(self, arguments: Any, on_answer: OnAnswer) -> None:

@@ -16,7 +16,7 @@ from metadata.cluster.image import ImageDelta, MetadataImage, Partition
 from metadata.quorum.leader_notices import LeaderNotices
 from metadata.quorum.replica import MetadataReplica
 from metadata.rpc import Answer, OnAnswer, Rpc
-from raftlog.boundary import Duty
+from raftlog.boundary import PeriodicTask
 from raftlog.cbor_schema import BOOL, Bytes, Int, Items, tuple_of
 from raftlog.seams import Reactor, Timer
 from raftlog.types import ReplicaId
@@ -70,7 +70,7 @@ class TopicVisibility:
         self._leader = leader_notices.table.leader
         self._hears = hears
         self._waits: dict[_Wait, None] = {}
-        self._looks = Duty(reactor, "visibility of topics", self._look)
+        self._looks = PeriodicTask(reactor, "visibility of topics", self._look)
         self._has_caught_up, self._was_current = has_caught_up, False
         self._new: dict[str, tuple[int, list[Partition]]] = {}
         """By name: until when a new topic is not shown, and its partitions without a leader."""

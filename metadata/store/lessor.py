@@ -18,7 +18,7 @@ from metadata.store.operations import Expire
 from metadata.store.state.leases import unsigned
 from metadata.store.state.machine import StoreMachine, encode_write
 from metadata.store.writes import Writes
-from raftlog.boundary import Duty, boundary_of
+from raftlog.boundary import PeriodicTask, boundary_of
 from raftlog.cbor_schema import Int
 from raftlog.engine import MachineReplica, Outcome
 from raftlog.errors import GroupOffline, NotLeader
@@ -68,7 +68,7 @@ class Lessor:
         self._due: list[tuple[int, int]] = []
         self._ending: set[int] = set()
         self._boundary = boundary_of(reactor)
-        self._expiry = Duty(reactor, "store lease expiry", self._look)
+        self._expiry = PeriodicTask(reactor, "store lease expiry", self._look)
         self._due_us = 0
         machine.on_lease = self._changed
         replica.watch_leadership(lambda state: self._leadership())
@@ -162,7 +162,7 @@ class Lessor:
         try:
             self._expire(now_us)
         except Exception:
-            self._sort_anew()  # the next turn finds the leases that this one has taken
+            self._sort_anew()  # the next run finds the leases that this one has taken
             raise
 
     def _expire(self, now_us: int) -> None:

@@ -39,7 +39,7 @@ from metadata.store.upgrades import Survey, Upgrades, ask_members
 from metadata.store.values import Status
 from metadata.store.watchers import Watchers
 from metadata.store.writes import Writes
-from raftlog.boundary import Duty, boundary_of
+from raftlog.boundary import PeriodicTask, boundary_of
 from raftlog.disk.properties import Properties
 from raftlog.engine import Engine, MachineReplica
 from raftlog.ready import SoftState
@@ -140,7 +140,7 @@ class Member:
         self.disk_refusal: Callable[[int], str] | None = None
         """Why the disk has no room for so many new bytes; empty if it has."""
         self.pending = PendingRequests(reactor)
-        self._compaction = Duty(reactor, "store compaction", self._compact)
+        self._compaction = PeriodicTask(reactor, "store compaction", self._compact)
         self._compacting = 0
         """The revision that this leader has proposed to compact to."""
         self._users_changed = self._saves_users = False

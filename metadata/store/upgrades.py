@@ -19,7 +19,7 @@ from metadata.rpc import TEXT, UNSUPPORTED, Answer, OnAnswer, Rpc
 from metadata.store.state.feature_levels import LEVEL_MAX, LEVEL_MIN
 from metadata.store.state.machine import StoreMachine, encode_entry
 from metadata.store.state.members import Listed
-from raftlog.boundary import Duty
+from raftlog.boundary import PeriodicTask
 from raftlog.cbor_schema import ANYTHING, Int
 from raftlog.engine import MachineReplica
 from raftlog.errors import GroupOffline, NotLeader, Overloaded
@@ -85,7 +85,7 @@ class Upgrades:
         self._replica = replica
         self._me = me
         self._survey = survey
-        self._polling = Duty(reactor, "store upgrade", self._poll)
+        self._polling = PeriodicTask(reactor, "store upgrade", self._poll)
         self._proposed = (0, 0)
         """Term and level of the last proposal."""
         self._applied = LEVEL_MIN

@@ -135,7 +135,7 @@ class Status(NamedTuple):
     feature_level: int = 1
     """Which formats the members may use; it rises when all of them support a higher one."""
     warnings: Sequence[str] = ()
-    """The requests and duties that an unexpected exception has ended within the last minutes."""
+    """The requests and periodic tasks that an unexpected exception has ended lately."""
 
 
 class Saved(int):

@@ -78,7 +78,7 @@ from partitions.replicas.status_notices import StatusNotices
 from partitions.security.quotas import Quotas
 from partitions.storage import FileLimits
 from raftlog.addresses import join
-from raftlog.boundary import Duty
+from raftlog.boundary import PeriodicTask
 from raftlog.disk.forced_recovery import lowest_term
 from raftlog.disk.properties import Properties
 from raftlog.engine import Engine, Transport, open_groups
@@ -174,7 +174,7 @@ class Broker:
             host.reactor, lambda: engine.turns, engine.timing.heartbeat_us, fail
         )
         reactor = engine.reactor  # its failed callbacks end the process
-        self._stranded = Duty(reactor, "waiting for a controller", self._check_stranded)
+        self._stranded = PeriodicTask(reactor, "waiting for a controller", self._check_stranded)
         rpc = self.rpc = Rpc(reactor, me, engine.send_app_frame)
         engine.on_app_frame = rpc.receive
         between = settings.integer("metadata.log.max.record.bytes.between.snapshots")

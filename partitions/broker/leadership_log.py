@@ -13,7 +13,7 @@ from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.cluster.leaders import NOBODY, LeaderTable
 from metadata.quorum.leader_notices import LeaderNotices
 from metadata.quorum.replica import MetadataReplica
-from raftlog.boundary import Duty
+from raftlog.boundary import PeriodicTask
 from raftlog.ready import SoftState
 from raftlog.seams import Reactor, Timer
 
@@ -38,7 +38,7 @@ class LeadershipLog:
         """Term by group of the leaderships here at the last line."""
         self._version = 0
         """That of the table at the last line."""
-        self._gathering = Duty(reactor, "log of leaderships", self._tell_leaderships)
+        self._gathering = PeriodicTask(reactor, "log of leaderships", self._tell_leaderships)
         self._controller: tuple[int, int] | None = None
         """(node, term) of the controller in the last line."""
         self._missed: Timer | None = None

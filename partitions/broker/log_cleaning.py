@@ -30,7 +30,7 @@ from partitions.tiering.ownership import ClusterAccess, Ownership
 from partitions.tiering.scheduler import Limits, Queues
 from partitions.tiering.service import Tiering
 from partitions.tiering.surroundings import Surroundings
-from raftlog.boundary import PAUSE_US, Duty
+from raftlog.boundary import PAUSE_US, PeriodicTask
 from raftlog.cbor_schema import BOOL
 from raftlog.seams import FileSystem, Reactor
 
@@ -42,39 +42,39 @@ CatchUp = Callable[[Callable[[bool], None]], None]
 class PeriodicJob:
     """Runs `job` at the start and then after every interval."""
 
-    __slots__ = ("_duty", "_interval_us", "_job", "_waits_us")
+    __slots__ = ("_task", "_interval_us", "_job", "_waits_us")
 
     def __init__(
         self, reactor: Reactor, name: str, interval_us: Callable[[], int], job: Callable[[], None]
     ) -> None:
         """`interval_us` is called before every wait."""
-        self._duty = Duty(reactor, name, self._turn)
+        self._task = PeriodicTask(reactor, name, self._run_once)
         self._interval_us = interval_us
         self._job = job
         self._waits_us = 0
 
     def start(self) -> None:
         """Run the job now, and then periodically."""
-        self._duty.run()
+        self._task.run()
 
     def step(self, callback: Callable[..., object], *args: object) -> None:
-        """Run a part of the job out of turn. If it fails, the next turn comes after a pause."""
-        if not self._duty.step(callback, *args):
-            self._duty.after(min(PAUSE_US, self._waits_us or PAUSE_US))
+        """Run a part of the job between two runs. If it fails, the next run comes after a pause."""
+        if not self._task.step(callback, *args):
+            self._task.after(min(PAUSE_US, self._waits_us or PAUSE_US))
 
     def interval_changed(self) -> None:
         """Restart the current wait if the interval has changed."""
-        if self._duty.is_due and self._interval_us() != self._waits_us:
+        if self._task.is_due and self._interval_us() != self._waits_us:
             self._wait()
 
-    def _turn(self) -> None:
+    def _run_once(self) -> None:
         self._job()
-        if not self._duty.is_due:
+        if not self._task.is_due:
             self._wait()
 
     def _wait(self) -> None:
         self._waits_us = self._interval_us()
-        self._duty.after(self._waits_us)
+        self._task.after(self._waits_us)
 
 
 class _AfterCatchUp:
@@ -154,7 +154,7 @@ class LogUpkeep:
         self._uploads = PeriodicJob(
             reactor, "tiering", lambda: queues.limits().interval_us, self.tier
         )
-        self._soon = Duty(reactor, "tiering", self.tier)
+        self._soon = PeriodicTask(reactor, "tiering", self.tier)
         self._jobs = self._retention, self._compaction, self._uploads
 
     def start(self) -> None:

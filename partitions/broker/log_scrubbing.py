@@ -20,7 +20,7 @@ from partitions.ops.stored_data import ScrubStatistics
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.scrub import LogScrub
-from raftlog.boundary import Duty, boundary_of
+from raftlog.boundary import PeriodicTask, boundary_of
 from raftlog.errors import CorruptLog, ReadFailed, WouldBlock
 from raftlog.seams import FileSystem, Reactor
 
@@ -83,8 +83,8 @@ class Scrub:
         self._groups: list[int] = []
         """Those that are left of this pass, the next one last."""
         self._current: tuple[PartitionReplica, LogScrub] | None = None
-        self._duty = Duty(reactor, "scrub", self._step)
-        """No turn is due before the start, and while a read is awaited."""
+        self._task = PeriodicTask(reactor, "scrub", self._step)
+        """No run is due before the start, and while a read is awaited."""
         self._saved_us = 0
         self._is_saving = False
 
@@ -98,19 +98,19 @@ class Scrub:
         """Go on from the saved position."""
         self._started_ms = self._reactor.wall_ms()
         self._list_groups()
-        self._duty.after(RETRY_US)
+        self._task.after(RETRY_US)
 
     def settings_changed(self) -> None:
         """The rate or the interval may have changed."""
-        if self._duty.is_due:
-            self._duty.after(0)
+        if self._task.is_due:
+            self._task.after(0)
 
     def _step(self, failure: ReadFailed | None = None) -> None:
         rate = self._live.integer("log.scrub.bytes.per.second")
         if failure is not None:
-            self._duty.after(RETRY_US)
+            self._task.after(RETRY_US)
         elif not rate:
-            self._duty.after(FIRST_PASS_MS * 1000)
+            self._task.after(FIRST_PASS_MS * 1000)
         elif not self.position.group:
             self._begin_if_due()
         elif (current := self._next()) is None:
@@ -124,11 +124,11 @@ class Scrub:
         if not 0 < began_ms <= now_ms:
             began_ms = min(self._started_ms, now_ms) - max(0, interval_ms - FIRST_PASS_MS)
         if now_ms < began_ms + interval_ms:
-            self._duty.after(min(began_ms + interval_ms - now_ms, FIRST_PASS_MS) * 1000)
+            self._task.after(min(began_ms + interval_ms - now_ms, FIRST_PASS_MS) * 1000)
             return
         self.position = self.position._replace(group=1, offset=0, began_ms=now_ms)
         self._list_groups()
-        self._duty.after(0)
+        self._task.after(0)
 
     def _list_groups(self) -> None:
         groups = [group for group in self._manager.replicas if group >= self.position.group]
@@ -155,7 +155,7 @@ class Scrub:
                 size = scrub.step(min(max(rate, STEP_BYTES_MIN), STEP_BYTES_MAX))
         except WouldBlock as blocked:
             self._current = current
-            blocked.wait(self._duty.later(self._step))
+            blocked.wait(self._task.later(self._step))
             return
         except CorruptLog as error:
             self.corrupt += 1
@@ -166,13 +166,13 @@ class Scrub:
         self.position = self.position._replace(group=replica.group, offset=scrub.offset)
         if self._reactor.now_us() >= self._saved_us + SAVE_US:
             self._save()
-        self._duty.after(max(size, STEP_BYTES_MIN) * 1_000_000 // rate)
+        self._task.after(max(size, STEP_BYTES_MIN) * 1_000_000 // rate)
 
     def _finish(self) -> None:
         self.passes += 1
         self.position = Position(0, 0, self.position.began_ms, self._reactor.wall_ms())
         self._save()
-        self._duty.after(RETRY_US)
+        self._task.after(RETRY_US)
 
     def _save(self) -> None:
         """Without a sync: if it is lost, some data is read again."""

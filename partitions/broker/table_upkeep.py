@@ -15,7 +15,7 @@ from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.offline import offline_if_damaged
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.tables.repair import Repair, repair_of
-from raftlog.boundary import Duty, boundary_of
+from raftlog.boundary import PeriodicTask, boundary_of
 from raftlog.errors import CorruptLog
 from raftlog.seams import Reactor
 from raftlog.thresholds import threshold
@@ -38,7 +38,7 @@ class TableUpkeep:
         self._damaged: dict[str, object] = {}
         """By path; the first one is being repaired."""
         self._is_started = False
-        self._catalogs = Duty(reactor, "catalogs", self._check)
+        self._catalogs = PeriodicTask(reactor, "catalogs", self._check)
         manager.files.tables.on_damage = self._on_damage
 
     def start(self) -> None:

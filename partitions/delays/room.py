@@ -22,7 +22,7 @@ from partitions.delays.targets import Targets
 from partitions.delays.waiting import Backlog, WaitingRecords
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.replica import PartitionReplica
-from raftlog.boundary import Duty
+from raftlog.boundary import PeriodicTask
 from raftlog.errors import CorruptLog, ReadFailed, WouldBlock
 from raftlog.seams import Reactor
 from raftlog.tasks import Task
@@ -52,7 +52,7 @@ class Room:
         self._first_waiting = 0
         self._first_kept = FirstKept()
         self._backlog = Backlog()
-        self._duty = Duty(reactor, "waiting rooms", self._follow)
+        self._task = PeriodicTask(reactor, "waiting rooms", self._follow)
         self._is_closed = False
         self.index = indexes.open(
             log=replica.log,
@@ -67,8 +67,8 @@ class Room:
     def _changed(self) -> None:
         if not self._is_closed:
             self.replica.watch(self._changed)
-            if not self._duty.is_due:
-                self._duty.after(0)
+            if not self._task.is_due:
+                self._task.after(0)
 
     def _follow(self) -> None:
         """The log or the leadership has changed."""
@@ -140,7 +140,7 @@ class Room:
             try:
                 read()
             except WouldBlock as blocked:
-                blocked.wait(self._duty.later(partial(self._refresh, read)))
+                blocked.wait(self._task.later(partial(self._refresh, read)))
             except CorruptLog as error:
                 self.replica.group_handle.take_offline(str(error))
 
@@ -194,7 +194,7 @@ class Room:
 
     def close(self) -> None:
         self._is_closed = True
-        self._duty.cancel()
+        self._task.cancel()
         if self._delivery is not None:
             self._delivery.close()
         self.index.close()

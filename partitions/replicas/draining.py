@@ -22,7 +22,7 @@ from metadata.rpc import Rpc
 from partitions.replicas.preferred_leaders import clients_away_us, obstacle
 from partitions.replicas.status_notices import StatusNotices
 from partitions.replicas.transfer_turns import TransferTurns
-from raftlog.boundary import Duty
+from raftlog.boundary import PeriodicTask
 from raftlog.cbor_schema import BOOL
 from raftlog.engine import Engine, Group
 from raftlog.engine.network.links import MANY_GROUPS
@@ -77,7 +77,7 @@ class Draining:
         self._turns = TransferTurns(self._successor, self._backoff)
         self._loads: dict[ReplicaId, int] = {}
         """`_load` at the last search, with the successors that were chosen since."""
-        self._duty = Duty(reactor, "draining", self._check)
+        self._task = PeriodicTask(reactor, "draining", self._check)
         self._due_us = self._search_us = 0
         rpc.listen(TOPIC, BOOL, self._notified)
         engine.on_leadership = lambda group: self._check_soon()
@@ -134,7 +134,7 @@ class Draining:
         before, self._left = self.active, done
         self._statuses.stop()
         self._changed(before)
-        self._duty.run()
+        self._task.run()
 
     def _changed(self, before: bool) -> None:
         if self.active == before:
@@ -145,7 +145,7 @@ class Draining:
             self._rpc.notify(node, TOPIC, self.active)
         log.info("draining" if self.active else "draining stopped", leads=self.leads)
         if self.active:
-            self._duty.run()
+            self._task.run()
 
     def _check_soon(self) -> None:
         """Schedule a check, because something relevant has changed."""
@@ -154,7 +154,7 @@ class Draining:
 
     def _check_after(self, delay_us: int) -> None:
         self._due_us = self._reactor.now_us() + delay_us
-        self._duty.after(delay_us)
+        self._task.after(delay_us)
 
     def _check(self) -> None:
         if not self.active:

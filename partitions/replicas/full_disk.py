@@ -210,7 +210,7 @@ class DiskGuard:
         return not self._inodes.is_below(_NEW_REPLICAS)
 
     def has_room_to_roll(self) -> bool:
-        """May a duty begin a new segment, so that the last one can be compacted or deleted?"""
+        """May a periodic task roll a segment, so that it can be compacted or deleted?"""
         if self.low:
             self.check()
         has_bytes = self._free_bytes - self._taken_bytes >= self.upkeep_floor() + REPLICA_BYTES

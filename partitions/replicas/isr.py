@@ -20,7 +20,7 @@ from metadata.quorum.leader_notices import LeaderNotices
 from partitions.replicas.reliability import LAG_MAX_US, Flaw, find_flaw
 from partitions.replicas.replica import PartitionReplica
 from partitions.replicas.sweep import Sweep
-from raftlog.boundary import Duty
+from raftlog.boundary import PeriodicTask
 from raftlog.core.progress import Progress
 from raftlog.engine import Engine, Group
 from raftlog.engine.reachability import NodeStatus
@@ -66,12 +66,12 @@ class IsrTracker:
         """The peers that were heard at the last look, with what they had announced."""
         self._connected_us: dict[int, int] = {}
         self._looked_us = self._looked_before_us = self._pause_us = 0
-        self._duty = Duty(engine.reactor, "in-sync replicas", self._look)
+        self._task = PeriodicTask(engine.reactor, "in-sync replicas", self._look)
         self._sweep = Sweep(engine.reactor, "in-sync replicas", self._visit, self._look_later)
 
     def start(self) -> None:
         """Begin the periodic looks."""
-        self._duty.after(LOOK_US)
+        self._task.after(LOOK_US)
 
     def connected(self, node: int) -> None:
         """Note that a broker has returned, or is met for the first time."""
@@ -80,8 +80,8 @@ class IsrTracker:
     def look_now(self) -> None:
         """A broker has gone, or announced a change. Whoever has stopped one may ask at once."""
         self._pause_us = 0
-        if self._duty.is_due:
-            self._duty.after(0)
+        if self._task.is_due:
+            self._task.after(0)
 
     def members(self, group: Group) -> list[ReplicaId]:
         """The voters in the ISR of a group that is led here, without those that the next look
@@ -139,7 +139,7 @@ class IsrTracker:
         return {group.id for group in groups if not changed.isdisjoint(group.node.progress)}
 
     def _look_later(self) -> None:
-        self._duty.after(self._pause_us)
+        self._task.after(self._pause_us)
 
     def _visit(self, replica: PartitionReplica) -> None:
         if not replica.is_leader:

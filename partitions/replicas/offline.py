@@ -35,8 +35,8 @@ class OfflineReplica(NamedTuple):
 
 @contextmanager
 def offline_if_damaged(group: Group) -> Iterator[None]:
-    """Encloses a duty's work on one replica. A fault of its files ends the block, and takes the
-    replica offline. Failed writes and syncs pass, and end the process."""
+    """Encloses a periodic task's work on one replica. A fault of its files ends the block, and
+    takes the replica offline. Failed writes and syncs pass, and end the process."""
     try:
         yield
     except CorruptLog as error:

@@ -21,7 +21,7 @@ import structlog
 
 from partitions.replicas.reliability import Flaw, find_flaw
 from partitions.replicas.transfer_turns import TransferTurns
-from raftlog.boundary import Duty
+from raftlog.boundary import PeriodicTask
 from raftlog.core.progress import Progress, ProgressState
 from raftlog.engine import Engine, Group
 from raftlog.engine.network.links import MANY_GROUPS
@@ -69,7 +69,7 @@ class PreferredLeaders:
         self._preferred = preferred
         self._interval_us = interval_us
         self._started = False
-        self._periodic = Duty(reactor, "preferred leaders", self._check)
+        self._periodic = PeriodicTask(reactor, "preferred leaders", self._check)
         self._backoff = TransferBackoff(reactor)
         self._periodic_turns = TransferTurns(self._successor, self._backoff)
         self._return_turns = TransferTurns(self._successor, self._backoff)
@@ -88,7 +88,7 @@ class PreferredLeaders:
         """They were many, and fewer than before. Those that stay so hold up nothing."""
         self._first_led: dict[Group, int] = {}
         """When this broker became the first leader of partitions that prefer another."""
-        self._returns = Duty(reactor, "preferred leaders", self._check_returned)
+        self._returns = PeriodicTask(reactor, "preferred leaders", self._check_returned)
 
     def start(self) -> None:
         """Start to check periodically, the first time after one interval."""

@@ -30,7 +30,7 @@ from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.preferred_leaders import obstacle
 from partitions.replicas.replica import PartitionReplica
 from raftlog.backoff import Backoff
-from raftlog.boundary import Duty
+from raftlog.boundary import PeriodicTask
 from raftlog.cbor_schema import BOOL, Int, Items, tuple_of
 from raftlog.core import members_of
 from raftlog.engine import Engine
@@ -135,7 +135,7 @@ class _Move:
         self._backoff = Backoff(PAUSE_MIN_US, PAUSE_MAX_US)
         self._transfers = TransferBackoff(shared.reactor)
         self._timer: Timer | None = None
-        self._duty = Duty(shared.reactor, "reassignment", self._check)
+        self._task = PeriodicTask(shared.reactor, "reassignment", self._check)
         """After a step that has failed, the move begins again."""
         self._asked: set[ReplicaId] = set()
         self._joined: set[ReplicaId] = set()
@@ -143,7 +143,7 @@ class _Move:
         self._steps = Reconfiguration(
             shared.reactor, lambda: replica.group_handle, self._has_members
         )
-        self._duty.run()
+        self._task.run()
 
     def _check(self) -> None:
         """Begin when no later assignment can be complete: brokers delete replicas after that."""
@@ -157,7 +157,7 @@ class _Move:
                 self._later(self._check)
 
         if not self._stopped:
-            self._shared.catch_up(self._duty.later(checked))
+            self._shared.catch_up(self._task.later(checked))
 
     def stop(self) -> None:
         """The leadership is lost, or there is another target."""
@@ -167,7 +167,7 @@ class _Move:
     def _later(self, callback: Callable[[], None]) -> None:
         def call() -> None:
             if not self._stopped:
-                self._duty.step(callback)
+                self._task.step(callback)
 
         reactor = self._shared.reactor
         self._timer = reactor.call_at(reactor.now_us() + self._backoff.next(), call)
@@ -227,14 +227,14 @@ class _Move:
             if each not in self._asked:
                 self._asked.add(each)
                 self._shared.ask(
-                    _Question(each.node, *what, self._duty.later(partial(answered, each)))
+                    _Question(each.node, *what, self._task.later(partial(answered, each)))
                 )
 
     def _has_members(self) -> None:
         """The members are those of the target, as far as this leader knows: a deposed one may not
         know of later changes, so a majority has to confirm it."""
         if not self._stopped:
-            self._replica.confirm(self._duty.later(self._confirmed))
+            self._replica.confirm(self._task.later(self._confirmed))
 
     def _confirmed(self, is_leader: bool) -> None:
         if self._stopped:
@@ -244,7 +244,7 @@ class _Move:
             return
         where = [self._replica.topic_id, self._replica.partition]
         arguments = [*where, self.partition.assignment_epoch, self.term]
-        settled = self._duty.later(self._settled)
+        settled = self._task.later(self._settled)
         self._shared.client.call(SETTLE, arguments, settled, timeout_us=TIMEOUT_US)
 
     def _settled(self, answer: Answer) -> None:

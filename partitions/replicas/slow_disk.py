@@ -21,7 +21,7 @@ from collections.abc import Callable
 import structlog
 
 from metadata.rpc import Rpc
-from raftlog.boundary import Duty
+from raftlog.boundary import PeriodicTask
 from raftlog.cbor_schema import ANYTHING
 from raftlog.engine import Engine
 from raftlog.histogram import HistogramCounts
@@ -115,7 +115,7 @@ class SlowDisk:
         """The synced bytes of segments, and when they last grew or nobody waited for that."""
         self.hands_over = False
         """Should other brokers lead?"""
-        self._duty = Duty(reactor, "slow disk", self._turn)
+        self._task = PeriodicTask(reactor, "slow disk", self._run_once)
         rpc.listen(TOPIC, ANYTHING, self._heard)
 
     def _heard(self, sender: ReplicaId, stalls: object) -> None:
@@ -138,11 +138,11 @@ class SlowDisk:
 
     def start(self) -> None:
         """Check now, and then every second."""
-        self._duty.run()
+        self._task.run()
 
-    def _turn(self) -> None:
+    def _run_once(self) -> None:
         self._check()
-        self._duty.after(CHECK_US)
+        self._task.after(CHECK_US)
 
     def _check(self) -> None:
         now, connected = self._reactor.now_us(), self._engine.reachability.connected_nodes()

@@ -11,13 +11,13 @@ from collections.abc import Callable, Iterable
 
 from partitions.replicas.offline import offline_if_damaged
 from partitions.replicas.replica import PartitionReplica
-from raftlog.boundary import Duty, boundary_of
+from raftlog.boundary import PeriodicTask, boundary_of
 from raftlog.seams import Reactor
 from raftlog.thresholds import threshold
 
 REPLICAS_PER_TURN = threshold(250, tiny=(1, 3))
 PAUSE_US = 1_000
-"""Between two turns."""
+"""The pause between two runs."""
 
 
 class Sweep:
@@ -36,24 +36,24 @@ class Sweep:
         self._place = f"duty {name}"
         self._visit = visit
         self._done = done
-        self._duty = Duty(reactor, name, self._turn)
+        self._task = PeriodicTask(reactor, name, self._visit_some)
         self._waiting: deque[PartitionReplica] = deque()
 
     def begin(self, replicas: Iterable[PartitionReplica]) -> None:
-        """Take the first turn now. A sweep that is under way goes on instead, or frequent ones
+        """Visit the first replicas now. A sweep that is under way goes on instead, or frequent ones
         would never reach the last replicas."""
         if not self._waiting:
             self._waiting.extend(replicas)
-            self._turn()
+            self._visit_some()
 
     def _visit_one(self, replica: PartitionReplica) -> None:
         with offline_if_damaged(replica.group_handle):
             self._visit(replica)
 
-    def _turn(self) -> None:
+    def _visit_some(self) -> None:
         for _ in range(min(REPLICAS_PER_TURN, len(self._waiting))):
             self._boundary.run(self._place, self._visit_one, self._waiting.popleft())
         if self._waiting:
-            self._duty.after(PAUSE_US)
+            self._task.after(PAUSE_US)
         else:
             self._done()

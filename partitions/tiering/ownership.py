@@ -268,13 +268,13 @@ class Ownership:
             failure = ""
             if self._is_needed and (self._cluster.is_controller() or not self.may_write):
                 try:
-                    await self._turn()
+                    await self._run_once()
                 except ObjectStoreError as error:
                     failure = str(error)
             self.failure = failure
             await self._wakeup.wait(self._interval_us() if self._is_needed else None)
 
-    async def _turn(self) -> None:
+    async def _run_once(self) -> None:
         own = self._cluster.image().owner_token
         stored = await self._compare()
         if not (self._cluster.is_controller() and self.has_tokens):

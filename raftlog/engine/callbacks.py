@@ -4,7 +4,7 @@ A callback that raises leaves the engine in an inconsistent state: decisions tha
 written, or a pass that never ends. Code further up the stack, such as the task of a connection,
 might catch the exception without knowing that. So every callback of the engine runs under this
 guard, and an unexpected exception ends the engine, which ends the process. Requests and
-periodic duties end sooner, at the engine's boundary (`raftlog.boundary`).
+periodic tasks end sooner, at the engine's boundary (`raftlog.boundary`).
 """
 
 from __future__ import annotations

@@ -16,12 +16,12 @@ def plain_boundary() -> Boundary:
 
 
 async def keep_running(
-    boundary: Boundary, name: str, duty: Callable[[], Awaitable[object]]
+    boundary: Boundary, name: str, work: Callable[[], Awaitable[object]]
 ) -> None:
-    """Run a periodic duty that is a task, and begin it again after an unexpected exception."""
+    """Run a periodic task on trio, and begin it again after an unexpected exception."""
     while True:
         try:
-            await duty()
+            await work()
             return
         except Exception as error:
             boundary.contain(f"duty {name}", error)

@@ -41,7 +41,9 @@ def test_messages_to_look_for_are_those_of_the_code():
     sources = (path for package in PACKAGES[:-1] for path in (DOCS.parent / package).rglob("*.py"))
     joined = re.compile(r'"\n\s+f?"')
     code = "".join(joined.sub("", path.read_text(encoding="utf-8")) for path in sources)
-    code += "".join(f"duty {name}\n" for name in re.findall(r'(?:Duty|Sweep)\(\w+, "(.+?)"', code))
+    code += "".join(
+        f"duty {name}\n" for name in re.findall(r'(?:PeriodicTask|Sweep)\(\w+, "(.+?)"', code)
+    )
     text = (DOCS / "operate/troubleshooting.md").read_text(encoding="utf-8")
     messages = re.findall(r"(?:^\| |(?:log has|logs|line)\s)`(\S+ [^`]+)`", text, re.MULTILINE)
     assert len(messages) > 15

@@ -6,7 +6,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from raftlog import boundary
-from raftlog.boundary import Boundary, Duty, Fault, watching
+from raftlog.boundary import Boundary, Fault, PeriodicTask, watching
 from raftlog.engine.callbacks import GuardedReactor
 from raftlog.errors import DiskFailed, NotLeader, WouldBlock
 from raftlog.only_reads import only_reads
@@ -134,15 +134,15 @@ def test_on_virtual_time_every_exception_is_fatal_unless_it_is_expected():
 def test_a_failed_turn_is_tried_again_after_a_pause_and_never_twice():
     clock, turns = VirtualReactor(1), []
 
-    def turn():
+    def work():
         turns.append(clock.now_us())
         if len(turns) == 2:
-            duty.after(7)
+            task.after(7)
         if len(turns) < 3:
             raise KeyError
 
-    duty = Duty(clock.process("a"), "retention", turn)
+    task = PeriodicTask(clock.process("a"), "retention", work)
     with watching(expected="duty retention"):
-        assert not duty.run()
+        assert not task.run()
         clock.run_until(10 * boundary.PAUSE_US)
     assert turns == [0, boundary.PAUSE_US, boundary.PAUSE_US + 7]

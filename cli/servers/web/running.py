@@ -36,7 +36,7 @@ class Port:
     hosts: tuple[str, ...] = ()
     """Those of `--allow-host`."""
     boundary: Boundary = field(default_factory=plain_boundary)
-    """Of its requests, and of the periodic duties of its process."""
+    """Of its requests, and of the periodic tasks of its process."""
 
     @property
     def is_tls(self) -> bool:

@@ -16,7 +16,7 @@ from partitions.tiering.ownership import Ownership
 LOOK_US: Final = 50_000
 REST_US: Final = 3 * US // 2
 RESTS_MAX: Final = 60
-"""With tiny thresholds, the duties take long to work off what the clients have left."""
+"""With tiny thresholds, the periodic tasks take long to work off what the clients have left."""
 
 
 class RedundancyWatch:
@@ -75,8 +75,9 @@ def _sizes(cluster: SimCluster) -> dict[str, int]:
 
 
 async def check_rest(cluster: SimCluster) -> None:
-    """Without clients, each size must stand still for longer than the intervals of the duties.
-    The token for the object store is meant to be renewed for ever, so that pauses meanwhile."""
+    """Without clients, each size must stand still for longer than the intervals of the periodic
+    tasks. The token for the object store is meant to be renewed for ever, so that pauses
+    meanwhile."""
     with patch.object(Ownership, "_renew", _do_nothing):
         await _require_rest(cluster)
 

@@ -1,4 +1,4 @@
-"""The one check of every entry before it is proposed, whichever API or duty has decided it.
+"""The one check of every entry before it is proposed, by an API or by a periodic task.
 
 A committed entry that cannot be applied, saved in a snapshot or loaded from one would end every
 broker, at every start. So the controller does all that depends on the entry's content first.

@@ -1,8 +1,8 @@
 """Keeps one index up to date with its log: loads, reads, writes, merges and removes runs.
 
-All of it is done in turns of one duty. The runs are sorted by offset, and do not overlap. The
-reader is at the first offset that no run has: usually after the last run, but in a gap between two
-if a run was lost.
+All of it is done in turns of one periodic task. The runs are sorted by offset, and do not overlap.
+The reader is at the first offset that no run has: usually after the last run, but in a gap between
+two if a run was lost.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from partitions.delays.progress import LAST_KEY, NO_PROGRESS, UNBOUNDED, Deliver
 from partitions.storage.files import FileCache
 from partitions.storage.log import PartitionLog
 from partitions.storage.reading import epoch_at
-from raftlog.boundary import Duty
+from raftlog.boundary import PeriodicTask
 from raftlog.errors import CorruptLog, WouldBlock
 from raftlog.logs import get_logger
 from raftlog.seams import Reactor
@@ -107,8 +107,8 @@ class Upkeep:
         self._on_change = on_change
         self._on_corrupt = on_corrupt
         self._files = RunFiles(shared.files, shared.reactor, log.path)
-        self._duty = Duty(shared.reactor, "index of delayed records", self._turn)
-        self._retry = Duty(shared.reactor, "index of delayed records", self.wake)
+        self._task = PeriodicTask(shared.reactor, "index of delayed records", self._turn)
+        self._retry = PeriodicTask(shared.reactor, "index of delayed records", self.wake)
         self._reader = LogReader(log, 0)
         self._gap_end = UNBOUNDED
         """The offset of the run after the reader."""
@@ -130,8 +130,8 @@ class Upkeep:
 
     def wake(self) -> None:
         """Take a turn soon."""
-        if not (self._duty.is_due or self._is_blocked or self._is_closed):
-            self._duty.after(0)
+        if not (self._task.is_due or self._is_blocked or self._is_closed):
+            self._task.after(0)
 
     def advance(self, progress: DeliveryProgress) -> None:
         """These records are done."""
@@ -162,7 +162,7 @@ class Upkeep:
     def close(self) -> None:
         """Stop all work. The files stay."""
         self._is_closed = True
-        self._duty.cancel()
+        self._task.cancel()
         self._retry.cancel()
         self._abandon_merge()
         for path in [*self._files.found, *[run.path for run in self.runs]]:
@@ -182,9 +182,9 @@ class Upkeep:
                     files.pause()
                     self.wake()
         except WouldBlock as blocked:
-            self._duty.cancel()
+            self._task.cancel()
             self._is_blocked = True
-            blocked.wait(self._duty.later(self._resume))
+            blocked.wait(self._task.later(self._resume))
         except Damaged as damage:
             self.discard(damage)
         except CorruptLog as error:
@@ -225,7 +225,7 @@ class Upkeep:
 
     def _job(self, then: Callable[[], None]) -> Callable[[BaseException | None], None]:
         self._has_job = True
-        return self._duty.later(partial(self._job_ended, then))
+        return self._task.later(partial(self._job_ended, then))
 
     def _job_ended(self, then: Callable[[], None], error: BaseException | None) -> None:
         self._has_job = False

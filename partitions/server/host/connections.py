@@ -15,7 +15,7 @@ import structlog
 
 from partitions.security.quotas import ConnectionRates, Quotas
 from partitions.server.session import SessionStatistics
-from raftlog.boundary import Duty
+from raftlog.boundary import PeriodicTask
 from raftlog.seams import Reactor
 
 log = structlog.get_logger()
@@ -65,7 +65,7 @@ class Connections:
 
     def __init__(self, reactor: Reactor, limits: ConnectionLimits) -> None:
         self._reactor = reactor
-        self._idle = Duty(reactor, "idle connections", self._check)
+        self._idle = PeriodicTask(reactor, "idle connections", self._check)
         """The next check, while there are connections."""
         self._rates = ConnectionRates()
         self.set_limits(limits)

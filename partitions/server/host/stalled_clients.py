@@ -12,7 +12,7 @@ from typing import NamedTuple, Protocol
 
 from partitions.api import ByteBudget
 from partitions.server.request_budget import RequestBudget
-from raftlog.boundary import Duty
+from raftlog.boundary import PeriodicTask
 from raftlog.seams import Reactor
 
 CHECK_US = 2_000_000
@@ -66,14 +66,14 @@ class StallDetector:
         self._before: dict[WatchedConnection, Progress | None] = {}
         """The progress at the last check; None if the connection is newer, or no other one
         waited."""
-        self._duty = Duty(reactor, "stalled connections", self._check)
+        self._task = PeriodicTask(reactor, "stalled connections", self._check)
 
     def watch(self, connection: WatchedConnection) -> Callable[[], None]:
         """Close `connection` if it stalls while others wait; returns a function that stops watching
         it."""
         self._before[connection] = None
-        if not self._duty.is_due:
-            self._duty.after(self._check_us)
+        if not self._task.is_due:
+            self._task.after(self._check_us)
         return lambda: self._forget(connection)
 
     def _forget(self, connection: WatchedConnection) -> None:
@@ -98,7 +98,7 @@ class StallDetector:
                 del self._before[connection]
                 connection.close(f"{reason} in {self._check_us / 1e6:g} s while others wait")
         if self._before:
-            self._duty.after(self._check_us)
+            self._task.after(self._check_us)
 
     def _least(self, address: str) -> int | None:
         """The `least` argument of `_stall` for this address."""

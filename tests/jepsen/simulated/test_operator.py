@@ -48,7 +48,7 @@ def test_a_mistake_happens_and_is_cured(mistake: str) -> None:
     pytest.fail(f"{mistake} had no effect in {TRIES} runs")
 
 
-def test_an_exception_of_a_duty_fails_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_exception_of_a_periodic_task_fails_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(PreferredLeaders, "check", lambda self: 1 // 0)
     assert "ZeroDivisionError" in simulate(Plan("queue", "operator", 4)).verdict.anomalies
 
@@ -60,7 +60,7 @@ def test_a_broker_that_ends_itself_fails_the_run(monkeypatch: pytest.MonkeyPatch
         return 0
 
     monkeypatch.setattr(PreferredLeaders, "check", fail)
-    # The operators of a seed may switch this duty off.
+    # The operators of a seed may switch this periodic task off.
     found = (simulate(Plan("queue", "operator", seed)).verdict.anomalies for seed in range(TRIES))
     assert any("has ended itself" in str(anomalies) for anomalies in found)
 

@@ -1,4 +1,5 @@
-"""A bug in a request or a duty ends no broker. One in a log, an apply or a coordinator does."""
+"""A bug in a request or a periodic task ends no broker. One in a log, an apply or a coordinator
+does."""
 
 from __future__ import annotations
 
@@ -82,7 +83,7 @@ async def idle(cluster, client):
 
 
 @pytest.mark.parametrize(
-    ("where", "duty"),
+    ("where", "task"),
     [
         ("partitions.replicas.preferred_leaders._transfer", "preferred leaders"),
         ("partitions.storage.retention.retention_target", "retention"),
@@ -98,11 +99,11 @@ async def idle(cluster, client):
         ("metadata.quorum.client:BrokerLifecycle._heartbeat_answered", "heartbeats"),
     ],
 )
-def test_a_duty_is_tried_again(monkeypatch, where, duty):
+def test_a_periodic_task_is_tried_again(monkeypatch, where, task):
     cluster, client = started(**{"cleanup.policy": "compact,delete"})
     cluster.run(produce(cluster, client))
     calls = plant(monkeypatch, where)
-    with watching(expected=f"duty {duty}") as seen:
+    with watching(expected=f"duty {task}") as seen:
         cluster.reactor.run_until(lambda: len(calls) > 1, limit_us=60_000_000)
     assert len(seen) == 1 and len(calls) > 1
     cluster.run(produce(cluster, client))
@@ -181,7 +182,7 @@ def test_metrics_and_health_name_the_place_and_health_forgets_it(monkeypatch):
 CROSSINGS = {
     "core": ("raftlog.core.log:Log.append", produce),
     "producers": ("partitions.storage.states.producers:ProducerTable._note", produce),
-    "log in a duty": ("partitions.storage.segment:Segment.began_ms", idle),
+    "log in a periodic task": ("partitions.storage.segment:Segment.began_ms", idle),
     "coordinator": ("partitions.coordinators.runtime.appending:Appender.submit", commit),
     "core of the metadata": ("raftlog.core.log:Log.append", create),
     "apply": ("partitions.replicas.manager:ReplicaManager.image_changed", create),
@@ -233,7 +234,7 @@ def take_bugs_for_refusals(monkeypatch):
     [
         (contain_everything, "core"),
         (take_bugs_for_refusals, "core"),
-        (judge_by_where_it_was_raised, "log in a duty"),
+        (judge_by_where_it_was_raised, "log in a periodic task"),
         (protect_only_raft, "coordinator"),
         (protect_only_raft, "producers"),
     ],

@@ -1,4 +1,4 @@
-"""A periodic duty that is a task."""
+"""A periodic task on trio."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from raftlog.host.faults import keep_running, plain_boundary
 async def test_it_begins_again_after_a_pause_but_not_after_a_failed_write(autojump_clock):
     errors, began = [DiskFailed("lost"), KeyError()], []
 
-    async def duty():
+    async def work():
         began.append(trio.current_time())
         raise errors.pop()
 
     with watching(expected="duty metrics") as seen, pytest.raises(DiskFailed):
-        await keep_running(plain_boundary(), "metrics", duty)
+        await keep_running(plain_boundary(), "metrics", work)
     assert len(seen) == 1
     assert began == [0, PAUSE_US / 1e6]

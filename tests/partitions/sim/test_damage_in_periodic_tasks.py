@@ -1,4 +1,4 @@
-"""Whichever duty meets a fault of one partition's files, only that replica goes offline."""
+"""If a periodic task meets a fault of one partition's files, only that replica goes offline."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.partitions.sim.stories import assert_catches, wait, with_partition, w
 from tests.partitions.sim.test_full_disk import MIB, SETTINGS, leave, refuse
 from tests.partitions.sim.test_reassignment import TOPIC
 
-DUTIES = {
+PERIODIC_TASKS = {
     "compaction": {"cleanup.policy": "compact", "segment.ms": "3000"},
     "retention": {"retention.ms": "3000"},
     "retention on a full disk": {"retention.ms": "3000"},
@@ -20,18 +20,18 @@ DUTIES = {
 
 
 @pytest.mark.parametrize("code", [errno.EACCES, errno.ENOENT])
-@pytest.mark.parametrize("duty", DUTIES)
-def test_a_folder_that_takes_no_new_file(duty, code):
+@pytest.mark.parametrize("task", PERIODIC_TASKS)
+def test_a_folder_that_takes_no_new_file(task, code):
     settings = SETTINGS | {"log.retention.check.interval.ms": "500"}
-    cluster, client = with_partition(1, [1], settings, DUTIES[duty])
+    cluster, client = with_partition(1, [1], settings, PERIODIC_TASKS[task])
     broker = cluster.brokers[1]
     cluster.run(client.create_topic("other", 1, 1))
-    time_ms = -1 if duty == "no timestamps" else cluster.reactor.wall_ms()
+    time_ms = -1 if task == "no timestamps" else cluster.reactor.wall_ms()
     batch = bytes(build_batch([Record(key=b"k", value=b"v")], base_timestamp=time_ms))
     for topic in TOPIC, "other":
         cluster.run(client.produce(topic, 0, batch))
     wait(cluster, 1)
-    if "full" in duty:
+    if "full" in task:
         leave(broker, MIB)
     allow = refuse(broker, code)
     assert within(cluster, 10, lambda: cluster.offline(TOPIC, 0)), "not offline"
@@ -44,12 +44,12 @@ def test_a_folder_that_takes_no_new_file(duty, code):
     assert cluster.run(client.list_offsets(TOPIC, 0)) == 1
 
 
-@pytest.mark.parametrize("duty", ["compaction", "retention on a full disk"])
-def test_the_mutant_is_caught(duty):
+@pytest.mark.parametrize("task", ["compaction", "retention on a full disk"])
+def test_the_mutant_is_caught(task):
     assert_catches(
         "end-the-broker-for-one-partition",
         "not offline",
         test_a_folder_that_takes_no_new_file,
-        duty,
+        task,
         errno.EACCES,
     )
