@@ -48,8 +48,8 @@ class Reactor(Protocol):
     ) -> None:
         """Run blocking `job` on the storage thread, then `done(error or None)` on the loop.
 
-        Jobs of one lane run in the order given, one at a time. `background` is a second lane,
-        for segment syncs that must not delay the write-ahead log's.
+        Jobs of one storage thread run in the order given, one at a time. `background` is a second
+        thread, for segment syncs that must not delay the write-ahead log's.
         """
 
     def offload_read(

@@ -1,6 +1,6 @@
 """A consumer that costs next to nothing for each record: it reads only the headers of batches.
 
-Each leader has a lane: a client of its own with one fetch in flight, which waits for no other.
+Each leader has its own thread and client, with one fetch in flight that waits for no other.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ class Reader:
             Client(client.network, client.routes.bootstrap, timeout_s=client.timeout_s)
             for _ in range(THREADS_MAX)
         ]
-        self._lanes: list[list[int]] = []
+        self._assignments: list[list[int]] = []
         self._leaders: dict[int, Address | None] = {}
         self._have_moved = False
         self.stopped = False
@@ -66,13 +66,13 @@ class Reader:
         await first.metadata([self._topic])
         self._leaders = {number: self._leader(first, number) for number in self._offsets}
         places = {at: n % THREADS_MAX for n, at in enumerate(dict.fromkeys(self._leaders.values()))}
-        self._lanes = [[] for _ in range(min(len(places), THREADS_MAX))]
+        self._assignments = [[] for _ in range(min(len(places), THREADS_MAX))]
         for number, leader in self._leaders.items():
-            self._lanes[places[leader]].append(number)
-        for client, lane in zip(self._clients, self._lanes, strict=False):
+            self._assignments[places[leader]].append(number)
+        for client, assigned in zip(self._clients, self._assignments, strict=False):
             client.routes.known = dict(first.routes.known)
             with suppress(ClientError):  # a fetch tries again
-                await client.version(Leader(self._topic, lane[0]), wire.ApiKey.FETCH)
+                await client.version(Leader(self._topic, assigned[0]), wire.ApiKey.FETCH)
         self._have_moved = False
 
     def _leader(self, client: Client, number: int) -> Address | None:
@@ -80,20 +80,22 @@ class Reader:
         return None if broker is None else broker.address
 
     async def read(self, ends: Mapping[int, int], take: Callable[[Batches], object]) -> None:
-        """Give `take` the batches of data before these offsets; lanes call it at the same time,
+        """Give `take` the batches of data before these offsets; threads call it at the same time,
         and it must not keep them. Errors that may pass are outlasted, so the caller has to watch
         the progress."""
         network = self._clients[0].network
         while not self.stopped and any(self._offsets[n] < end for n, end in ends.items()):
-            if self._have_moved or not self._lanes:
+            if self._have_moved or not self._assignments:
                 await self.connect()
-            lanes = zip(self._clients, self._lanes, strict=False)
-            await network.gather([self._follow(client, lane, ends, take) for client, lane in lanes])
+            assignments = zip(self._clients, self._assignments, strict=False)
+            await network.gather(
+                [self._follow(client, assigned, ends, take) for client, assigned in assignments]
+            )
 
     async def _follow(
         self,
         client: Client,
-        lane: list[int],
+        assigned: list[int],
         ends: Mapping[int, int],
         take: Callable[[Batches], object],
     ) -> None:
@@ -106,16 +108,16 @@ class Reader:
 
         try:
             while not (self.stopped or self._have_moved):
-                turned = lane[1:] + lane[:1]  # a full response leaves out the last ones
-                lane = [number for number in turned if self._offsets[number] < ends[number]]
-                if not lane:
+                turned = assigned[1:] + assigned[:1]  # a full response leaves out the last ones
+                assigned = [number for number in turned if self._offsets[number] < ends[number]]
+                if not assigned:
                     return
-                places = [TopicPartition(self._topic, number) for number in lane]
+                places = [TopicPartition(self._topic, number) for number in assigned]
                 for error in (await client.per_leader(places, fetch)).values():
                     if error is not None and error.code not in client.retry.codes:
                         raise error
         except BaseException:
-            self.stopped = True  # the other lanes too
+            self.stopped = True  # the other threads too
             raise
 
     def _request(self, places: list[TopicPartition]) -> wire.fetch.FetchRequest:

@@ -14,7 +14,7 @@ from jepsen.reports.markup import brief, element
 WIDTH: Final = 1100
 LEFT: Final = 70
 RIGHT: Final = WIDTH - 20
-LANE: Final = 16
+BAND: Final = 16
 """The height of the row with the windows of one kind of fault."""
 LETTER: Final = 6.5
 """The approximate width of a character."""
@@ -77,7 +77,7 @@ class TimeChart:
         self.across = Scale(0, last, LEFT, RIGHT)
         self._windows = windows
         self._kinds = list(dict.fromkeys(window.fault for window in windows))
-        self.top = LANE * len(self._kinds) + 8
+        self.top = BAND * len(self._kinds) + 8
         self.bottom = self.top + height
 
     def draw(self, levels: Iterable[tuple[float, str]], *marks: Element) -> Element:
@@ -95,7 +95,7 @@ class TimeChart:
 
     def _faults(self) -> Iterator[Element]:
         for number, kind in enumerate(self._kinds):
-            yield element("text", brief(kind, 10), x=LEFT - 6, y=LANE * number + 12, **_END)
+            yield element("text", brief(kind, 10), x=LEFT - 6, y=BAND * number + 12, **_END)
         for window in self._windows:
             number = self._kinds.index(window.fault)
             colour = FAULT_COLOURS[number % len(FAULT_COLOURS)]
@@ -107,11 +107,11 @@ class TimeChart:
             yield element(
                 "g",
                 element("title", f"{said}, {seconds}"),
-                element("rect", y=LANE * number + 1, height=LANE - 2, rx=2, **shade),
+                element("rect", y=BAND * number + 1, height=BAND - 2, rx=2, **shade),
                 element("rect", y=self.top, height=self.bottom - self.top, opacity="0.05", **shade),
             )
             if len(said) * LETTER < width:
-                yield element("text", said, x=x + 4, y=LANE * number + 12, style="fill: #fff")
+                yield element("text", said, x=x + 4, y=BAND * number + 12, style="fill: #fff")
 
     def _levels(self, levels: Iterable[tuple[float, str]]) -> Iterator[Element]:
         for y, name in levels:

@@ -1,8 +1,9 @@
 """Runs the requests to object stores on threads that do nothing else.
 
-Each kind of work has a lane, so that none can take the threads of another, or those of consumers.
-A request that exceeds its time limit fails at once. Its thread counts as busy until it returns, so
-a store that hangs takes a bounded number. Nobody waits for these threads when the process ends.
+Each kind of work has a thread pool, so that none can take the threads of another, or those of
+consumers. A request that exceeds its time limit fails at once. Its thread counts as busy until it
+returns, so a store that hangs takes a bounded number. Nobody waits for these threads when the
+process ends.
 """
 
 from __future__ import annotations
@@ -46,12 +47,12 @@ Job = Callable[[], None]
 WRITERS = UPLOADS_MAX
 COPIERS, REMOVERS, OTHERS = 12, 4, 8
 QUEUED_MAX = 20_000
-"""Requests that wait in one lane."""
+"""Requests that wait in one pool."""
 COPY_TIMEOUTS = 20
 """A store says nothing until it has copied a whole segment, so a copy has this many time limits."""
 
 
-class _Lane:
+class _Pool:
     """Threads, and the jobs that wait for one. Its methods run on the event loop."""
 
     def __init__(self, name: str, threads_max: int) -> None:
@@ -100,12 +101,12 @@ class _Request(Generic[Result]):
     def __init__(
         self,
         reactor: Reactor,
-        lane: _Lane,
+        pool: _Pool,
         limit_us: int,
         done: Callable[[Result | ObjectStoreError], None],
     ) -> None:
         self._reactor = reactor
-        self._lane = lane
+        self._pool = pool
         self._limit_us = limit_us
         self._done: Callable[[Result | ObjectStoreError], None] | None = done
         self._job: Job = lambda: None
@@ -114,11 +115,11 @@ class _Request(Generic[Result]):
         self._timer = reactor.call_at(self._due_us, self._expire)
 
     def start(self, work: Callable[[], Result]) -> None:
-        if len(self._lane.waiting) >= QUEUED_MAX:
+        if len(self._pool.waiting) >= QUEUED_MAX:
             self._end_soon(ObjectStoreUnavailable(f"{QUEUED_MAX} requests wait for the store"))
         else:
             self._job = partial(self._run, work)
-            self._lane.add(self._job)
+            self._pool.add(self._job)
 
     def cancel(self) -> None:
         self._is_cancelled = True
@@ -145,7 +146,7 @@ class _Request(Generic[Result]):
             result = error
         except BaseException as error:  # also a panic of the library; its text may hold anything
             result = ObjectStoreUnavailable(f"the request has failed with {type(error).__name__}")
-        self._lane.on_loop(partial(self._end_soon, result))
+        self._pool.on_loop(partial(self._end_soon, result))
 
     def _end_soon(self, result: Result | ObjectStoreError) -> None:
         self._reactor.call_soon(partial(self._end, result))
@@ -155,7 +156,7 @@ class _Request(Generic[Result]):
             self._timer = self._reactor.call_at(self._due_us, self._expire)
             return
         self._is_cancelled = True
-        self._lane.waiting.pop(self._job, None)
+        self._pool.waiting.pop(self._job, None)
         self._end(
             ObjectStoreUnavailable(f"the store did not respond within {self._limit_us / 1e6:g} s")
         )
@@ -169,16 +170,16 @@ class _Request(Generic[Result]):
 
 
 class ObjectStoreThreads:
-    """The lanes of a process. Make it on the event loop; threads start when they are needed."""
+    """The thread pools of a process. Make it on the event loop; threads start on demand."""
 
     def __init__(self, *, sync: bool = True) -> None:
         """Without `sync`, a folder's files are not made durable."""
-        self.readers = _Lane("objects-read", READS_MAX)
-        self.writers = _Lane("objects-write", WRITERS)
-        self.small_writers = _Lane("objects-put", WRITERS)
-        self.copiers = _Lane("objects-copy", COPIERS)
-        self.removers = _Lane("objects-delete", REMOVERS)
-        self.others = _Lane("objects", OTHERS)
+        self.readers = _Pool("objects-read", READS_MAX)
+        self.writers = _Pool("objects-write", WRITERS)
+        self.small_writers = _Pool("objects-put", WRITERS)
+        self.copiers = _Pool("objects-copy", COPIERS)
+        self.removers = _Pool("objects-delete", REMOVERS)
+        self.others = _Pool("objects", OTHERS)
         self._sync = sync
 
     def open(self, url: ObjectStoreUrl, live: LiveSettings, reactor: Reactor) -> ObjectStore:
@@ -240,8 +241,8 @@ class ThreadedObjectStore:
     def put(self, key: str, content: Content, done: Done) -> Upload:
         """See `ObjectStore`. What fits into a part does not wait behind whole segments."""
         threads = self._threads
-        lane = threads.writers if content.size > PART_BYTES else threads.small_writers
-        request = _Request[None](self._reactor, lane, self._limit_us, done)
+        pool = threads.writers if content.size > PART_BYTES else threads.small_writers
+        request = _Request[None](self._reactor, pool, self._limit_us, done)
         request.start(
             lambda: self._for(key).put(key, content.size, request.parts(content), request.renew)
         )
@@ -252,8 +253,8 @@ class ThreadedObjectStore:
     ) -> None:
         """See `ObjectStore`."""
         self._threads.readers.threads_max = min(self._readers(), READS_MAX)
-        lane = self._threads.others if background else self._threads.readers
-        request = _Request[bytes](self._reactor, lane, self._limit_us, done)
+        pool = self._threads.others if background else self._threads.readers
+        request = _Request[bytes](self._reactor, pool, self._limit_us, done)
         goes_on = request.renew if background else None
         request.start(lambda: self._for(key).get(key, position, length, goes_on))
 

@@ -21,7 +21,7 @@ FILES_PER_JOB = 32
 
 
 class EarlyWrites:
-    """The hints of all logs of a broker. They may block, so the background lane gives them."""
+    """The hints of all logs of a broker. They may block, so the background thread gives them."""
 
     def __init__(
         self, reactor: Reactor, pin: Callable[[str], File], release: Callable[[File], None]

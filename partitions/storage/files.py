@@ -136,7 +136,7 @@ class FileCache:
         return len(self._pins)
 
     def use_background(self, reactor: Reactor) -> Remover:
-        """Scan, write back and remove files on the reactor's background lane from now on."""
+        """Scan, write back and remove files on the reactor's background thread from now on."""
         self.reactor, self.remover = reactor, Remover(self.fs, reactor, self.settle)
         self.early = EarlyWrites(reactor, self.pin, self.release)
         return self.remover

@@ -2,8 +2,8 @@
 
 Freeing a file of a gigabyte takes the kernel tenths of a second, in the `unlink` or in the last
 `close`, whichever comes later. So the loop closes a file while it still has its name, and the
-background lane unlinks it. Each job is short, so that syncs on that lane get their turn. A removal
-begins after all jobs that were made before it, and their files are closed by then.
+background thread unlinks it. Each job is short, so that syncs on that thread get their turn. A
+removal begins after all jobs that were made before it, and their files are closed by then.
 
 Nothing of this is durable. What a crash leaves is no part of a log, and the next start removes it.
 """
@@ -112,7 +112,7 @@ class Remover:
         self._steps = None
 
     def _step(self, steps: Iterator[None], queued_us: int) -> None:
-        """On the background lane."""
+        """On the background thread."""
         now_us = self._reactor.now_us()
         count = min(max(1, (now_us - queued_us) // STEP_US), STEPS_MAX)
         until_us = now_us + count * STEP_US

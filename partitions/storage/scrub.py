@@ -58,7 +58,7 @@ class LogScrub:
                 pool.drop(path)
 
     def _verify_manifest(self) -> int:
-        """On the background lane, because its jobs replace the file."""
+        """On the background thread, because its jobs replace the file."""
         if self._log.files.may_wait or self._background.reactor is None:
             return self._read_manifest()
         return self._background.read(MANIFEST_NAME, lambda: None, self._read_manifest)

@@ -1,8 +1,8 @@
 """A broker's connections to its peers over virtual streams, in place of `raftlog.host.mesh`.
 
-One of a pair dials (`raftlog.engine.network.dialing`), one stream per lane, with the real
-handshake; a peer is connected when both lanes are, and when one breaks both are closed. Frames are
-split with FrameSplitter.
+One of a pair dials (`raftlog.engine.network.dialing`), one stream for each connection, with the
+real handshake; a peer is connected when both are up, and when one breaks both are closed. Frames
+are split with FrameSplitter.
 """
 
 from __future__ import annotations
@@ -34,20 +34,20 @@ BACKOFF_MIN_US = 50_000
 BACKOFF_MAX_US = 1_000_000
 CONNECT_US = 1_000_000
 HANDSHAKE_US = 3_000_000
-LANES = (CONTROL, BULK)
-LANE_NAMES = ("control", "bulk")
+CONNECTION_KINDS = (CONTROL, BULK)
+CONNECTION_NAMES = ("control", "bulk")
 UNDELIVERED_MAX = 10_000
-"""Limit of items in flight on one lane; above it the connection is closed."""
+"""A connection with more items in flight is closed."""
 
 
 class PeerEvents(Protocol):
     """The receiver of the mesh's events."""
 
     def peer_connected(self, replica: ReplicaId) -> None:
-        """Both lanes to `replica` are up."""
+        """Both connections to `replica` are up."""
 
     def peer_disconnected(self, replica: ReplicaId) -> None:
-        """At least one lane to `replica` is closed."""
+        """At least one connection to `replica` is closed."""
 
     def receive(self, replica: ReplicaId, frame: memoryview) -> None:
         """A complete frame has arrived."""
@@ -55,20 +55,20 @@ class PeerEvents(Protocol):
 
 @dataclass(slots=True, eq=False)
 class _Dial:
-    """A lane to connect to one node."""
+    """A connection to open to one node."""
 
     node: int
-    lane: int
+    connection_kind: int
     failures: int = 0
 
 
 @dataclass(slots=True)
 class _Link:
-    """The lanes to one node."""
+    """The connections to one node."""
 
     replica: ReplicaId
     incarnation: int
-    lanes: dict[int, tuple[Stream[bytes], _Dial | None]] = field(default_factory=dict)
+    connections: dict[int, tuple[Stream[bytes], _Dial | None]] = field(default_factory=dict)
     up: bool = False
 
 
@@ -108,8 +108,8 @@ class SimMesh:
         for node in sorted(nodes):
             if dials(self._me.replica.node, node, self._voters) and node not in self._dialled:
                 self._dialled[node] = None
-                for lane in LANES:
-                    self._dial(_Dial(node, lane))
+                for kind in CONNECTION_KINDS:
+                    self._dial(_Dial(node, kind))
 
     def meet(self, other: SimMesh) -> bool:
         """Shake hands with a broker of another simulation. Returns whether either accepts it."""
@@ -117,7 +117,7 @@ class SimMesh:
         return any([self._is_peer(mine, theirs, None), other._is_peer(theirs, mine, None)])
 
     def connected(self) -> list[int]:
-        """Nodes with both lanes up."""
+        """Nodes with both connections up."""
         return sorted(node for node, link in self._links.items() if link.up)
 
     def send(self, node: int, buffers: list[Buffer], *, bulk: bool) -> None:
@@ -125,13 +125,13 @@ class SimMesh:
         link = self._links.get(node)
         if link is None or not link.up or not self._process.alive:
             return
-        stream = link.lanes[BULK if bulk else CONTROL][0]
+        stream = link.connections[BULK if bulk else CONTROL][0]
         self._world.send(stream, b"".join(buffers))
         if stream.in_flight > UNDELIVERED_MAX:
             self._take_down(link)
 
     def disconnect(self, node: int) -> None:
-        """Close both lanes to `node`."""
+        """Close both connections to `node`."""
         link = self._links.get(node)
         if link is not None:
             self._take_down(link)
@@ -173,7 +173,7 @@ class SimMesh:
             self._again(dial)
             return
         latest = self._known_peers.latest(dial.node)
-        stream.send(encode_hello(self._hello(dial.lane, latest)))
+        stream.send(encode_hello(self._hello(dial.connection_kind, latest)))
 
         def failed(error: StreamReset | None = None) -> None:
             timer.cancel()
@@ -189,7 +189,7 @@ class SimMesh:
     ) -> None:
         timer.cancel()
         theirs = decode_hello(item[PREFIX_BYTES:])
-        if not self._is_peer(self._hello(dial.lane, theirs.replica), theirs, dial.node):
+        if not self._is_peer(self._hello(dial.connection_kind, theirs.replica), theirs, dial.node):
             stream.close()
             self._again(dial)
             return
@@ -201,7 +201,7 @@ class SimMesh:
 
     def _hello_first(self, stream: Stream[bytes], item: bytes) -> None:
         theirs = decode_hello(item[PREFIX_BYTES:])
-        mine = self._hello(theirs.lane, theirs.replica)
+        mine = self._hello(theirs.connection_kind, theirs.replica)
         fits = self._is_peer(mine, theirs, None)
         stream.send(encode_hello(mine))
         if fits:
@@ -209,8 +209,8 @@ class SimMesh:
         else:
             stream.close()
 
-    def _hello(self, lane: int, other: ReplicaId | None) -> Hello:
-        hello = self._me._replace(lane=lane, met=self._known_peers.met(other))
+    def _hello(self, kind: int, other: ReplicaId | None) -> Hello:
+        hello = self._me._replace(connection_kind=kind, met=self._known_peers.met(other))
         return self.identities.complete(hello, None if other is None else other.node)
 
     def _is_peer(self, mine: Hello, theirs: Hello, dialled_node: int | None) -> bool:
@@ -224,7 +224,7 @@ class SimMesh:
             return False
         return True
 
-    # --- established lanes
+    # --- established connections
 
     def _established(self, theirs: Hello, stream: Stream[bytes], dial: _Dial | None) -> None:
         node = theirs.replica.node
@@ -237,30 +237,30 @@ class SimMesh:
             link = None
         if link is None:
             link = self._links[node] = _Link(theirs.replica, theirs.incarnation)
-        if theirs.lane in link.lanes:
+        if theirs.connection_kind in link.connections:
             self._take_down(link)
-        link.lanes[theirs.lane] = (stream, dial)
+        link.connections[theirs.connection_kind] = (stream, dial)
         self.identities.accepted(theirs)
-        stream.on_item = partial(self._received, link, theirs.lane, FrameSplitter())
+        stream.on_item = partial(self._received, link, theirs.connection_kind, FrameSplitter())
         stream.on_closed = partial(self._closed, link, stream)
-        if len(link.lanes) == len(LANES):
+        if len(link.connections) == len(CONNECTION_KINDS):
             link.up = True
             self._world.note(self._address, "peer-up", node)
             self.events.peer_connected(link.replica)
 
-    def _received(self, link: _Link, lane: int, splitter: FrameSplitter, item: bytes) -> None:
+    def _received(self, link: _Link, kind: int, splitter: FrameSplitter, item: bytes) -> None:
         node = link.replica.node
         for frame in splitter.feed(item):
-            self._world.note_frame(self._address, LANE_NAMES[lane], node, frame)
+            self._world.note_frame(self._address, CONNECTION_NAMES[kind], node, frame)
             self.events.receive(link.replica, frame)
 
     def _closed(self, link: _Link, stream: Stream[bytes], error: StreamReset | None) -> None:
-        if any(lane is stream for lane, _ in link.lanes.values()):
+        if any(own is stream for own, _ in link.connections.values()):
             self._take_down(link)
 
     def _take_down(self, link: _Link) -> None:
-        lanes, link.lanes = link.lanes, {}
-        for stream, dial in lanes.values():
+        connections, link.connections = link.connections, {}
+        for stream, dial in connections.values():
             stream.close()
             if dial is not None:
                 self._again(dial)

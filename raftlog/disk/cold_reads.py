@@ -1,7 +1,7 @@
 """Reads of a SegmentLog for which the loop does not wait.
 
 Inside `nowait`, a read that misses the page cache raises WouldBlock. Its `wait` does the same read
-on the background lane, and the next attempt takes that result.
+on the background thread, and the next attempt takes that result.
 """
 
 from __future__ import annotations

@@ -30,7 +30,7 @@ class GuardedReactor:
         self.boundary = Boundary(reactor.now_us, broken, strict=not is_real)
         """Strict unless the host says otherwise, so in every simulation."""
         self.background_jobs = 0
-        """Reads, and jobs of the background lane, that have not ended."""
+        """Reads, and jobs of the background thread, that have not ended."""
 
     def call_at(self, when_us: int, callback: Callable[[], None]) -> Timer:
         """Run `callback` under the guard once `now_us() >= when_us`."""

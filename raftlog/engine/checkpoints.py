@@ -1,7 +1,7 @@
 """Syncs the groups' own files, and records in the write-ahead log how far they are durable.
 
-A step is one job of the background lane, which syncs some logs at the same time. Whoever has more
-logs waits for a step before it adds another, so that all other work on that lane gets its turn.
+A step is one job of the background thread, which syncs some logs at the same time. Whoever has more
+logs waits for a step before it adds another, so that all other work on that thread gets its turn.
 """
 
 from __future__ import annotations

@@ -109,7 +109,7 @@ class OfflineGroups:
             self._links.send_message(group.id, successor, TimeoutNow(group.node.term))
 
     def _keep(self, group: Group) -> None:
-        """Sync its files as they are. The background lane does this before any recycling."""
+        """Sync its files as they are. The background thread does this before any recycling."""
         try:
             job = group.log.sync_job()
         except CorruptLog:

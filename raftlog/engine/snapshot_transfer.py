@@ -150,7 +150,7 @@ class SnapshotTransfer:
 
 
 class SpooledSnapshot:
-    """A `SnapshotSink` that writes to a file on the background lane. Only the end of the snapshot
+    """A `SnapshotSink` that writes to a file on the background thread. Only the end of the snapshot
     is written on the loop, when no job is running."""
 
     def __init__(

@@ -1,7 +1,7 @@
 """Takes, sends and receives snapshots of an in-memory state over a `SegmentLog`.
 
 The loop keeps running while a snapshot is taken. Its parts are collected over many turns, and
-written in batches on the background lane, next to the existing snapshot. Compacting the log is a
+written in batches on the background thread, next to the existing snapshot. Compacting the log is a
 separate step: the log is kept until all reachable followers have passed the snapshot, or the next
 one is due. So a follower that is a little behind gets entries, and only one that was away gets the
 snapshot. The log holds at most the entries of two snapshots, plus those that arrived while one was
@@ -54,7 +54,7 @@ SENT_US = 30_000_000
 """...or by that, within this time after a follower got a chunk: with a newer snapshot, its transfer
 would begin again."""
 AHEAD_BYTES = 4 * 1024 * 1024
-"""A large snapshot is read this far ahead of a follower, on the background lane."""
+"""A large snapshot is read this far ahead of a follower, on the background thread."""
 ENTRY_BYTES = 1024
 """What an entry counts beside its payload, for the time of its replay."""
 

@@ -1,7 +1,7 @@
 """Two connections per pair of brokers, control and bulk, on trio sockets.
 
-One node of a pair dials first, so that there is one connection per lane; see `dials`. A peer counts
-as connected when both lanes are up. When either breaks, both are closed.
+One node of a pair dials first, so that there is one connection of each kind; see `dials`. A peer
+counts as connected when both connections are up. When either breaks, both are closed.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ BREAK_GRACE_S = 2.0
 ACKNOWLEDGED_WITHIN_S = 1.0
 UNACKNOWLEDGED_S = 10.0
 """TCP user time-out: a connection ends if the other side acknowledges nothing for this long. The
-engine ends it earlier if both lanes are silent."""
+engine ends it earlier if both connections are silent."""
 BULK_PART = 8
 """Bulk frames may use 1/BULK_PART of a peer's output limit. Later ones would be resent anyway."""
 HANDSHAKES_MAX = 128
@@ -71,10 +71,10 @@ class PeerEvents(Protocol):
     """The callbacks of the mesh."""
 
     def peer_connected(self, replica: ReplicaId) -> None:
-        """Both lanes to `replica` are up."""
+        """Both connections to `replica` are up."""
 
     def peer_disconnected(self, replica: ReplicaId) -> None:
-        """At least one lane to `replica` is down."""
+        """At least one connection to `replica` is down."""
 
     def receive(self, replica: ReplicaId, frame: memoryview) -> None:
         """One whole frame; PeerFault closes the connection."""
@@ -153,10 +153,10 @@ class _Link:
 
     replica: ReplicaId
     incarnation: int
-    lanes: dict[int, Stream] = field(default_factory=dict)
+    connections: dict[int, Stream] = field(default_factory=dict)
     up: bool = False
     down: trio.Event = field(default_factory=trio.Event)
-    """Set when the lanes are closed."""
+    """Set when the connections are closed."""
 
 
 class Mesh:
@@ -234,7 +234,9 @@ class Mesh:
         for node in sorted(self._voters - {self._me.replica.node, *self.connected()}):
             address = self._dialling.get(node)
             if address and (sock := await self._connector.connect(*address)):
-                if met := await self._exchange_hellos(sock, node, self._me.lane, address.host):
+                if met := await self._exchange_hellos(
+                    sock, node, self._me.connection_kind, address.host
+                ):
                     met.sock.close()
 
     # --- Transport
@@ -244,14 +246,14 @@ class Mesh:
         link = self._links.get(node)
         if link is None or not link.up:
             return
-        lane = link.lanes[BULK if bulk else CONTROL]
+        stream = link.connections[BULK if bulk else CONTROL]
         # Keep the connection: the peer may be catching up, and closing would lose the queued
         # frames.
-        if not bulk or lane.pending_bytes <= self._max_pending_bytes // BULK_PART:
-            lane.write(buffers)
+        if not bulk or stream.pending_bytes <= self._max_pending_bytes // BULK_PART:
+            stream.write(buffers)
 
     def disconnect(self, node: int) -> None:
-        """Close both lanes to a silent peer, and reconnect."""
+        """Close both connections to a silent peer, and reconnect."""
         link = self._links.get(node)
         if link is not None:
             log.warning("peer is silent", peer=node)
@@ -263,7 +265,7 @@ class Mesh:
         return (
             link is not None
             and link.up
-            and link.lanes[CONTROL].unacknowledged_s() < ACKNOWLEDGED_WITHIN_S
+            and link.connections[CONTROL].unacknowledged_s() < ACKNOWLEDGED_WITHIN_S
         )
 
     def refuses(self, node: int) -> bool:
@@ -304,8 +306,8 @@ class Mesh:
         with scope:
             async with trio.open_nursery() as nursery:
                 dialled: set[int] = set()
-                for lane in (CONTROL, BULK):
-                    nursery.start_soon(self._keep_connected, node, lane, dialled)
+                for kind in (CONTROL, BULK):
+                    nursery.start_soon(self._keep_connected, node, kind, dialled)
 
     async def _find_peers(self) -> None:
         """Find a node of `bootstrap` whenever no other is connected: the known ones may all have
@@ -350,7 +352,7 @@ class Mesh:
         return [f"{node}@{join(*self._dialling[node])}" for node in missing]
 
     def connected(self) -> list[int]:
-        """Nodes with both lanes up."""
+        """Nodes with both connections up."""
         return sorted(node for node, link in self._links.items() if link.up)
 
     async def run(self) -> None:
@@ -380,8 +382,9 @@ class Mesh:
         else:
             await self._serve(met.sock, met.theirs)
 
-    async def _keep_connected(self, node: int, lane: int, dialled: set[int]) -> None:
-        """`dialled` has the lanes that this node has opened. It completes a link that it began."""
+    async def _keep_connected(self, node: int, kind: int, dialled: set[int]) -> None:
+        """`dialled` has the kinds of connection that this node has opened. It completes a link that
+        it began."""
         backoff, patience = Backoff(DIAL_BACKOFF_MIN_S, DIAL_BACKOFF_MAX_S), Patience()
         while True:
             link = self._links.get(node)
@@ -392,12 +395,12 @@ class Mesh:
                 if node in self._links and (not dialled or self._links[node].up):
                     continue
             began, address = trio.current_time(), self._dialling[node]
-            met = await self._meet(node, lane, address, patience.factor)
+            met = await self._meet(node, kind, address, patience.factor)
             if met is not None and isinstance(met.theirs, Hello):
                 patience.succeeded()
-                dialled.add(lane)
+                dialled.add(kind)
                 await self._serve(met.sock, met.theirs)
-                dialled.remove(lane)
+                dialled.remove(kind)
                 began = trio.current_time()
                 backoff.reset()
             else:
@@ -406,14 +409,14 @@ class Mesh:
 
     # --- one connection
 
-    async def _meet(self, node: int, lane: int, address: PeerAddress, patience: int) -> _Met | None:
+    async def _meet(self, node: int, kind: int, address: PeerAddress, patience: int) -> _Met | None:
         sock = await self._connector.connect(*address, patience)
         if address in self._connector.refused:
             self._not_refusing.discard(node)
         else:
             self._not_refusing.add(node)
         if sock is not None:
-            return await self._exchange_hellos(sock, node, lane, join(*address), patience)
+            return await self._exchange_hellos(sock, node, kind, join(*address), patience)
         reason = self._connector.unresolved(*address)
         if reason and self._logged_reasons.get(node) != reason:
             self._logged_reasons[node] = reason
@@ -421,7 +424,7 @@ class Mesh:
         return None
 
     async def _exchange_hellos(
-        self, sock: socket.socket, node: int | None, lane: int, peer: str, patience: int = 1
+        self, sock: socket.socket, node: int | None, kind: int, peer: str, patience: int = 1
     ) -> _Met | None:
         """Exchange hellos, over TLS if that is wanted. Returns None, and logs the reason, if the
         other side is refused."""
@@ -434,7 +437,7 @@ class Mesh:
                     context = self._tls.context(server=node is None)
                     sock = secured = TlsSocket(sock, context, server=node is None)
                     await secured.shake_hands()
-                theirs = await self._handshake(sock, node, lane, peer)
+                theirs = await self._handshake(sock, node, kind, peer)
         except BaseException as error:
             sock.close()
             if not isinstance(error, (trio.TooSlowError, PeerFault, OSError)):
@@ -491,18 +494,18 @@ class Mesh:
             self._ended(theirs.replica.node, stream)
 
     async def _handshake(
-        self, sock: socket.socket, node: int | None, lane: int, peer: str
+        self, sock: socket.socket, node: int | None, kind: int, peer: str
     ) -> Hello | _ClientHello:
         nonce = draw_nonce(self._secret)
         if node is not None:
-            mine = self._hello(lane, self._known_peers.latest(node), nonce)
+            mine = self._hello(kind, self._known_peers.latest(node), nonce)
             sent = encode_hello(mine)
             sock.sendall(sent)
             heard = await read_hello_frame(sock)
             theirs = self._identified(sock, heard)
             if node in self._voters:
                 self.founders_of[node] = theirs.voters
-            mine = self._hello(lane, theirs.replica, nonce)
+            mine = self._hello(kind, theirs.replica, nonce)
             check_hello(mine, theirs, None if node == ANYBODY else node)
             await prove(sock, self._secret, sent, heard)
             self.identities.check(mine, theirs, peer)
@@ -512,7 +515,7 @@ class Mesh:
         if self.guests is not None and heard.startswith(self.guests.magic):
             return _ClientHello(heard)
         theirs = self._identified(sock, heard)
-        mine = self._hello(theirs.lane, theirs.replica, nonce)
+        mine = self._hello(theirs.connection_kind, theirs.replica, nonce)
         try:
             check_hello(mine, theirs, None)
         except IncompatibleDirectory:
@@ -537,9 +540,11 @@ class Mesh:
             self._tls.check(sock.session, theirs.replica.node)
         return theirs
 
-    def _hello(self, lane: int, other: ReplicaId | None, nonce: bytes) -> Hello:
+    def _hello(self, kind: int, other: ReplicaId | None, nonce: bytes) -> Hello:
         """The hello for `other`, which is None if the peer is not known yet."""
-        hello = self._me._replace(lane=lane, met=self._known_peers.met(other), nonce=nonce)
+        hello = self._me._replace(
+            connection_kind=kind, met=self._known_peers.met(other), nonce=nonce
+        )
         return self.identities.complete(hello, None if other is None else other.node)
 
     def _established(self, theirs: Hello, stream: Stream) -> None:
@@ -549,27 +554,27 @@ class Mesh:
             theirs.replica,
             theirs.incarnation,
         )
-        if link is None or not same or theirs.lane in link.lanes:
+        if link is None or not same or theirs.connection_kind in link.connections:
             if link is not None:
                 self._take_down(link)
             link = self._links[node] = _Link(theirs.replica, theirs.incarnation)
-        link.lanes[theirs.lane] = stream
+        link.connections[theirs.connection_kind] = stream
         self.identities.accepted(theirs)
-        if len(link.lanes) == 2 and not link.up:
+        if len(link.connections) == 2 and not link.up:
             link.up = True
             log.info("peer connected", peer=node)
             self.events.peer_connected(link.replica)
 
     def _ended(self, node: int, stream: Stream) -> None:
         link = self._links.get(node)
-        if link is not None and stream in link.lanes.values():
+        if link is not None and stream in link.connections.values():
             self._take_down(link)
 
     def _take_down(self, link: _Link) -> None:
-        lanes = list(link.lanes.values())
-        link.lanes.clear()
+        connections = list(link.connections.values())
+        link.connections.clear()
         link.down.set()
-        for stream in lanes:
+        for stream in connections:
             stream.close()
         if self._links.get(link.replica.node) is link:
             del self._links[link.replica.node]

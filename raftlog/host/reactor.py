@@ -75,7 +75,7 @@ class TrioTimer:
         self.callback = None
 
 
-class _Lane:
+class _StorageThread:
     """One thread that runs jobs in order and reports through a descriptor."""
 
     def __init__(self, name: str) -> None:
@@ -109,26 +109,28 @@ class _Lane:
 
 
 class _Readers:
-    """A thread for each job that runs at the same time. They report through a lane.
+    """A thread for each job that runs at the same time. They report like a storage thread.
 
     Nobody waits for them at the end, since a read may hang.
     """
 
-    def __init__(self, lane: _Lane) -> None:
-        self._lane = lane
+    def __init__(self, storage_thread: _StorageThread) -> None:
+        self._storage_thread = storage_thread
         self._jobs: SimpleQueue[tuple[Job, Done] | None] = SimpleQueue()
         self._threads = self._busy = 0
         self._reporting = threading.Lock()
         self._is_closed = False
 
     def add(self, job: Job, done: Done) -> None:
-        """Run `job`. If the system allows no thread at all, the lane does."""
+        """Run `job`. If the system allows no thread at all, the storage thread does."""
         if self._busy >= self._threads:
             with suppress(RuntimeError):
                 threading.Thread(target=self._run, name="reader", daemon=True).start()
                 self._threads += 1
         self._busy += 1
-        (self._jobs if self._threads else self._lane.jobs).put((job, partial(self._done, done)))
+        (self._jobs if self._threads else self._storage_thread.jobs).put(
+            (job, partial(self._done, done))
+        )
 
     def _done(self, done: Done, error: BaseException | None) -> None:
         self._busy -= 1
@@ -149,8 +151,8 @@ class _Readers:
             failure = error
         with self._reporting:
             if not self._is_closed:
-                self._lane.results.append((done, failure))
-                self._lane.event.set()
+                self._storage_thread.results.append((done, failure))
+                self._storage_thread.event.set()
         return True
 
     def close(self) -> None:
@@ -185,8 +187,8 @@ class TrioReactor:
         self._armed_us = 0
         self._alarm: system.Alarm | None = None
         """With it, the poller runs the timers. A time-out of trio costs as much as a whole pass."""
-        self._lanes = (_Lane("storage"), _Lane("storage-background"))
-        self._readers = _Readers(self._lanes[1])
+        self._storage_threads = (_StorageThread("storage"), _StorageThread("storage-background"))
+        self._readers = _Readers(self._storage_threads[1])
         self._after_input: Callable[[Callable[[], None]], None] = _at_once
 
     def now_us(self) -> int:
@@ -218,7 +220,7 @@ class TrioReactor:
 
     def offload(self, job: Job, done: Done, *, background: bool = False) -> None:
         """Run `job` on a storage thread, then `done` on the loop."""
-        self._lanes[background].jobs.put((job, done))
+        self._storage_threads[background].jobs.put((job, done))
 
     def offload_read(self, job: Job, done: Done) -> None:
         """Run `job` on a thread of its own, then `done` on the loop."""
@@ -227,12 +229,16 @@ class TrioReactor:
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Run until cancelled. Exceptions of callbacks are raised here, whichever task ran them."""
         self._after_input = poller.current().after_input
-        with self._lanes[0].running(), self._lanes[1].running(), closing(self._readers):
+        with (
+            self._storage_threads[0].running(),
+            self._storage_threads[1].running(),
+            closing(self._readers),
+        ):
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._run_soon)
                 nursery.start_soon(self._run_timers)
-                for lane in self._lanes:
-                    nursery.start_soon(self._run_lane, lane)
+                for storage_thread in self._storage_threads:
+                    nursery.start_soon(self._serve_results, storage_thread)
                 task_status.started()
 
     def run_pass(self, handle: Callable[[memoryview], Result], view: memoryview) -> Result:
@@ -248,13 +254,13 @@ class TrioReactor:
             self._in_pass = False
             self._after_input(self.finish_pass)
 
-    def _deliver(self, lane: _Lane) -> bool:
-        """Run the `done` callbacks of a lane whose descriptor is readable."""
+    def _deliver(self, storage_thread: _StorageThread) -> bool:
+        """Run the `done` callbacks of a storage thread whose descriptor is readable."""
         self._in_pass = True
         try:
-            lane.event.clear()
-            while lane.results:
-                done, error = lane.results.popleft()
+            storage_thread.event.clear()
+            while storage_thread.results:
+                done, error = storage_thread.results.popleft()
                 done(error)
         finally:
             self._in_pass = False
@@ -262,8 +268,10 @@ class TrioReactor:
             self._after_input(self.finish_pass)
         return True
 
-    async def _run_lane(self, lane: _Lane) -> None:
-        await poller.current().serve(lane.event.descriptor, partial(self._deliver, lane))
+    async def _serve_results(self, storage_thread: _StorageThread) -> None:
+        await poller.current().serve(
+            storage_thread.event.descriptor, partial(self._deliver, storage_thread)
+        )
 
     def finish_pass(self) -> None:
         """Run the callbacks deferred with `call_soon` now. Does nothing within such a callback.

@@ -84,7 +84,7 @@ class VirtualReactor:
         latency: Latency | None = None,
         kind: type[VirtualProcess] | None = None,
     ) -> VirtualProcess:
-        """A new process: its own clock, random numbers and storage lanes.
+        """A new process: its own clock, random numbers and storage threads.
 
         `drift_ppm` makes its monotonic clock run fast (> 0) or slow by that many millionths.
         """
@@ -251,11 +251,11 @@ class VirtualProcess:
         *,
         background: bool = False,
     ) -> None:
-        """Run `job` when its virtual latency has passed, then `done`; each lane in order."""
-        lane = 1 if background else 0
-        start = max(self._reactor._now, self._busy_until[lane])
+        """Run `job` when its virtual latency has passed, then `done`; each thread in order."""
+        thread = 1 if background else 0
+        start = max(self._reactor._now, self._busy_until[thread])
         finish = start + self.latency(self.random, background)
-        self._busy_until[lane] = finish
+        self._busy_until[thread] = finish
         end = partial(complete, partial(self._run_job, job), done)
         self._post(finish, partial(self._unless_hung, end))
 

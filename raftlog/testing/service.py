@@ -217,7 +217,7 @@ class VirtualNode:
         return False
 
     def send(self, node: int, buffers: list[Buffer], *, bulk: bool) -> None:
-        """Send frames, in order within a lane; lost if the link is cut or a process ends."""
+        """Send frames, in order within a connection; lost if the link is cut or a process ends."""
         service, me, sender = self.service, self.id.node, self.process
         target = service.nodes[node]
         process = target.process

@@ -847,7 +847,7 @@ class Wal:
     def prepare_spare_job(
         self, *, keep: int = 0, allocate: bool = True
     ) -> Callable[[], None] | None:
-        """A blocking job for the background lane, or None if there is nothing to do.
+        """A blocking job for the background thread, or None if there is nothing to do.
 
         Releases recycled parts and allocates spares (zeros written and synced). A full disk
         is not an error: see `statistics().spare_failed` and `room_bytes`. Up to `keep` files stay

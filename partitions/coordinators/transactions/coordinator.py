@@ -13,9 +13,9 @@ from partitions.coordinators.runtime.loading import Batches
 from partitions.coordinators.runtime.open_changes import NO_PRODUCER, Producer
 from partitions.coordinators.runtime.state import Change, Done
 from partitions.coordinators.transactions import records, transaction
-from partitions.coordinators.transactions.lanes import Lanes
 from partitions.coordinators.transactions.markers import MarkerSender
 from partitions.coordinators.transactions.records import TransactionKey
+from partitions.coordinators.transactions.request_queues import RequestQueues
 from partitions.coordinators.transactions.transaction import (
     BUMPS_EPOCH,
     LAST_EPOCH,
@@ -84,7 +84,7 @@ class CommittedTransactions:
 
 
 class TransactionCoordinator(PartitionCoordinator):
-    """Answers requests in the order of their arrival for each id (`lanes`)."""
+    """Answers requests in the order of their arrival for each id (`request_queues`)."""
 
     def __init__(
         self,
@@ -105,7 +105,7 @@ class TransactionCoordinator(PartitionCoordinator):
         self._allocate = allocate
         self._timed_out = timed_out
         self._unheard = unheard
-        self._lanes = Lanes(reactor)
+        self._queues = RequestQueues(reactor)
         self._timers = Deadlines[str](reactor, self._look, PAUSED_US)
         self._adds: dict[tuple[str, Producer], list[tuple[frozenset[TopicPartition], Done]]] = {}
         """Waiting calls of `add_partitions`."""
@@ -136,7 +136,7 @@ class TransactionCoordinator(PartitionCoordinator):
         for some in slices(list(self._committed.by_id.items()), SLICE_IDS):
             for name, known in some:
                 if known.is_ending:
-                    self._lanes.occupy(name)
+                    self._queues.occupy(name)
                 if known.is_ending or known.status is Status.ONGOING:
                     self._unfinished.append((name, known))
             yield
@@ -154,7 +154,7 @@ class TransactionCoordinator(PartitionCoordinator):
 
     def _drop(self) -> None:
         self._timers.clear()
-        self._lanes.close()
+        self._queues.close()
 
     # --- the state
 
@@ -184,7 +184,7 @@ class TransactionCoordinator(PartitionCoordinator):
 
     def _write(self, name: str, value: Transaction, done: Done) -> None:
         """Write the next state; the id is busy until it is committed, and its markers are."""
-        self._lanes.occupy(name)
+        self._queues.occupy(name)
 
         def written(error: ErrorCode) -> None:
             if error is ErrorCode.NONE:
@@ -196,7 +196,7 @@ class TransactionCoordinator(PartitionCoordinator):
                 return
             if error is ErrorCode.NONE and value.status is Status.ONGOING:
                 self._watch(name, value)
-            self._lanes.release(name)
+            self._queues.release(name)
 
         change = Change(TransactionKey(name), value)
         if records.size_of(change) > self._replica.max_message_bytes:
@@ -225,7 +225,7 @@ class TransactionCoordinator(PartitionCoordinator):
         own one follows in the log."""
         finished = self._finished[name] = transaction.finish(known, self._reactor.wall_ms())
         self._write_finished(name, finished)
-        self._lanes.release(name)
+        self._queues.release(name)
 
     def _write_finished(self, name: str, finished: Transaction) -> None:
         def written(error: ErrorCode) -> None:
@@ -239,7 +239,7 @@ class TransactionCoordinator(PartitionCoordinator):
         def again() -> None:
             if not self._is_active() or self._finished.get(name) is not finished:
                 return
-            if self._lanes.is_busy(name):  # its record replaces this one, unless it is refused
+            if self._queues.is_busy(name):  # its record replaces this one, unless it is refused
                 written(ErrorCode.CONCURRENT_TRANSACTIONS)
             else:
                 self._write_finished(name, finished)
@@ -275,7 +275,7 @@ class TransactionCoordinator(PartitionCoordinator):
             if self._is_active():
                 self._timers.set(name, self._reactor.now_us() + AGAIN_US)
 
-        self._lanes.enter(name, abort, retry)
+        self._queues.enter(name, abort, retry)
 
     # --- requests
 
@@ -299,7 +299,7 @@ class TransactionCoordinator(PartitionCoordinator):
                 begin = partial(transaction.begin_producer, known, timeout_ms, expected)
                 self._with_fresh_id(name, known, begin, done)
 
-        self._lanes.enter(name, run, refuse)
+        self._queues.enter(name, run, refuse)
 
     def _init_after_abort(
         self,
@@ -341,7 +341,7 @@ class TransactionCoordinator(PartitionCoordinator):
         if not transaction.needs_producer_id(known):
             self._change(name, known, partial(change, NONE), done)
             return
-        self._lanes.occupy(name)
+        self._queues.occupy(name)
 
         def allocated(error: ErrorCode, fresh_id: int) -> None:
             if not self._is_active():
@@ -350,7 +350,7 @@ class TransactionCoordinator(PartitionCoordinator):
                 self._change(name, known, partial(change, fresh_id), done)
             else:
                 done(error, NO_PRODUCER)
-                self._lanes.release(name)
+                self._queues.release(name)
 
         self._allocate(allocated)
 
@@ -365,14 +365,14 @@ class TransactionCoordinator(PartitionCoordinator):
             value = change(self._reactor.wall_ms())
         except KafkaError as error:
             self._answer(error.code, lambda error: done(error, NO_PRODUCER))
-            self._lanes.release(name)
+            self._queues.release(name)
             return
         producer = Producer(value.producer_id, value.epoch)
         if value.next_producer_id != NONE:
             producer = Producer(value.next_producer_id, 0)
         if value is known:
             self._answer(ErrorCode.NONE, lambda error: done(error, producer))
-            self._lanes.release(name)
+            self._queues.release(name)
         else:
             self._write(name, value, lambda error: done(error, producer))
 
@@ -403,7 +403,7 @@ class TransactionCoordinator(PartitionCoordinator):
             del self._adds[name, producer]
             answer(error)
 
-        self._lanes.enter(name, run, refuse)
+        self._queues.enter(name, run, refuse)
 
     def check_partitions(
         self, name: str, producer: Producer, partitions: Iterable[TopicPartition], done: Done
@@ -419,7 +419,7 @@ class TransactionCoordinator(PartitionCoordinator):
             else:
                 self._answer(ErrorCode.NONE, done)
 
-        self._lanes.enter(name, run, done)
+        self._queues.enter(name, run, done)
 
     def end(
         self, name: str, producer: Producer, commits: bool, version: int, done: OnProducer
@@ -437,7 +437,7 @@ class TransactionCoordinator(PartitionCoordinator):
             else:
                 self._with_fresh_id(name, known, change, done)
 
-        self._lanes.enter(name, run, lambda error: done(error, NO_PRODUCER))
+        self._queues.enter(name, run, lambda error: done(error, NO_PRODUCER))
 
     # --- expiry
 
@@ -452,11 +452,11 @@ class TransactionCoordinator(PartitionCoordinator):
                 is_open = known.is_ending or known.status is Status.ONGOING
                 if known.updated_ms < before_ms and not is_open:
                     delete = partial(self._delete, name, known)
-                    self._lanes.enter(name, delete, lambda error: None)
+                    self._queues.enter(name, delete, lambda error: None)
             yield
 
     def _delete(self, name: str, known: Transaction) -> None:
         if self.get(name) is known:
-            self._lanes.occupy(name)
+            self._queues.occupy(name)
             change = Change(TransactionKey(name), None)
-            self._submit([change], lambda error: self._lanes.release(name))
+            self._submit([change], lambda error: self._queues.release(name))

@@ -1,4 +1,4 @@
-"""Lists, writes and removes the files of one index, on the background lane."""
+"""Lists, writes and removes the files of one index, on the background thread."""
 
 from __future__ import annotations
 

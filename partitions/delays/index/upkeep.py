@@ -218,7 +218,7 @@ class Upkeep:
         unwritten = sum([len(run.unwritten) for run in self.runs if run.unwritten is not None])
         self._shared.account(self, self.recent.memory_bytes, self._reader.held_bytes + unwritten)
 
-    # --- jobs of the background lane, one at a time
+    # --- jobs of the background thread, one at a time
 
     def _may_begin_job(self) -> bool:
         return not (self._has_job or self._retry.is_due)

@@ -1,7 +1,7 @@
 """The states of a running log at an earlier offset: for a truncation, and for a manifest.
 
 They follow from the nearest saved table and the batches after it, which may be a whole segment. So
-they are read on the background lane, in steps, through files of their own.
+they are read on the background thread, in steps, through files of their own.
 """
 
 from __future__ import annotations

@@ -31,7 +31,7 @@ PROTOCOL_MIN = 1
 PROTOCOL_MAX = 1
 HELLO_BYTES_MAX = 4096
 CONTROL, BULK = 0, 1
-"""The two lanes of a pair of brokers, one connection each."""
+"""A pair of brokers has one connection of each of these kinds."""
 
 NONCE_BYTES = 32
 PROOF_BYTES = 32
@@ -52,7 +52,7 @@ _FIELDS = Table(
         "node": Int(0, 2**31 - 1),
         "directory": Id(16),
         "incarnation": Int(),
-        "lane": Int(),
+        "lane": Int(),  # the released key of `connection_kind`
         "features": Int(),
         "versions": Items(_VERSION, high=2, low=2),
         "voters": _REPLICAS,
@@ -102,7 +102,7 @@ class Hello(NamedTuple):
     replica: ReplicaId
     incarnation: int
     """Differs after each start of the process."""
-    lane: int
+    connection_kind: int
     features: int = 0
     versions: tuple[int, int] = (PROTOCOL_MIN, PROTOCOL_MAX)
     voters: tuple[ReplicaId, ...] = ()
@@ -148,7 +148,7 @@ def encode_hello(hello: Hello) -> bytes:
         "node": hello.replica.node,
         "directory": hello.replica.directory,
         "incarnation": hello.incarnation,
-        "lane": hello.lane,
+        "lane": hello.connection_kind,
         "features": hello.features,
         "versions": hello.versions,
         # one value, because their number is bounded
@@ -200,7 +200,7 @@ def decode_hello(body: bytes) -> Hello:
             cluster_id=fields["cluster"],
             replica=ReplicaId(fields["node"], fields["directory"]),
             incarnation=fields["incarnation"],
-            lane=fields["lane"],
+            connection_kind=fields["lane"],
             features=fields["features"],
             versions=fields["versions"],
             voters=_unpack(fields["voters"]),
@@ -270,10 +270,10 @@ def check_hello(mine: Hello, theirs: Hello, dialled_node: int | None) -> None:
             f"dialled node {dialled_node} but node {theirs.replica.node} responded: "
             "check the voters' addresses"
         )
-    if theirs.lane not in (CONTROL, BULK) or (
-        dialled_node is not None and theirs.lane != mine.lane
+    if theirs.connection_kind not in (CONTROL, BULK) or (
+        dialled_node is not None and theirs.connection_kind != mine.connection_kind
     ):
-        raise PeerFault("hello names an unknown lane")
+        raise PeerFault("hello names an unknown kind of connection")
     low, high = theirs.versions
     if low > PROTOCOL_MAX or high < PROTOCOL_MIN:
         raise PeerFault(

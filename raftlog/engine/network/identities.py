@@ -242,7 +242,7 @@ class Identities:
             self._end(reason)
 
     def accepted(self, theirs: Hello) -> None:
-        """A lane to this process is up. Call it before any frame of that lane is handled."""
+        """A connection to this process is up. Call it before any of its frames is handled."""
         node = theirs.replica.node
         before, self._accepted[node] = self._accepted.get(node), theirs
         self._old_copies.discard(node)

@@ -8,10 +8,10 @@ from raftlog.types import Buffer
 
 
 class Transport(Protocol):
-    """Sends ordered frames to other nodes over two lanes, so that bulk data never delays control.
+    """Sends ordered frames over two connections to a node, so that bulk data never delays control.
 
     A frame may be lost (no connection, queue full): Raft resends important messages. Frames that
-    arrive keep their order within a lane.
+    arrive keep their order within a connection.
     """
 
     def send(self, node: int, buffers: list[Buffer], *, bulk: bool) -> None:

@@ -158,7 +158,7 @@ class WriteBack:
             self._check()
 
     def counted(self, group: Group, job: Callable[[], None]) -> Callable[[], None]:
-        """The group's `sync_job`, made just now, for the background lane."""
+        """The group's `sync_job`, made just now, for the background thread."""
         size = self._dirty.pop(group, 0)
         self._covered += size
 

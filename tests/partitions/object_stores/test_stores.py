@@ -49,13 +49,13 @@ def server() -> Iterator[S3Server]:
 
 @pytest.fixture
 async def open_store(server: S3Server, nursery: trio.Nursery, tmp_path: Path) -> Open:
-    reactor, lanes = TrioReactor(), ObjectStoreThreads()
+    reactor, threads = TrioReactor(), ObjectStoreThreads()
     await nursery.start(reactor.run)
 
     def opened(url: str = f"s3://{BUCKET}/in/here", **changed: str) -> ObjectStore:
         settings = server.settings(url[:2]) | {"log.dirs": str(tmp_path / "data")}
         settings |= {f"remote.log.storage.{k.replace('_', '.')}": v for k, v in changed.items()}
-        return lanes.open(parse_url(url), LiveSettings(settings, 1, MetadataImage), reactor)
+        return threads.open(parse_url(url), LiveSettings(settings, 1, MetadataImage), reactor)
 
     return opened
 

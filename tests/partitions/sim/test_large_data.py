@@ -273,7 +273,7 @@ def test_writes_wait_for_the_disk_and_heartbeats_do_not(leads: bool, background:
     leader, replicas = cluster.leader("fast", 0), cluster.replicas("fast", 0)
     epoch = replicas[leader.node].leader_epoch
     slow = next(broker for broker in cluster.running() if (broker is leader) == leads)
-    slow.slow(lambda random, lane: SECOND_US if lane == background else 100)
+    slow.slow(lambda random, thread: SECOND_US if thread == background else 100)
     write_back, seen = slow.broker.engine.write_back, set()
     write_back.limit_bytes, write_back._next_check = limit, 0
     core = replicas[leader.node].group_handle.node._replica

@@ -46,7 +46,7 @@ def test_observers_do_not_vote_and_serve_like_the_others() -> None:
         assert [voter.node for voter in members.voters] == [2, 3, 4]
         assert [learner.node for learner in members.learners] == [1, 5]
         others = [other for other in cluster.brokers if other != node]
-        assert broker.mesh.connected() == others, "both lanes to everybody"
+        assert broker.mesh.connected() == others, "both connections to everybody"
     served = {node for p in range(PARTITIONS) for node in cluster.replicas("words", p)}
     assert served == {1, 2, 3, 4, 5}
 

@@ -1,4 +1,4 @@
-"""Removal gets its share of a busy background lane, and no more."""
+"""Removal gets its share of a busy background thread, and no more."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from partitions.storage.removal import STEP_US, Garbage, Remover
 UNLINK_US = 1000
 
 
-class Lane:
+class Thread:
     """A reactor and a file system, whose time only passes with their work."""
 
     def __init__(self):
@@ -37,13 +37,13 @@ class Lane:
     ("others_us", "own_us"), [(0, STEP_US), (500_000, 500_000), (60_000_000, 2_000_000)]
 )
 def test_a_job_removes_files_for_as_long_as_it_has_waited(others_us, own_us):
-    lane, garbage, took_us = Lane(), Garbage(["file"] * 10_000), []
+    thread, garbage, took_us = Thread(), Garbage(["file"] * 10_000), []
     garbage.may_go = True
-    Remover(lane, lane, lambda: None).add(garbage)
+    Remover(thread, thread, lambda: None).add(garbage)
     for _ in range(4):
-        began_us = lane.time_us = lane.time_us + others_us
-        job, done = lane.jobs.popleft()
+        began_us = thread.time_us = thread.time_us + others_us
+        job, done = thread.jobs.popleft()
         job()
         done(None)
-        took_us.append(lane.time_us - began_us)
+        took_us.append(thread.time_us - began_us)
     assert took_us == [0] + [own_us] * 3

@@ -62,7 +62,7 @@ def lost_leadership(rig: Rig, node: Node, fault: Raise) -> None:
 
 
 def checkpoint(rig: Rig, node: Node, fault: Raise) -> None:
-    """Runs when a job of the background lane is done."""
+    """Runs when a job of the background thread is done."""
     node.engine.wal.stage_checkpoint = fault  # type: ignore[method-assign]
     node.engine.checkpoint(node.group(1))
 

@@ -153,7 +153,7 @@ def test_an_offline_group_pins_nothing_once_there_is_room_for_its_entries():
     assert max(load.sizes) <= 16 * PART
 
 
-def test_a_sweep_and_a_flood_of_requests_leave_the_lane_to_other_work():
+def test_a_sweep_and_a_flood_of_requests_leave_the_thread_to_other_work():
     load, ended = Load().run(2), []
     for group in [*load.engine.groups.values()] * 10:
         load.engine.checkpoint(group)

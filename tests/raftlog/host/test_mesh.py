@@ -34,9 +34,9 @@ VOTERS = frozenset([1, 2])
 
 
 def hello(
-    node: int, *, lane: int = CONTROL, cluster: str = "cluster", incarnation: int = 1
+    node: int, *, connection_kind: int = CONTROL, cluster: str = "cluster", incarnation: int = 1
 ) -> Hello:
-    return Hello(cluster, ReplicaId(node, bytes([node]) * 16), incarnation, lane)
+    return Hello(cluster, ReplicaId(node, bytes([node]) * 16), incarnation, connection_kind)
 
 
 class Events:
@@ -133,8 +133,8 @@ async def works(peer: Peer) -> None:
         await trio.open_tcp_stream("127.0.0.1", peer.port) as control,
         await trio.open_tcp_stream("127.0.0.1", peer.port) as bulk,
     ):
-        await control.send_all(encode_hello(hello(7, lane=CONTROL)))
-        await bulk.send_all(encode_hello(hello(7, lane=BULK)))
+        await control.send_all(encode_hello(hello(7, connection_kind=CONTROL)))
+        await bulk.send_all(encode_hello(hello(7, connection_kind=BULK)))
         await until(lambda: len(peer.events.up) > before)
         await bulk.send_all(framed(b"it works"))
         await until(lambda: b"it works" in peer.events.frames)
@@ -232,8 +232,8 @@ async def test_a_peers_bad_frame_closes_its_connection(sent: bytes, reason: str)
             await trio.open_tcp_stream("127.0.0.1", peer.port) as control,
             await trio.open_tcp_stream("127.0.0.1", peer.port) as bulk,
         ):
-            await control.send_all(encode_hello(hello(2, lane=CONTROL)))
-            await bulk.send_all(encode_hello(hello(2, lane=BULK)))
+            await control.send_all(encode_hello(hello(2, connection_kind=CONTROL)))
+            await bulk.send_all(encode_hello(hello(2, connection_kind=BULK)))
             await until(lambda: peer.events.up)
             await bulk.send_all(sent)
             await end_of(bulk)
@@ -244,7 +244,7 @@ async def test_a_peers_bad_frame_closes_its_connection(sent: bytes, reason: str)
         await works(peer)
 
 
-async def test_two_meshes_connect_and_frames_arrive_on_both_lanes() -> None:
+async def test_two_meshes_connect_and_frames_arrive_on_both_connections() -> None:
     one, two = Peer(hello(1)), Peer(hello(2))
     one.mesh.set_peers({2: PeerAddress("127.0.0.1", two.port)})
     two.mesh.set_peers({1: PeerAddress("127.0.0.1", one.port)})
@@ -352,8 +352,8 @@ async def test_a_machine_answers_though_its_process_says_nothing() -> None:
             await trio.open_tcp_stream("127.0.0.1", peer.port) as control,
             await trio.open_tcp_stream("127.0.0.1", peer.port) as bulk,
         ):
-            await control.send_all(encode_hello(hello(2, lane=CONTROL)))
-            await bulk.send_all(encode_hello(hello(2, lane=BULK)))
+            await control.send_all(encode_hello(hello(2, connection_kind=CONTROL)))
+            await bulk.send_all(encode_hello(hello(2, connection_kind=BULK)))
             await until(lambda: peer.events.up)
             assert peer.mesh.answers(2)
             peer.mesh.disconnect(2)
@@ -381,10 +381,12 @@ async def test_a_new_process_of_a_node_replaces_the_old_ones_connections() -> No
     async with running(peer):
         streams = []
         for incarnation in (1, 2):
-            for lane in (CONTROL, BULK):
+            for connection_kind in (CONTROL, BULK):
                 stream = await trio.open_tcp_stream("127.0.0.1", peer.port)
                 streams.append(stream)
-                await stream.send_all(encode_hello(hello(2, lane=lane, incarnation=incarnation)))
+                await stream.send_all(
+                    encode_hello(hello(2, connection_kind=connection_kind, incarnation=incarnation))
+                )
             await until(partial(peer.has_connected, incarnation))
         await end_of(streams[0])
         await end_of(streams[1])
@@ -436,9 +438,9 @@ async def test_a_node_that_is_not_dialled_completes_its_own_half_link(monkeypatc
     two.mesh.set_peers({1: PeerAddress("127.0.0.1", one.port)})
     meet, failing = two.mesh._meet, [mesh_module.BULK]
 
-    async def fail_once(node, lane, *more):
-        if lane not in failing:
-            return await meet(node, lane, *more)
+    async def fail_once(node, connection_kind, *more):
+        if connection_kind not in failing:
+            return await meet(node, connection_kind, *more)
         failing.clear()
         return await until(lambda: node in two.mesh._links)
 

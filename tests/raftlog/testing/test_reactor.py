@@ -1,4 +1,4 @@
-"""Virtual time: order, cancellation, crashes, pauses, clocks and storage lanes."""
+"""Virtual time: order, cancellation, crashes, pauses, clocks and storage threads."""
 
 from __future__ import annotations
 
@@ -88,7 +88,7 @@ def test_a_timer_never_fires_before_its_own_clock_says_so(drift_ppm: int) -> Non
         assert wanted <= shown <= wanted + 2
 
 
-def test_storage_jobs_of_a_lane_run_one_after_another() -> None:
+def test_storage_jobs_of_a_thread_run_one_after_another() -> None:
     reactor, seen = VirtualReactor(1), list[tuple[str, int]]()
     latencies = iter([100, 10, 1])
     process = reactor.process("a", latency=lambda _random, _background: next(latencies))

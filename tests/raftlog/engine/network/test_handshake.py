@@ -131,7 +131,7 @@ def test_strangers_are_told_apart() -> None:
         (HELLO._replace(cluster_id="other"), 3, "formatted for another cluster"),
         (HELLO._replace(replica=ReplicaId(1, b"x" * 16)), None, "uses node.id 1 too"),
         (HELLO, 2, "dialled node 2 but node 3 responded"),
-        (HELLO._replace(lane=9), None, "unknown lane"),
+        (HELLO._replace(connection_kind=9), None, "unknown kind of connection"),
         (HELLO._replace(versions=(2, 3)), None, "upgrade one release at a time"),
     ):
         with pytest.raises(PeerFault, match=text):

@@ -28,7 +28,7 @@ class _Step:
         self.timeout: Timeout
 
 
-class _Lane:
+class _Queue:
     """An id that is busy, or has waiting requests."""
 
     __slots__ = ("busy", "steps")
@@ -38,58 +38,58 @@ class _Lane:
         self.steps: deque[_Step] = deque()
 
 
-class Lanes:
-    """The lanes of one coordinator, by transactional id."""
+class RequestQueues:
+    """Keeps one coordinator's waiting requests, in a queue for each transactional id."""
 
     def __init__(self, reactor: Reactor) -> None:
         self._reactor = reactor
         self._timeouts = Timeouts(reactor)
-        self._lanes: dict[str, _Lane] = {}
+        self._queues: dict[str, _Queue] = {}
 
     def enter(self, name: str, run: Callable[[], None], refuse: Refuse) -> None:
         """Call `run` when the id is free, or `refuse` after a while. `run` may call `occupy`."""
-        lane = self._lanes.get(name)
-        if lane is None:
+        queue = self._queues.get(name)
+        if queue is None:
             run()
-        elif len(lane.steps) >= WAITING_MAX:
+        elif len(queue.steps) >= WAITING_MAX:
             refuse(ErrorCode.CONCURRENT_TRANSACTIONS)
         else:
             step = _Step(run, refuse)
-            lane.steps.append(step)
+            queue.steps.append(step)
             due_us = self._reactor.now_us() + WAIT_US
-            step.timeout = self._timeouts.add(due_us, lambda: self._expire(lane, step))
+            step.timeout = self._timeouts.add(due_us, lambda: self._expire(queue, step))
 
-    def _expire(self, lane: _Lane, step: _Step) -> None:
-        lane.steps.remove(step)
+    def _expire(self, queue: _Queue, step: _Step) -> None:
+        queue.steps.remove(step)
         step.refuse(ErrorCode.CONCURRENT_TRANSACTIONS)
 
     def occupy(self, name: str) -> None:
         """The id is busy until `release`."""
-        self._lanes.setdefault(name, _Lane()).busy = True
+        self._queues.setdefault(name, _Queue()).busy = True
 
     def is_busy(self, name: str) -> bool:
         """Is the id busy?"""
-        lane = self._lanes.get(name)
-        return lane is not None and lane.busy
+        queue = self._queues.get(name)
+        return queue is not None and queue.busy
 
     def release(self, name: str) -> None:
         """The id is free: run what waits, until it is busy again."""
-        lane = self._lanes.get(name)
-        if lane is None:
+        queue = self._queues.get(name)
+        if queue is None:
             return
-        lane.busy = False
-        while lane.steps and not lane.busy:
-            step = lane.steps.popleft()
+        queue.busy = False
+        while queue.steps and not queue.busy:
+            step = queue.steps.popleft()
             step.timeout.cancel()
             step.run()
-        if not lane.busy and self._lanes.get(name) is lane:
-            del self._lanes[name]
+        if not queue.busy and self._queues.get(name) is queue:
+            del self._queues[name]
 
     def close(self) -> None:
         """The coordinator is closed: refuse everything that waits."""
-        lanes, self._lanes = self._lanes, {}
-        for lane in lanes.values():
-            while lane.steps:
-                step = lane.steps.popleft()
+        queues, self._queues = self._queues, {}
+        for queue in queues.values():
+            while queue.steps:
+                step = queue.steps.popleft()
                 step.timeout.cancel()
                 step.refuse(ErrorCode.NOT_COORDINATOR)
