@@ -20,11 +20,11 @@ class Cause(Enum):
     RACK = "majority_in_one_rack"
     CERTIFICATE = "certificate_expires"
     FORMER_ADDRESS = "former_address"
-    OLD_COPY = "old_copy"
+    STALE_DIRECTORY = "old_copy"  # the released spelling
     MOVE = "move_stuck"
     TOO_FEW_REPLICAS = "too_few_replicas"
     IDLE_DELAY = "delay_without_waiting_room"
-    TWIN = "duplicate_node_id"
+    DUPLICATE_NODE = "duplicate_node_id"
     DISK = "disk_hangs"
     DISK_BEHIND = "disk_behind"
     ROOM_KEEPS = "waiting_room_keeps_records"

@@ -27,7 +27,7 @@ class Recovery(NamedTuple):
     """What the directory serves afterwards."""
 
 
-def twin(disk, seed=0):
+def cloned(disk, seed=0):
     """Unlike in `VirtualDisk.copy`, what was not synced stays at risk."""
     other = VirtualDisk(Random(str(seed)), disk.page_bytes)
     other.root = deepcopy(disk.root)
@@ -83,7 +83,7 @@ class _Search:
         """Yield the longer story and the disk for each place that leaves an unseen state."""
         places = deque(places)
         while places:
-            yield from self._next_states(twin(disk), story, places, seen)
+            yield from self._next_states(cloned(disk), story, places, seen)
 
     def _next_states(self, disk, story, places, seen):
         found = []
@@ -91,7 +91,7 @@ class _Search:
         def take():
             while places and places[0][0] == disk.calls:
                 longer = (*story, places.popleft())
-                left = twin(disk, longer)
+                left = cloned(disk, longer)
                 getattr(left, longer[-1][1])()
                 if (state := state_of(left.root)) not in seen:
                     seen.add(state)
@@ -110,7 +110,7 @@ class _Search:
     def complete(self, disk, story):
         """Run the recovery to its end, and return the number of its disk calls. Then the power
         fails, unless it has found nothing left to do."""
-        disk = twin(disk, story)
+        disk = cloned(disk, story)
         try:
             self._recovery.run(disk)
             calls = disk.calls

@@ -391,7 +391,7 @@ def retry(
     output: str,
     target: Target,
 ) -> None:
-    """Deliver records that the target has refused, after the cause is mended.
+    """Deliver records that the target has refused, after the cause is fixed.
 
     `quorate delay list NAME --refused` shows them. A repetition delivers none twice. Exits with 1
     if one of them is refused again, or is not kept.

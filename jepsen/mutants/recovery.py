@@ -77,6 +77,6 @@ def take_a_mount_point_for_the_disk(patch: Patch) -> None:
 
 @mutant()
 def forget_peers_at_a_restart(patch: Patch) -> None:
-    """A restarted node accepts an old copy of a peer's directory."""
+    """A restarted node accepts a stale copy of a peer's directory."""
     patch.setattr(identities, "read_rounds", lambda fs: {})
     store_no_timelines(patch)

@@ -48,7 +48,7 @@ def vote_for_shorter_logs(patch: Patch) -> None:
 
 @mutant()
 def believe_any_accuser(patch: Patch) -> None:
-    """A node takes itself for an old copy on the word of a peer that it would refuse."""
+    """A node takes its directory for stale on the word of a peer that it would refuse."""
     right = Identities.check
 
     def check(self: Identities, mine: Any, theirs: Any, address: str) -> None:

@@ -87,12 +87,12 @@ async def reach_healed(context: SimulatedContext, random: Random) -> None:
 
 async def reach_always(context: SimulatedContext, random: Random) -> None:
     """Check also that clients are told of the serving leaders while one link is cut."""
-    mended = context.cluster.spawn(reach_healed(context, random))
+    healed = context.cluster.spawn(reach_healed(context, random))
     while not context.healed:
         await context.pause(LOOK_S)
         if context.in_force and context.now_us() - context.changed_us > HEALED_US:
             await _unless_disturbed(context, check_leaders(context.cluster, TOPIC, PARTITIONS))
-    await mended
+    await healed
 
 
 async def _unless_disturbed(context: SimulatedContext, check: Coroutine[Any, Any, None]) -> None:

@@ -191,7 +191,7 @@ class FileModes(Mistake):
         return sorted(random.sample(among, random.randint(1, max(1, len(among) // 3))))
 
 
-class OldCopy(Mistake):
+class StaleDirectory(Mistake):
     """A broker runs on an earlier snapshot of its volume. The cure is that for a lost disk.
 
     The copy is only started once the other voters of each group have all that the broker has
@@ -278,6 +278,6 @@ class Clone(Mistake):
 MISTAKES: Final[dict[str, type[Fault]]] = {
     "lost-disk": LostDisk,
     "file-modes": FileModes,
-    "old-copy": OldCopy,
+    "old-copy": StaleDirectory,
     "clone": Clone,
 }

@@ -29,7 +29,7 @@ from partitions.broker.component_settings import (
     timing,
 )
 from partitions.broker.control_plane import Addresses, ControlPlane
-from partitions.broker.directory import OLD_COPY_CURE, OnPeers, PeerAddresses, open_wal
+from partitions.broker.directory import STALE_DIRECTORY_CURE, OnPeers, PeerAddresses, open_wal
 from partitions.broker.group_settings import coordinator_settings
 from partitions.broker.level_mark import LevelMark
 from partitions.broker.log_cleaning import LogUpkeep
@@ -167,7 +167,7 @@ class Broker:
         engine.checkpoints.run_all = host.run_checkpoints
         protect_state(engine.boundary)
         self.identities = host.transport.identities
-        self.identities.attach(engine, fs, cure=OLD_COPY_CURE.format(node=me.node), end=fail)
+        self.identities.attach(engine, fs, cure=STALE_DIRECTORY_CURE.format(node=me.node), end=fail)
         if not settings.switch("unsafe.no.fsync"):
             self.identities.remember()
         self.watchdog = Watchdog(

@@ -19,11 +19,11 @@ from partitions.replicas.mount import refuse_unmounted
 from partitions.storage.file_system import PartitionFileSystem
 from raftlog.addresses import InvalidAddress, join, normal
 from raftlog.disk.forced_recovery import precedes_recovery
-from raftlog.disk.old_copy import refuse_old_copy
 from raftlog.disk.overlay import OverlayFileSystem
 from raftlog.disk.peer_addresses import FORMER_NAME, read_addresses, update_addresses
 from raftlog.disk.properties import Properties
 from raftlog.disk.segment_log import SegmentLog
+from raftlog.disk.stale_directory import refuse_stale_directory
 from raftlog.engine.opening import Known, open_log
 from raftlog.engine.returning import check_readable, is_final
 from raftlog.errors import CorruptLog, Misconfigured
@@ -35,7 +35,7 @@ from raftlog.wal.wal import Recovered, RecoveredGroup, Wal
 log = structlog.get_logger()
 
 WAL_DIRECTORY = "wal"
-OLD_COPY_CURE = (
+STALE_DIRECTORY_CURE = (
     "Move it away, format a new one with `quorate storage format --directory-id new`, start the "
     "broker, and run `quorate broker refill {node}`. But if all brokers were restored from "
     "snapshots, keep it, and see `quorate cluster recover --restored-as` in "
@@ -124,7 +124,7 @@ def open_wal(
     run_syncs: RunAll,
 ) -> tuple[Wal, Recovered]:
     """Preallocates before the first round: a sync that also grows its file takes twice as long."""
-    refuse_old_copy(fs)
+    refuse_stale_directory(fs)
     if not peers.known and not settings.bootstrap:
         raise Misconfigured(
             "this broker knows no other, so it can never find a cluster: set "

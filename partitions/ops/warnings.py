@@ -153,28 +153,28 @@ def of_moves(stuck: Mapping[str, str], incomplete: Mapping[str, str]) -> Iterato
 def of_refusals(refusals: Iterable[tuple[int, Refusal]]) -> Iterator[HealthWarning]:
     """For the processes that this broker keeps out."""
     for node, refusal in refusals:
-        if refusal is Refusal.OLD_COPY:
+        if refusal is Refusal.STALE_DIRECTORY:
             yield HealthWarning(
-                Cause.OLD_COPY,
-                f"broker {node} was started on an old copy of its directory, which counts as a "
+                Cause.STALE_DIRECTORY,
+                f"broker {node} was started on a stale copy of its directory, which counts as a "
                 f"lost disk; format a new one, and run `quorate broker refill {node:d}`",
             )
         elif refusal is Refusal.FORK:
             yield HealthWarning(
-                Cause.OLD_COPY,
+                Cause.STALE_DIRECTORY,
                 f"broker {node} was refused in the last minute, because it is in another history "
                 "of this cluster, as after a restore from snapshots; see its log, and `quorate "
                 "cluster recover --restored-as` in the manual",
             )
         elif refusal is Refusal.ACCUSER:
             yield HealthWarning(
-                Cause.OLD_COPY,
-                f"a twin or an old copy of broker {node} was refused in the last minute, which has "
-                "run with copies of other brokers; stop that process, and format nothing",
+                Cause.STALE_DIRECTORY,
+                f"a duplicate or stale copy of broker {node} was refused in the last minute, "
+                "which has run with copies of other brokers; stop that process, and format nothing",
             )
         else:
             yield HealthWarning(
-                Cause.TWIN,
+                Cause.DUPLICATE_NODE,
                 f"a second process with node.id {node} was refused in the last minute; the log "
                 f"of broker {node} says where it runs",
             )

@@ -75,7 +75,7 @@ def follow(
         "retired": [copy.name for copy in wanted.retired],
     }
     audit.record(fs, wall_ms, "following a forced recovery begins", facts)
-    forget_rounds(fs)  # A survivor may be an old copy, and its loss has been accepted.
+    forget_rounds(fs)  # A survivor may be stale, and its loss has been accepted.
     replace_properties(fs, wanted.properties)
     # An interrupted run may have dropped the group, not yet durably, and left its files.
     metadata = STATE_DIRECTORIES[METADATA_GROUP]

@@ -208,7 +208,7 @@ def force(
         raise
     me, facts = wanted.properties.replica, _facts(wanted)
     audit.record(fs, wall_ms, "forced recovery begins", facts)
-    forget_rounds(fs)  # A survivor may be an old copy, and its loss has been accepted.
+    forget_rounds(fs)  # A survivor may be stale, and its loss has been accepted.
     forget_timelines(found.wal, me)
     _save_founders(fs, found)
     if before != wanted.properties:

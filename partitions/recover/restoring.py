@@ -28,9 +28,9 @@ from raftlog.disk.forced_recovery import (
     precedes_recovery,
     recovery_number,
 )
-from raftlog.disk.old_copy import remove_mark
 from raftlog.disk.peer_rounds import forget_rounds
 from raftlog.disk.properties import Properties, replace_properties
+from raftlog.disk.stale_directory import remove_marker
 from raftlog.errors import Misconfigured
 from raftlog.seams import FileSystem
 from raftlog.types import METADATA_GROUP, HardState
@@ -90,7 +90,7 @@ def restore(
     audit.record(fs, wall_ms, "restore from snapshots begins", facts)
     replace_properties(fs, properties)
     forget_rounds(fs)
-    remove_mark(fs)
+    remove_marker(fs)
     found = opened(fs, properties, part_bytes, (), random)
     for group in sorted(found.known, key=lambda each: each == METADATA_GROUP):
         term = forced_term(found.known[group].hard_state.term, 0)

@@ -26,7 +26,7 @@ from partitions.testing.serving import ServerConnection
 from partitions.testing.tasks import Promise
 from partitions.testing.world import KAFKA_PORT, LISTENER, PEER_PORT, World, host_of, node_of
 from raftlog.addresses import split
-from raftlog.disk import old_copy
+from raftlog.disk import stale_directory
 from raftlog.disk.known_peers import KnownPeers
 from raftlog.disk.properties import Properties, Voter, read_properties, write_properties
 from raftlog.engine.network.handshake import hello_of
@@ -153,7 +153,7 @@ class SimBroker:
     @property
     def has_given_up(self) -> bool:
         """Does the broker run on a copy, and has it found that out? Then it is right to end."""
-        return self.is_copy and self.disk.exists(old_copy.FILE_NAME)
+        return self.is_copy and self.disk.exists(stale_directory.FILE_NAME)
 
     def format(self, voters: list[SimBroker], recovery: str = "") -> None:
         """Write `meta.properties`."""

@@ -2,9 +2,9 @@
 
 A confirmed leader has all that its predecessors have committed, and they only upload and describe
 what is committed. So a folder with anything that the log lacks is from another history: the brokers
-run on an old copy of their directories, a recovery was forced, or a clone uses the same bucket. The
-folder may then have the last copy of those records. The leader stops, until an operator gives them
-up. It leaves a note, which keeps the folder if the topic is deleted.
+run on a stale copy of their directories, a recovery was forced, or a clone uses the same bucket.
+The folder may then have the last copy of those records. The leader stops, until an operator gives
+them up. It leaves a note, which keeps the folder if the topic is deleted.
 
 A leader claims the folder with a manifest above all others, and looks for a higher one before each
 manifest and each removal. If there is one, and it still leads, another cluster writes there, which

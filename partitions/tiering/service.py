@@ -314,7 +314,7 @@ def _stop_of(leader: TierLeader) -> str:
     preview = hint("quorate topic resume", leader.replica.topic, options="--dry-run")
     return (
         f"is stopped, and neither uploads nor removes objects: {leader.claim.stop.reason}. That "
-        "happens after a forced recovery, on an old copy of the brokers' directories, and in a "
+        "happens after a forced recovery, on a stale copy of the brokers' directories, and in a "
         f"clone. In a clone, leave it so: the objects are the original's. Otherwise see {preview}"
     )
 

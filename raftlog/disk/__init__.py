@@ -1,9 +1,9 @@
 """A data directory: its file system, its identity, and the files of a generic GroupLog.
 
 `segment_log` is the GroupLog. `properties` identifies the directory, `known_peers` remembers the
-directories of its peers, `old_copy` marks one that went back in time, `bootstrap` gives a group an
-initial state. `fs` is the operating system's file system. The write-ahead log is `raftlog.wal`,
-whose rules hold here too.
+directories of its peers, `stale_directory` marks one that went back in time, `bootstrap` gives a
+group an initial state. `fs` is the operating system's file system. The write-ahead log is
+`raftlog.wal`, whose rules hold here too.
 """
 
 from __future__ import annotations

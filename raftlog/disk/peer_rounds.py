@@ -1,6 +1,6 @@
 """The last durable round that each peer has reported, for the next start.
 
-With it, a node still recognizes an old copy of a peer's directory after its own restart
+With it, a node still recognizes a stale copy of a peer's directory after its own restart
 (`raftlog.engine.network.identities`). Rounds only rise, so an outdated record is true too. The file
 is therefore overwritten in place, and a damaged record is left out. It is synced, so that a
 snapshot of the running disk has it, unless the write-ahead log has the rounds too. Earlier releases

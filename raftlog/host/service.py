@@ -26,7 +26,6 @@ from raftlog import former_names
 from raftlog.core import Timing
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.known_peers import FORMATTING_BYTES
-from raftlog.disk.old_copy import refuse_old_copy
 from raftlog.disk.properties import (
     DIRECTORY_ID_BYTES,
     FILE_NAME,
@@ -37,6 +36,7 @@ from raftlog.disk.properties import (
     write_properties,
 )
 from raftlog.disk.reserve import Reserve, ReserveFileSystem
+from raftlog.disk.stale_directory import refuse_stale_directory
 from raftlog.engine import (
     Engine,
     Group,
@@ -79,7 +79,7 @@ RESERVE = 24
 """Spare descriptors, for a time in which the program around the node has used up all others."""
 CHECK_S = 0.25
 """The reserve is completed, and the directory is looked for, this often."""
-_OLD_COPY_CURE = "Replace this member by one with an empty directory"
+_STALE_DIRECTORY_CURE = "Replace this member by one with an empty directory"
 
 R = TypeVar("R")
 
@@ -320,7 +320,7 @@ class RaftHost:
 
         Before that it raises Misconfigured (the directory is in use, or holds other groups; the
         address is taken) and CorruptLog. DiskFailed and exceptions of a state machine end it at any
-        time, and so does CorruptLog if a peer shows the directory to be an old copy. The process
+        time, and so does CorruptLog if a peer shows the directory to be stale. The process
         should then end. No promise was sent that is not on the disk.
         """
         with (
@@ -417,7 +417,7 @@ class RaftHost:
         finished = trio.Event()
 
         def read() -> None:
-            refuse_old_copy(self._fs)
+            refuse_stale_directory(self._fs)
             size = self._wal_part_bytes
             wal, recovered = Wal.open(
                 self._fs, "wal", part_bytes=size, random=reactor.random, check=machines.check
@@ -457,7 +457,10 @@ class RaftHost:
             self._engine = mesh.events = engine
             self._unstarted.pop_all()
             mesh.identities.attach(
-                engine, self._fs, cure=_OLD_COPY_CURE, end=lambda text: self._fail(CorruptLog(text))
+                engine,
+                self._fs,
+                cure=_STALE_DIRECTORY_CURE,
+                end=lambda text: self._fail(CorruptLog(text)),
             )
             mesh.identities.remember()
             self.on_engine(engine)

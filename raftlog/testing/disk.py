@@ -423,7 +423,7 @@ class VirtualDisk:
         else:
             removal = Change({old_name: None})
             source.change(removal)
-            target.change(Change({new_name: node}, twin=removal))
+            target.change(Change({new_name: node}, counterpart=removal))
         self.count("rename")
 
     def unlink(self, path: str) -> None:

@@ -179,24 +179,24 @@ class Inode:
 class Change:
     """One atomic change of a directory, which maps names to a node or to None (removed)."""
 
-    __slots__ = ("kept", "names", "twin")
+    __slots__ = ("kept", "names", "counterpart")
 
     def __init__(
-        self, names: dict[str, Inode | Directory | None], twin: Change | None = None
+        self, names: dict[str, Inode | Directory | None], counterpart: Change | None = None
     ) -> None:
         self.names = names
         self.kept: bool | None = None
         """Whether the change survived. Shared by both halves of a rename between directories."""
-        self.twin = twin
-        if twin is not None:
-            twin.twin = self
+        self.counterpart = counterpart
+        if counterpart is not None:
+            counterpart.counterpart = self
 
     def decide(self, kept: bool) -> bool:
         """Decide whether the change survives, unless its other half was decided before."""
         if self.kept is None:
             self.kept = kept
-            if self.twin is not None:
-                self.twin.kept = kept
+            if self.counterpart is not None:
+                self.counterpart.kept = kept
         return self.kept
 
 

@@ -176,7 +176,7 @@ class VirtualNetwork(Generic[Item]):
         self.link(sender, target).cut = False
 
     def partition(self, *sides: Sequence[Address]) -> None:
-        """Cut both directions between addresses of different `sides`; mend them within one.
+        """Cut both directions between addresses of different `sides`; repair them within one.
 
         An address that no side names keeps its links.
         """
@@ -194,7 +194,7 @@ class VirtualNetwork(Generic[Item]):
                 self.cut(other, address)
 
     def heal(self) -> None:
-        """Mend every cut and give every link the default quality."""
+        """Repair every link and give it the default quality."""
         for link in self._links.values():
             link.cut = False
             link.quality = self.quality

@@ -22,7 +22,7 @@ and a mutant's name to run one row.
   acknowledged writes.
 - Transcripts (`.txt`) are run by `pytest tests/raftlog/core/test_transcripts.py -k NAME`.
 - Simulations have to detect the mutants in `jepsen.mutants` and `tests.raftlog.sim.mutants` too.
-- Old copies and clones of a directory are faults of the scenario `operator`, but only while the
+- Stale copies and clones of a directory are faults of the scenario `operator`, but only while the
   other voters have all that the directory has promised:
   [how far exactly](../jepsen/jepsen.md#an-operator).
 

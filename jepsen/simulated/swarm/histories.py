@@ -334,8 +334,8 @@ class Clone(_Story):
         clone = original.clone(cluster.new_address())
         clone.find_disk(original.disk.copy(Random(random.random())), is_copy=True)
         if has_cuts:
-            for twin, peer in zip((original, clone), random.sample(others, 2), strict=True):
-                cluster.cut_link(twin.address, peer.address)
+            for process, peer in zip((original, clone), random.sample(others, 2), strict=True):
+                cluster.cut_link(process.address, peer.address)
         for broker in random.sample([*stopped, clone], len(stopped) + 1):
             broker.start()
             await cluster.sleep(random.choice((0, random.randrange(US // 2))))
@@ -343,11 +343,11 @@ class Clone(_Story):
         cluster.heal()
         await cluster.sleep(4 * US)
         await self._write(TOPIC)
-        twins = [each for each in (original, clone) if each.running]
-        kept = [each for each in twins if each.mesh.connected()]
+        running = [each for each in (original, clone) if each.running]
+        kept = [each for each in running if each.mesh.connected()]
         if len(kept) != 1:
             raise Violation("ended", f"{len(kept)} of a clone and its original are in the cluster")
-        for broker in twins:
+        for broker in running:
             broker.kill()
         original.find_disk(kept[0].disk)  # Clients only reach this machine.
         original.start()

@@ -49,7 +49,7 @@ def _schemas(root: Any) -> Iterator[dict[str, Any]]:
                     waiting += one[word].values()
 
 
-def mend_ids(document: Any, *, is_modern: bool) -> None:
+def fix_ids(document: Any, *, is_modern: bool) -> None:
     """An `$id` such as "#/properties/a" only says where it is, and must not become the base of
     the `$ref`s below it. Since 2019-09, "#name" is spelled `$anchor`."""
     for one in _schemas(document):

@@ -127,7 +127,7 @@ def _resource(document: Any, of_root: _Draft) -> Resource[Any]:
     if isinstance(document, bool):
         return Specification.OPAQUE.create_resource(document)
     draft = _draft_of(document, of_root)
-    json_flaws.mend_ids(document, is_modern=draft.is_modern)
+    json_flaws.fix_ids(document, is_modern=draft.is_modern)
     if draft is of_root:
         document.pop("$schema", None)  # The library would go back to its own validator there.
     if draft.is_modern and isinstance(document.get("definitions"), dict):

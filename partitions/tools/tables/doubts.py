@@ -42,12 +42,12 @@ def warnings(table: TopicTable, usage: Usage) -> Iterator[str]:
             f"JSON; {text} gives one of them as text"
         )
     columns = table.column_names
-    twins = alike(columns)
-    used = {folded(each) for each in twins if is_selected(usage.selection, columns[each])}
-    if twins := [each for each in twins if folded(each) in used]:
+    duplicates = alike(columns)
+    used = {folded(each) for each in duplicates if is_selected(usage.selection, columns[each])}
+    if duplicates := [each for each in duplicates if folded(each) in used]:
         yield (
-            f"the fields {', '.join(twins)} of {topic} differ only in case, so their columns are "
-            + ", ".join(columns[each] for each in twins)
+            f"the fields {', '.join(duplicates)} of {topic} differ only in case, "
+            "so their columns are " + ", ".join(columns[each] for each in duplicates)
         )
     yield from table.cautions(usage.selection)
 

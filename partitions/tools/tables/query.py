@@ -176,8 +176,10 @@ class _Query:
         listed = {each.name or "" for each in connecting.run(self._target, Client.metadata).topics}
         inexact = {name.lower() for name in usage.tables - listed}
         topics = sorted(x for x in listed if x in usage.tables or x.lower() in inexact)
-        if twins := ", ".join(alike(topics)):
-            raise Invalid(f"SQL cannot tell the topics {twins} apart: they differ only in case")
+        if duplicates := ", ".join(alike(topics)):
+            raise Invalid(
+                f"SQL cannot tell the topics {duplicates} apart: they differ only in case"
+            )
         for name, last in usage.qualified.items():  # DuckDB has the schemas `main` and `temp`.
             if name.lower() in map(str.lower, listed):
                 raise Invalid(f'write the topic {name} as "{name}"', _NEEDS_QUOTES)

@@ -23,7 +23,7 @@ OFFLINE = 67
 """The sender's offline groups; see `heartbeats.encode_offline`."""
 ROUND = 68
 """The last durable round of the sender's write-ahead log; see `identities`."""
-TWIN = 69
+DUPLICATE_NODE = 69
 """The address of a second process with the receiver's node id, which the sender has refused."""
 TIMELINES = 70
 """What the sender knows of the nodes' `timelines`. Only sent to peers whose hello has that

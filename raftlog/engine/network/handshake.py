@@ -119,7 +119,7 @@ class Hello(NamedTuple):
     """Drawn for this connection if the node has a secret; see `proof`."""
     first_round: int | None = None
     """The last round of the write-ahead log when this process opened it; see `identities`. None in
-    earlier releases, which also do not know the frames ROUND and TWIN."""
+    earlier releases, which also do not know the frames ROUND and DUPLICATE_NODE."""
     knows: Process | None = None
     """What this node knows about the other one."""
     timelines: Mapping[ReplicaId, Timeline] | None = None

@@ -1,4 +1,4 @@
-"""Keeps out a process that is not what its identity says: an old copy, or the second of two.
+"""Keeps out a process that is not what its identity says: a stale or a duplicate node.
 
 A directory id stands for all that its directory has voted for and acknowledged. A copy of the
 directory has the same id, and lacks what came later. The rounds of the write-ahead log show that,
@@ -7,7 +7,7 @@ because their numbers only rise, also across crashes:
 - A node sends the number of its last durable round ahead of its acknowledgements and votes
   (`Links.flush`). Every peer remembers it, whichever groups it leads then or later.
 - A hello has the round at which its process found the directory. If a peer has heard a later one
-  from another process, the directory is an old copy. The peer refuses it before any frame, and the
+  from another process, the directory is stale. The peer refuses it before any frame, and the
   copy marks itself and ends.
 
 A node saves these numbers every second, and when it stops (`raftlog.disk.peer_rounds`).
@@ -22,7 +22,7 @@ That check has two gaps, which `timelines` close once the application allows the
 Of two processes with one node id, the connected one stays while it answers. Both are told. If each
 has reached other peers, the one that has started first stays (`known_timelines`).
 
-Copies of several nodes that have run together take the originals for old copies. So a node checks
+Copies of several nodes that have run together take the originals for stale. So a node checks
 its accuser first, and does not believe a process that it refuses. Then neither side marks itself.
 
 Only authenticated hellos may be checked here, because one can end the process.
@@ -36,13 +36,13 @@ from functools import partial
 from typing import Final, NoReturn
 
 from raftlog.disk.forced_recovery import recovery_number
-from raftlog.disk.old_copy import mark_old_copy
 from raftlog.disk.peer_rounds import PeerRound, read_rounds, write_rounds
+from raftlog.disk.stale_directory import mark_stale
 from raftlog.engine.engine import Engine
 from raftlog.engine.network import frames, timelines
 from raftlog.engine.network.handshake import HELLO_BYTES_MAX, Hello, Process, encode_hello
 from raftlog.engine.network.known_timelines import KnownTimelines
-from raftlog.engine.network.refusals import Refusal, is_first, is_twin, judge, views
+from raftlog.engine.network.refusals import Refusal, is_duplicate, is_first, judge, views
 from raftlog.engine.network.timelines import Timeline
 from raftlog.errors import DiskFailed, PeerFault
 from raftlog.logs import get_logger
@@ -51,10 +51,10 @@ from raftlog.types import ReplicaId
 
 log = get_logger()
 
-TWIN_SHOWN_US: Final = 60_000_000
+DUPLICATE_SHOWN_US: Final = 60_000_000
 """A second process is reported for this long after its last attempt to connect."""
 LAST_HELLO_US: Final = 100_000
-"""An old copy stops its engine at once, and ends this much later: the peer needs its hello."""
+"""A stale node stops its engine at once, and ends this much later: the peer needs its hello."""
 SAVE_US: Final = 1_000_000
 _ADDRESS_BYTES_MAX: Final = 300
 ALONE_US: Final = 2_000_000
@@ -80,27 +80,27 @@ class Identities:
         self._given_up = ""
         self._timelines: KnownTimelines | None = None
         self._bad_message_us: int | None = None
-        self._old_copies: set[int] = set()
+        self._stale_nodes: set[int] = set()
         self._forked: dict[int, tuple[int, int]] = {}
-        """Like `_twins`, for the nodes on the other side of a fork."""
-        self._twins: dict[int, tuple[int, int]] = {}
+        """Like `_duplicates`, for the nodes on the other side of a fork."""
+        self._duplicates: dict[int, tuple[int, int]] = {}
         """By node: the incarnation of its second process, and the time of its last attempt."""
         self._accusers: dict[int, tuple[int, int]] = {}
-        """The same for a refused process that has called this one an old copy."""
+        """The same for a refused process that has called this directory stale."""
 
     def attach(
         self, engine: Engine, fs: FileSystem, *, cure: str, end: Callable[[str], None]
     ) -> None:
-        """Call it before the first connection. If this directory turns out to be an old copy, `end`
+        """Call it before the first connection. If this directory turns out to be stale, `end`
         gets the reason, which closes with the sentence `cure`."""
         self._engine, self._fs, self._cure, self._end = engine, fs, cure, end
         self._first_round = engine.wal.first_round
-        engine.links.on_twin = _log_twin
+        engine.links.on_duplicate = _log_duplicate
         engine.on_bad_message = self._log_bad_message
 
     def remember(self) -> None:
         """Keep the peers' rounds across restarts; call it after `attach`. Nodes that never sync
-        must not: after a power loss, each would take the others for old copies."""
+        must not: after a power loss, each would take the others for stale."""
         self._saved, self._remembers = read_rounds(self._fs), True
         self._save_later()
 
@@ -110,7 +110,9 @@ class Identities:
         if self._engine is None or not self._remembers or self._timelines is not None:
             return
         recovery = recovery_number(self._me.recovery)
-        known = KnownTimelines(self._engine, self._me.incarnation, recovery, self._found_old_copy)
+        known = KnownTimelines(
+            self._engine, self._me.incarnation, recovery, self._found_stale_directory
+        )
         self._timelines = known
         for hello in self._accepted.values():
             _introduce(known, hello)
@@ -174,17 +176,17 @@ class Identities:
         known = self._known(node)
         if known and node in self._accepted and known.directory != theirs.replica.directory:
             known = known._replace(answers=self._is_connected(node))  # no restart looks like this
-        is_second, against = is_twin(theirs, known), judge(theirs, mine)
+        is_second, against = is_duplicate(theirs, known), judge(theirs, mine)
         is_old = against is not None
         if is_second:
             self._tell_first(theirs, address)
-        # A twin does not become credible when the first process stops.
+        # A duplicate node does not become credible when the first process stops.
         was_refused = node in self._accusers and self._accusers[node][0] == theirs.incarnation
         if accuses and (is_second or is_old or was_refused):
             assert self._engine is not None
             self._accusers[node] = theirs.incarnation, self._engine.reactor.now_us()
             raise PeerFault(
-                f"a process of node {node} takes this directory for an old copy, but is not the "
+                f"a process of node {node} takes this directory for stale, but is not the "
                 f"node {node} that is known here: a copy of the cluster has run beside the "
                 "original. Stop the copy, and keep the directories of the original"
             )
@@ -197,9 +199,9 @@ class Identities:
         if against is Refusal.FORK:
             self._refuse_fork(theirs, node, is_left_behind=not is_first(theirs, mine))
         if is_old:
-            self._old_copies.add(node)
+            self._stale_nodes.add(node)
             raise PeerFault(
-                f"node {node} comes with an old copy of its directory, which lacks what it has "
+                f"node {node} comes with a stale copy of its directory, which lacks what it has "
                 "acknowledged or voted for since. It counts as a lost disk"
             )
 
@@ -245,10 +247,11 @@ class Identities:
         """A connection to this process is up. Call it before any of its frames is handled."""
         node = theirs.replica.node
         before, self._accepted[node] = self._accepted.get(node), theirs
-        self._old_copies.discard(node)
+        self._stale_nodes.discard(node)
         self._forked.pop(node, None)
-        if node in self._twins and self._twins[node][0] == theirs.incarnation:
-            del self._twins[node]  # It was a restart, before the end of the first one was noticed.
+        if node in self._duplicates and self._duplicates[node][0] == theirs.incarnation:
+            # It was a restart, before the end of the first one was noticed.
+            del self._duplicates[node]
         if self._engine is not None:
             links = self._engine.links
             if before is None or before.replica != theirs.replica:
@@ -261,11 +264,11 @@ class Identities:
 
     def refusals(self) -> list[tuple[int, Refusal]]:
         """The nodes of which a process is kept out."""
-        found = [(node, Refusal.OLD_COPY) for node in sorted(self._old_copies)]
+        found = [(node, Refusal.STALE_DIRECTORY) for node in sorted(self._stale_nodes)]
         if self._engine is not None:
-            since_us = self._engine.reactor.now_us() - TWIN_SHOWN_US
+            since_us = self._engine.reactor.now_us() - DUPLICATE_SHOWN_US
             for refusal, last in (
-                (Refusal.TWIN, self._twins),
+                (Refusal.DUPLICATE_NODE, self._duplicates),
                 (Refusal.ACCUSER, self._accusers),
                 (Refusal.FORK, self._forked),
             ):
@@ -299,19 +302,19 @@ class Identities:
 
     def _check_own(self, mine: Hello, theirs: Hello, against: Refusal | None) -> None:
         node, known = theirs.replica.node, theirs.knows
-        twin = (
+        duplicate = (
             f"node {node} is connected to another process with node.id {mine.replica.node}, which "
             "was there first and stays: two brokers have the same node.id"
         )
-        if is_twin(mine, known):
-            self._meet_twin(mine, theirs, twin, against)
+        if is_duplicate(mine, known):
+            self._meet_duplicate(mine, theirs, duplicate, against)
         if against is Refusal.FORK:
             self._refuse_fork(theirs, mine.replica.node, is_left_behind=is_first(mine, theirs))
         if against is not None:
-            self._found_old_copy(node)
+            self._found_stale_directory(node)
             raise PeerFault(self._given_up)
 
-    def _meet_twin(
+    def _meet_duplicate(
         self, mine: Hello, theirs: Hello, text: str, against: Refusal | None
     ) -> NoReturn:
         """The peer is connected to another process of this node.
@@ -342,9 +345,9 @@ class Identities:
         assert self._engine is not None
         return not any(each.received_bytes for each in self._engine.links.traffic.values())
 
-    def _found_old_copy(self, accuser: int) -> None:
+    def _found_stale_directory(self, accuser: int) -> None:
         self._give_up(
-            f"this directory is an old copy: node {accuser} has seen it in a later state, so it "
+            f"this directory is stale: node {accuser} has seen it in a later state, so it "
             "lacks what it has acknowledged or voted for since. It counts as a lost disk. "
             f"{self._cure}"
         )
@@ -361,9 +364,9 @@ class Identities:
         self._engine.stop()
         self._given_up = reason
         try:
-            mark_old_copy(self._fs, reason)
+            mark_stale(self._fs, reason)
         except (OSError, DiskFailed) as error:
-            log.error("cannot mark the directory as an old copy", error=str(error))
+            log.error("cannot mark the directory as stale", error=str(error))
         reactor = self._engine.reactor
         reactor.call_at(reactor.now_us() + LAST_HELLO_US, lambda: self._end(reason))
 
@@ -371,10 +374,10 @@ class Identities:
         if self._engine is None:
             return
         node, links = second.replica.node, self._engine.links
-        told, _ = self._twins.get(node, (None, 0))
-        self._twins[node] = second.incarnation, self._engine.reactor.now_us()
+        told, _ = self._duplicates.get(node, (None, 0))
+        self._duplicates[node] = second.incarnation, self._engine.reactor.now_us()
         if told != second.incarnation and self._accepted[node].first_round is not None:
-            links.send_frame(node, frames.TWIN, [address.encode()[:_ADDRESS_BYTES_MAX]])
+            links.send_frame(node, frames.DUPLICATE_NODE, [address.encode()[:_ADDRESS_BYTES_MAX]])
 
 
 def _introduce(known: KnownTimelines, peer: Hello) -> None:
@@ -388,7 +391,7 @@ def _which_directory(hello: Hello, known: Process | None) -> str:
     return f"directory {hello.replica.directory.hex()}"
 
 
-def _log_twin(sender: ReplicaId, address: bytes) -> None:
+def _log_duplicate(sender: ReplicaId, address: bytes) -> None:
     log.warning(
         "another process has this node.id",
         refused_by=sender.node,

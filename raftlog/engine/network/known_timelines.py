@@ -40,11 +40,15 @@ class KnownTimelines:
     """The timeline of each node's latest directory, this node's own among them."""
 
     def __init__(
-        self, engine: Engine, incarnation: int, recovery: int, on_old_copy: Callable[[int], None]
+        self,
+        engine: Engine,
+        incarnation: int,
+        recovery: int,
+        on_stale_directory: Callable[[int], None],
     ) -> None:
-        """`on_old_copy(node)` is called if a connected node shows that this process has started on
-        a copy."""
-        self._engine, self._me, self._on_old_copy = engine, engine.me, on_old_copy
+        """`on_stale_directory(node)` is called if a connected node shows that this process has
+        started on a copy."""
+        self._engine, self._me, self._on_stale_directory = engine, engine.me, on_stale_directory
         self.all: dict[ReplicaId, Timeline] = {}
         self._load(engine.wal.notes)
         first = engine.wal.first_round
@@ -182,7 +186,7 @@ class KnownTimelines:
         copies = [*timelines.revealed(self.own, news), *later]
         copies = [run for run in copies if run.recovery == self._run.recovery]
         if timelines.among(copies, self.own):
-            self._on_old_copy(sender)
+            self._on_stale_directory(sender)
             return
         self._learn(self._me, news)
         if copies:

@@ -96,7 +96,7 @@ class Links:
         self.heard_rounds: dict[int, int] = {}
         """By node id, the `durable_round` that it has last reported."""
         self._told_rounds: dict[int, int] = {}
-        self.on_twin: Callable[[ReplicaId, bytes], None] = lambda sender, address: None
+        self.on_duplicate: Callable[[ReplicaId, bytes], None] = lambda sender, address: None
         self.on_timelines: Callable[[ReplicaId, bytes], None] = lambda sender, body: None
         self.on_voters_back: Callable[[], None] = lambda: None
         """Called when a connected peer answers again, or may have fewer offline groups."""
@@ -284,8 +284,8 @@ class Links:
         peer = self._peers.get(replica.node)
         if peer is None or peer.replica != replica:
             return
-        if kind == frames.TWIN:
-            self.on_twin(replica, bytes(body))
+        if kind == frames.DUPLICATE_NODE:
+            self.on_duplicate(replica, bytes(body))
             return
         if kind == frames.TIMELINES:
             self.on_timelines(replica, bytes(body))

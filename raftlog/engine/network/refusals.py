@@ -15,15 +15,15 @@ from raftlog.engine.network.timelines import Timeline
 class Refusal(Enum):
     """Why a process of a node is kept out."""
 
-    OLD_COPY = "old_copy"
-    TWIN = "twin"
+    STALE_DIRECTORY = "old_copy"  # the released spelling
+    DUPLICATE_NODE = "twin"  # the released spelling
     ACCUSER = "accuser"
-    """It is a twin or an old copy, and takes this node for an old copy."""
+    """It is a duplicate or stale node, and takes this node for stale."""
     FORK = "fork"
     """It is on the other side of a fork."""
 
 
-def is_old_copy(hello: Hello, known: Process | None) -> bool:
+def is_stale(hello: Hello, known: Process | None) -> bool:
     """Has the process of `hello` found less in its directory than `known` had made durable?"""
     return (
         known is not None
@@ -35,26 +35,22 @@ def is_old_copy(hello: Hello, known: Process | None) -> bool:
 
 
 def judge(hello: Hello, other: Hello) -> Refusal | None:
-    """What the sender of `other` has against the directory of `hello`: OLD_COPY, FORK or nothing.
-    Both nodes come to the same result."""
+    """What the sender of `other` has against the directory of `hello`: STALE_DIRECTORY, FORK or
+    nothing. Both nodes come to the same result."""
     own, news = views(hello, other)
     copies = timelines.revealed(own, news)
     if any(run.has_voted for run in copies):
         return Refusal.FORK
     if any(run.recovery == own[-1].recovery for run in timelines.among(copies, own)):
-        return Refusal.OLD_COPY
+        return Refusal.STALE_DIRECTORY
     clones = {run.incarnation for run in timelines.on_copies(timelines.merged(own, news))}
-    if (
-        other.knows is None
-        or other.knows.incarnation in clones
-        or not is_old_copy(hello, other.knows)
-    ):
+    if other.knows is None or other.knows.incarnation in clones or not is_stale(hello, other.knows):
         return None
     has_voted = any(run.has_voted for run in own if run.incarnation == hello.incarnation)
-    return Refusal.FORK if has_voted else Refusal.OLD_COPY
+    return Refusal.FORK if has_voted else Refusal.STALE_DIRECTORY
 
 
-def is_twin(hello: Hello, known: Process | None) -> bool:
+def is_duplicate(hello: Hello, known: Process | None) -> bool:
     """Is `known` another process than that of `hello`, and still there?"""
     return (
         known is not None

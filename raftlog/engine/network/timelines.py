@@ -10,7 +10,7 @@ The directory of B says that A ended at round 100, so only a node that has heard
 therefore keep the timelines of all nodes, and exchange them. The union of two views shows the
 overlap, which `on_copies` finds. What follows depends on whether B has voted:
 
-- If it has not, it has done no harm yet, and is just an old copy.
+- If it has not, it has done no harm yet, and is just stale.
 - If it has, a leader may have been elected in a term that the history of A has used too. Equal
   index and term then no longer mean equal entries, and Raft would mix the two logs without
   noticing. The cluster has *forked*, and the nodes of one side must never connect to those of the

@@ -48,7 +48,7 @@ class LeaseAttack:
         self._after = after
         self._leader: Replica | None = None
         self.undisturbed = False
-        """True while no other fault may start: a restart or a mended link would end the attack."""
+        """True while no other fault may start: a restart or a repair would end the attack."""
         self._term = 0
         self._end_us = self._lease_us = self._late_us = 0
         self._elected: Replica | None = None

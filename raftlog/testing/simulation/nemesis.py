@@ -1,7 +1,7 @@
 """The nemesis injects faults at random times, and undoes all of them at the end.
 
-Every fault also schedules its own end (a restart, a mended link, a resume), so that faults overlap
-but do not accumulate until the cluster stands still.
+Every fault also schedules its own end (a restart, a repaired link, a resume), so that faults
+overlap but do not accumulate until the cluster stands still.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ class Nemesis:
         return draw
 
     def finish(self) -> None:
-        """Stop injecting faults, mend all links and restart all nodes. Pauses end by themselves."""
+        """Stop injecting faults, repair all links, restart all nodes. Pauses end by themselves."""
         self._over = True
         for operator in self._operators.values():
             operator.stop()
@@ -182,12 +182,12 @@ class Nemesis:
         self._random.shuffle(nodes)
         cut = self._random.randint(1, len(nodes) - 1)
         self._cluster.network.partition(nodes[:cut], nodes[cut:])
-        self._mend_later()
+        self._heal_later()
 
     def _one_way(self) -> None:
         one, other = self._random.sample(list(self._cluster.by_node), 2)
         self._cluster.network.cut(one, other)
-        self._mend_later()
+        self._heal_later()
 
     def _isolate_leader(self) -> None:
         leader = self._group().leader()
@@ -196,7 +196,7 @@ class Nemesis:
 
     def _isolate(self, replica: Replica) -> None:
         self._cluster.network.isolate(replica.id.node, list(self._cluster.by_node))
-        self._mend_later()
+        self._heal_later()
 
     def _coup(self) -> None:
         """Restart all replicas except the leader, which then elect another leader."""
@@ -221,7 +221,7 @@ class Nemesis:
         middle = (len(nodes) - 1) // 2
         for one in nodes[:middle]:
             self._cluster.network.isolate(one, nodes[middle : len(nodes) - 1])
-        self._mend_later()
+        self._heal_later()
 
     def _flapping(self) -> None:
         """Let a link fail and recover repeatedly, faster than an election time-out."""
@@ -242,7 +242,7 @@ class Nemesis:
     def _membership(self) -> None:
         self._operators[self._group().id].begin()
 
-    def _mend_later(self) -> None:
+    def _heal_later(self) -> None:
         self._after(self._duration(3_000_000), self._cluster.network.heal)
 
     def _weather(self) -> None:

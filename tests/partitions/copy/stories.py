@@ -378,7 +378,7 @@ async def a_copy_that_may_have_deleted_keys_says_so_until_it_is_replaced(site):
 
 
 async def _lose_the_last_records(site, copy, last=None):
-    """The source's broker goes back to an old copy of its disk, and takes other records. Both logs
+    """The source's broker goes back to a stale copy of its disk, and takes other records. Both logs
     have the batch `last` after their first new record."""
     broker = site.source.brokers[1]
     await site.topic("t")

@@ -7,7 +7,7 @@ from random import Random
 
 from partitions.records import iter_records, split_batches
 from partitions.testing import SimCluster
-from tests.interruptions import twin
+from tests.interruptions import cloned
 from tests.partitions.kit import batch_of
 from tests.partitions.recover.kit import PART_BYTES
 
@@ -17,7 +17,7 @@ PATH = "partitions/1-t-0"
 
 def stopped(*, references=True, recycled=False, offline=False, nodes=1):
     """The disk after the broker was killed."""
-    return twin(_written(references, recycled, offline, nodes))
+    return cloned(_written(references, recycled, offline, nodes))
 
 
 def write(references, recycled, offline, nodes):

@@ -11,7 +11,7 @@ from raftlog.errors import DiskFailed
 from raftlog.testing.disk import PowerCut
 from raftlog.wal.recovery import list_files
 from raftlog.wal.wal import Wal
-from tests.interruptions import twin
+from tests.interruptions import cloned
 from tests.partitions.kit import batch_of
 from tests.partitions.recover.kit import PART_BYTES
 from tests.partitions.recover.stopped import COUNT, SIZE, served, start, stopped
@@ -45,7 +45,7 @@ def killed_while_recycling_lags():
         patch.setattr(Wal, "recycle", lambda self, sequence: False)
         patch.setattr(Wal, "dirty_through", lambda self, sequence: [])
         count = cluster.run(fill())
-    disk = twin(node.disk)
+    disk = cloned(node.disk)
     disk.capacity_bytes = node.disk.capacity_bytes
     cluster.run(writers_go_on())
     return disk, count

@@ -18,7 +18,7 @@ from partitions.testing import SimCluster
 from partitions.testing.copies import Violation, check_copies, settle
 from partitions.testing.reading import visible
 from raftlog.codec import encode
-from raftlog.disk import old_copy, peer_rounds
+from raftlog.disk import peer_rounds, stale_directory
 from raftlog.engine.network.handshake import (
     HELLO_BYTES_MAX,
     decode_hello,
@@ -190,7 +190,7 @@ def test_a_replica_that_is_ahead_is_replaced_whenever_its_broker_loses_power(eve
 def test_the_step_can_be_interrupted_at_any_call_and_no_broker_starts_halfway():
     cluster = started()
     (snapshot,) = snapshots_of(cluster, 1).values()
-    old_copy.mark_old_copy(snapshot, "refused before")
+    stale_directory.mark_stale(snapshot, "refused before")
     broker, recoveries = cluster.brokers[1], set()
     for call in range(1, 1000):
         put_back(cluster, {1: snapshot.copy(Random(call))})
@@ -207,7 +207,7 @@ def test_the_step_can_be_interrupted_at_any_call_and_no_broker_starts_halfway():
             broker.kill()
         recoveries.add(prepare(cluster, nodes=[1]).properties.recovery)
         terms = [copy.hard_state.term >> 22 for copy in examine(broker.disk, PART_BYTES).copies]
-        assert terms == [1, 1] and not broker.disk.exists(old_copy.FILE_NAME)
+        assert terms == [1, 1] and not broker.disk.exists(stale_directory.FILE_NAME)
     assert 10 < call < 999 and len(recoveries) == 1
 
 
@@ -280,7 +280,7 @@ def test_a_majority_that_has_gone_on_stays_and_the_latest_snapshot_is_refused(ho
     assert "another history" in (late.failure or ""), "it has joined"
     assert "put the snapshots of all nodes in place again" in late.failure
     assert PROCEDURE in late.failure
-    assert not any(each.disk.exists(old_copy.FILE_NAME) for each in cluster.brokers.values())
+    assert not any(each.disk.exists(stale_directory.FILE_NAME) for each in cluster.brokers.values())
     assert (3, Refusal.FORK) in cluster.brokers[1].mesh.identities.refusals()
     assert read(cluster)[:2] == [b"first", b"new"]
 
@@ -406,7 +406,9 @@ def test_the_original_stays_and_votes_only_when_it_has_what_its_clone_has_acknow
     cluster.cut_link(original.address, 3)
     cluster.cut_link(clone.address, 2)
     assert within(cluster, 5, lambda: not clone.running) and original.running
-    assert clone.disk.exists(old_copy.FILE_NAME) and not original.disk.exists(old_copy.FILE_NAME)
+    assert clone.disk.exists(stale_directory.FILE_NAME) and not original.disk.exists(
+        stale_directory.FILE_NAME
+    )
     third.kill()
     node = cluster.replicas("t", 0)[1].group_handle.node
     assert node.is_catching_up, "it votes"

@@ -1,4 +1,4 @@
-"""An old copy of a directory counts as a lost disk, and of two brokers the first one stays."""
+"""A stale copy of a directory counts as a lost disk, and of two brokers the first one stays."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from structlog.testing import capture_logs
 from jepsen.mutants import MUTANTS
 from jepsen.simulated.mistakes import until
 from partitions.testing import SimCluster
-from raftlog.disk import old_copy, peer_rounds
+from raftlog.disk import peer_rounds, stale_directory
 from raftlog.engine.network import identities
 from raftlog.engine.network.known_timelines import forget_timelines
 from raftlog.engine.network.refusals import Refusal
@@ -56,10 +56,10 @@ def restart_on(cluster, broker, copy):
 
 
 def assert_is_lost(cluster, broker):
-    assert not broker.running and "this directory is an old copy" in broker.failure
+    assert not broker.running and "this directory is stale" in broker.failure
     assert f"quorate broker refill {broker.node}" in broker.failure
     refusals = [each for other in cluster.running() for each in other.mesh.identities.refusals()]
-    assert set(refusals) == {(broker.node, Refusal.OLD_COPY)}
+    assert set(refusals) == {(broker.node, Refusal.STALE_DIRECTORY)}
 
 
 def test_a_copy_that_lacks_one_acknowledged_entry_is_a_lost_disk():
@@ -70,7 +70,7 @@ def test_a_copy_that_lacks_one_acknowledged_entry_is_a_lost_disk():
     assert_is_lost(cluster, broker)
 
 
-def test_an_old_copy_does_not_elect_a_replica_that_lacks_a_committed_record():
+def test_a_stale_copy_does_not_elect_a_replica_that_lacks_a_committed_record():
     """The record is on the leader, which is gone, and on the directory that goes back in time."""
     cluster, client, broker = with_topic()
     leader = cluster.leader("t", 0)
@@ -92,7 +92,7 @@ def test_an_old_copy_does_not_elect_a_replica_that_lacks_a_committed_record():
 def test_a_mutant_that_believes_every_directory_is_caught(monkeypatch):
     monkeypatch.setattr(identities, "judge", lambda hello, other: None)
     with pytest.raises(AssertionError):
-        test_an_old_copy_does_not_elect_a_replica_that_lacks_a_committed_record()
+        test_a_stale_copy_does_not_elect_a_replica_that_lacks_a_committed_record()
 
 
 def test_the_copy_stays_out_when_nobody_remembers_until_its_mark_is_removed():
@@ -106,17 +106,17 @@ def test_the_copy_stays_out_when_nobody_remembers_until_its_mark_is_removed():
         wal, _ = Wal.open(other.disk, "wal", random=Random(1))
         forget_timelines(wal, other.replica)
         wal.close()
-    with pytest.raises(CorruptLog, match="this directory is an old copy"):
+    with pytest.raises(CorruptLog, match="this directory is stale"):
         broker.start()
     broker.kill()
-    broker.disk.unlink(old_copy.FILE_NAME)
+    broker.disk.unlink(stale_directory.FILE_NAME)
     cluster.start()
     wait(cluster, 5 * US)
     assert [each.high_watermark for each in cluster.replicas("t", 0).values()] == [2, 2, 2]
 
 
 @pytest.mark.parametrize("end", ["kill", "stop"])
-def test_restarted_brokers_still_recognize_an_old_copy(end):
+def test_restarted_brokers_still_recognize_a_stale_copy(end):
     cluster, client, broker = with_topic()
     copy = broker.disk.copy(Random(1))
     acknowledge_one_more(cluster, client, broker)
@@ -136,7 +136,7 @@ def test_restarted_brokers_still_recognize_an_old_copy(end):
 
 
 def test_a_mutant_that_forgets_at_a_restart_is_caught():
-    story = test_restarted_brokers_still_recognize_an_old_copy
+    story = test_restarted_brokers_still_recognize_a_stale_copy
     assert_catches("forget-peers-at-a-restart", "the copy runs", story, "kill")
 
 
@@ -208,7 +208,7 @@ def test_a_new_directory_ends_the_refusal():
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_no_crash_makes_a_directory_an_old_copy(seed):
+def test_no_crash_makes_a_directory_a_stale_copy(seed):
     cluster, client, broker = with_topic(seed)
     random = Random(seed)
     for _ in range(6):
@@ -246,7 +246,7 @@ def test_of_two_brokers_with_one_id_the_first_stays_and_both_are_told(directory)
     assert all("the same node.id" in each for each in clone.mesh.refused.values())
     assert clone.running or "--restored-as" in clone.failure
     refusals = [each for other in cluster.running() for each in other.mesh.identities.refusals()]
-    assert clone.mesh.refused and set(refusals) == {(1, Refusal.TWIN)}
+    assert clone.mesh.refused and set(refusals) == {(1, Refusal.DUPLICATE_NODE)}
 
 
 def test_a_broker_that_no_longer_answers_gives_way_to_its_directory_on_another_machine():
@@ -259,7 +259,7 @@ def test_a_broker_that_no_longer_answers_gives_way_to_its_directory_on_another_m
     assert cluster.run(until(cluster, lambda: moved.mesh.connected() == [2, 3], 10 * US))
 
 
-@pytest.mark.parametrize("leftover", ["twin", "old copy"])
+@pytest.mark.parametrize("leftover", ["duplicate", "stale directory"])
 def test_what_is_left_of_a_copy_of_the_cluster_condemns_nobody(leftover):
     cluster, client, _ = with_topic()
     drill = SimCluster(2)
@@ -269,7 +269,7 @@ def test_what_is_left_of_a_copy_of_the_cluster_condemns_nobody(leftover):
     drill.start()
     wait(drill, 5 * US)
     real = cluster.brokers[2]
-    if leftover == "twin":
+    if leftover == "duplicate":
         assert not real.mesh.meet(drill.brokers[1].mesh)
     else:
         for _ in range(5):
@@ -279,9 +279,9 @@ def test_what_is_left_of_a_copy_of_the_cluster_condemns_nobody(leftover):
     wait(cluster, US // 10)
     assert not real.mesh.meet(drill.brokers[1].mesh)
     wait(cluster, US)
-    assert real.running and not real.disk.exists(old_copy.FILE_NAME), "condemned"
+    assert real.running and not real.disk.exists(stale_directory.FILE_NAME), "condemned"
     texts = " ".join(each.text for each in real.broker.warnings())
-    assert "old copy of broker 1 was refused" in texts and "refill" not in texts
+    assert "stale copy of broker 1 was refused" in texts and "refill" not in texts
     cluster.start()
     wait(cluster, 3 * US)
     assert real.mesh.connected() == [1, 3]
@@ -290,4 +290,4 @@ def test_what_is_left_of_a_copy_of_the_cluster_condemns_nobody(leftover):
 def test_a_mutant_that_believes_any_accuser_is_caught(monkeypatch):
     MUTANTS["believe-any-accuser"].patch(monkeypatch)
     with pytest.raises(AssertionError, match="condemned"):
-        test_what_is_left_of_a_copy_of_the_cluster_condemns_nobody("twin")
+        test_what_is_left_of_a_copy_of_the_cluster_condemns_nobody("duplicate")

@@ -1,4 +1,4 @@
-"""The last copy is never deleted on an assumption: old copies, clones, and vanished objects."""
+"""The last copy is never deleted on an assumption: stale directories, clones, lost objects."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ async def restart(rig: Rig, disk=None, *, takes_over=True):
     return copy
 
 
-async def on_an_old_copy(rig: Rig, own: dict[str, str] = ON) -> dict[str, bytes]:
+async def on_a_stale_copy(rig: Rig, own: dict[str, str] = ON) -> dict[str, bytes]:
     """The copy has 3 records, and the store has 7. Returns its objects."""
     await rig.create(own)
     await uploaded(rig, 3)
@@ -85,9 +85,9 @@ async def resume(rig: Rig, stop_id: str | None = None) -> None:
     await configs.alter(rig.client, ResourceType.STORED, change, address_of(1))
 
 
-def an_old_copy_uploads_trims_and_turns_off_without_effect(rig: Rig) -> None:
+def a_stale_copy_uploads_trims_and_turns_off_without_effect(rig: Rig) -> None:
     async def story() -> None:
-        objects = await on_an_old_copy(rig)
+        objects = await on_a_stale_copy(rig)
         await rig.write(9)
         await rig.client.delete_records(TOPIC, 0, 10)
         await untouched(rig, objects)
@@ -101,7 +101,7 @@ def an_old_copy_uploads_trims_and_turns_off_without_effect(rig: Rig) -> None:
     rig.run(story())
 
 
-def an_old_copy_in_which_tiering_is_off(rig: Rig) -> None:
+def a_stale_copy_in_which_tiering_is_off(rig: Rig) -> None:
     async def story() -> None:
         await rig.create(KEEPING)
         await uploaded(rig, 3)
@@ -119,9 +119,9 @@ def an_old_copy_in_which_tiering_is_off(rig: Rig) -> None:
     rig.run(story())
 
 
-def an_old_copy_finds_segments_without_a_manifest(rig: Rig, damage: bytes | None = None) -> None:
+def a_stale_copy_finds_segments_without_a_manifest(rig: Rig, damage: bytes | None = None) -> None:
     async def story() -> None:
-        objects = await on_an_old_copy(rig)
+        objects = await on_a_stale_copy(rig)
         rig.cluster.brokers[1].kill()
         rig.bucket.objects = {key: data for key, data in objects.items() if "/manif" not in key}
         if damage is not None:
@@ -133,13 +133,13 @@ def an_old_copy_finds_segments_without_a_manifest(rig: Rig, damage: bytes | None
     rig.run(story())
 
 
-def an_old_copy_finds_a_damaged_manifest(rig: Rig) -> None:
-    an_old_copy_finds_segments_without_a_manifest(rig, b"damaged")
+def a_stale_copy_finds_a_damaged_manifest(rig: Rig) -> None:
+    a_stale_copy_finds_segments_without_a_manifest(rig, b"damaged")
 
 
-def an_old_copy_deletes_the_topic(rig: Rig) -> None:
+def a_stale_copy_deletes_the_topic(rig: Rig) -> None:
     async def story() -> None:
-        objects = await on_an_old_copy(rig)
+        objects = await on_a_stale_copy(rig)
         await rig.until(lambda: is_stopped(rig))
         await rig.client.delete_topic(TOPIC)
         await untouched(rig, objects)
@@ -148,7 +148,7 @@ def an_old_copy_deletes_the_topic(rig: Rig) -> None:
     rig.run(story())
 
 
-def an_old_copy_lacks_a_topic_and_a_partition(rig: Rig) -> None:
+def a_stale_copy_lacks_a_topic_and_a_partition(rig: Rig) -> None:
     async def story() -> None:
         await rig.create()
         old = await restart(rig)
@@ -167,7 +167,7 @@ def an_old_copy_lacks_a_topic_and_a_partition(rig: Rig) -> None:
 
 def an_operator_gives_up_only_what_was_shown(rig: Rig) -> None:
     async def story() -> None:
-        objects = await on_an_old_copy(rig)
+        objects = await on_a_stale_copy(rig)
         await rig.until(lambda: is_stopped(rig))
         with suppress(ClientError):
             await resume(rig, "0badcafe")
@@ -312,12 +312,12 @@ def the_store_is_not_mounted(rig: Rig) -> None:
 @pytest.mark.parametrize(
     ("story", "mutant"),
     [
-        (an_old_copy_uploads_trims_and_turns_off_without_effect, "claim-any-folder"),
-        (an_old_copy_in_which_tiering_is_off, "know-every-segment-of-a-manifest"),
-        (an_old_copy_finds_segments_without_a_manifest, "claim-any-folder"),
-        (an_old_copy_finds_a_damaged_manifest, "claim-any-folder"),
-        (an_old_copy_deletes_the_topic, "empty-a-folder-that-is-to-be-kept"),
-        (an_old_copy_lacks_a_topic_and_a_partition, "overlook-added-partitions"),
+        (a_stale_copy_uploads_trims_and_turns_off_without_effect, "claim-any-folder"),
+        (a_stale_copy_in_which_tiering_is_off, "know-every-segment-of-a-manifest"),
+        (a_stale_copy_finds_segments_without_a_manifest, "claim-any-folder"),
+        (a_stale_copy_finds_a_damaged_manifest, "claim-any-folder"),
+        (a_stale_copy_deletes_the_topic, "empty-a-folder-that-is-to-be-kept"),
+        (a_stale_copy_lacks_a_topic_and_a_partition, "overlook-added-partitions"),
         (an_operator_gives_up_only_what_was_shown, "resume-any-stop"),
         (a_clone_trims_while_the_original_runs, "claim-a-folder-only-once"),
         (a_clone_uploads_while_the_original_runs, "claim-a-folder-only-once"),
@@ -337,7 +337,7 @@ def test_a_mistake_does_harm_only_without_its_rule(
         story(Rig())
 
 
-def test_an_old_copy_that_lacks_nothing_goes_on_above_the_manifests_of_later_terms() -> None:
+def test_a_stale_copy_that_lacks_nothing_goes_on_above_the_manifests_of_later_terms() -> None:
     rig = Rig()
 
     async def story() -> None:

@@ -324,7 +324,7 @@ def test_a_move_of_the_object_store_keeps_the_owner() -> None:
     assert not refuses(rig)
 
 
-def test_an_old_copy_goes_on_after_a_take_over_though_the_objects_are_ahead() -> None:
+def test_a_stale_copy_goes_on_after_a_take_over_though_the_objects_are_ahead() -> None:
     rig = filled()
 
     async def story() -> None:

@@ -46,10 +46,10 @@ def test_changes_that_are_not_possible() -> None:
     leader = rig.wait_leader()
     group, follower = leader.group(1), next(node for node in rig.nodes if node is not leader)
     before = group.node.configuration
-    twin = ReplicaId(leader.id.node, bytes(16))
+    duplicate = ReplicaId(leader.id.node, bytes(16))
     assert isinstance(group.try_change(()), Misconfigured)
     assert isinstance(group.try_change(before.voters), Misconfigured)
-    assert isinstance(group.try_change(before.voters, (twin,)), Misconfigured)
+    assert isinstance(group.try_change(before.voters, (duplicate,)), Misconfigured)
     assert isinstance(group.try_change((*before.voters, STRANGER)), ChangeRefused)
     assert isinstance(follower.group(1).try_change((leader.id,)), NotLeader)
     assert group.node.configuration == before

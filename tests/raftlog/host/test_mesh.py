@@ -463,7 +463,7 @@ async def test_a_second_process_with_the_same_id_is_refused() -> None:
         assert one.events.down == []
 
 
-async def test_only_who_knows_the_secret_can_call_a_directory_an_old_copy() -> None:
+async def test_only_who_knows_the_secret_can_call_a_directory_a_stale_copy() -> None:
     one, two = Peer(hello(1), "other"), Peer(hello(2), "secret", alternate="former")
     one.mesh.set_peers({2: PeerAddress("127.0.0.1", two.port)})
     believed: list[object] = []

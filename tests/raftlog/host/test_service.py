@@ -308,7 +308,7 @@ async def test_a_read_where_nobody_leads_says_so(tmp_path: Path) -> None:
     assert error.value.leader is None
 
 
-async def test_a_node_on_an_old_copy_of_its_directory_ends_and_stays_out(tmp_path: Path) -> None:
+async def test_a_node_on_a_stale_copy_of_its_directory_ends_and_stays_out(tmp_path: Path) -> None:
     base = format_nodes(tmp_path / "nodes", 2)
     copy = shutil.copytree(base / "2", tmp_path / "copy")
     first, second = Node(base / "1"), Node(base / "2")
@@ -316,6 +316,6 @@ async def test_a_node_on_an_old_copy_of_its_directory_ends_and_stays_out(tmp_pat
         async with running(second):
             await Adding().add([first, second])
         for _ in ("a peer tells it", "it has the mark"):
-            with pytest.raises(CorruptLog, match="this directory is an old copy"):
+            with pytest.raises(CorruptLog, match="this directory is stale"):
                 await Node(copy).host.run()
         assert first.host.mesh.connected() == []

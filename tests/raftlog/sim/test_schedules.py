@@ -85,9 +85,9 @@ def test_a_recorded_run_plays_as_it_ran(seed: int) -> None:
         assert mine.checker.history.committed == theirs.committed
         assert mine.checker.history.leaders.keys() == theirs.leaders.keys()
         for replica in group.replicas.values():
-            twin = mine.replicas[replica.id]
-            assert twin.incarnation == replica.incarnation
-            assert twin.machine.operations == replica.machine.operations
+            duplicate = mine.replicas[replica.id]
+            assert duplicate.incarnation == replica.incarnation
+            assert duplicate.machine.operations == replica.machine.operations
 
 
 def test_recording_changes_nothing() -> None:

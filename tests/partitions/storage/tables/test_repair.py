@@ -28,7 +28,7 @@ def scrubbed(log):
     return list(damaged.values())
 
 
-def mend(log, owners):
+def run_repairs(log, owners):
     for owner in owners:
         repair = repair_of(log, owner)
         repair.find()
@@ -65,7 +65,7 @@ def test_damaged_points_are_rebuilt_and_other_records_are_corruption(seed):
             if isinstance(record, sidecar.Points):
                 owners = scrubbed(model.log)
                 assert owners == [segment.tables]
-                mend(model.log, owners)
+                run_repairs(model.log, owners)
             else:
                 with pytest.raises(CorruptLog, match=segment.raft_path):
                     scrubbed(model.log)
@@ -107,11 +107,11 @@ def test_reads_go_on_while_the_index_is_damaged_and_a_crash_may_interrupt_its_re
         check(model, Random(call))
         model.disk.cut_at_call = model.disk.calls + call
         try:
-            mend(model.log, [segment.tables])
+            run_repairs(model.log, [segment.tables])
             model.save()
         except PowerCut:
             model.crash()
-            mend(model.log, scrubbed(model.log))
+            run_repairs(model.log, scrubbed(model.log))
             assert not scrubbed(model.log)
             check(model, Random(call))
         else:
@@ -149,10 +149,10 @@ def test_the_index_of_a_compacted_file_is_rebuilt_if_it_shows_that_the_offsets_a
         log = reopened(model)
         with pytest.raises(CorruptLog, match=path):
             scrubbed(log)
-        mend(log, log.compacted.files[:1])
+        run_repairs(log, log.compacted.files[:1])
         assert not scrubbed(log)
         assert consume(log) == wanted
     for position in (9, 13):
         model.disk.flip_bit(path, position)
     with pytest.raises(CorruptLog, match="beyond repair"):
-        mend(log, log.compacted.files[:1])
+        run_repairs(log, log.compacted.files[:1])

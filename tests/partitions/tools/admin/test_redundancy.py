@@ -249,7 +249,7 @@ def test_certificates_that_end_soon_are_a_warning(quorate, simulated):
     assert counted(simulated) == {"certificate_expires": 2}
 
 
-def test_health_says_that_a_broker_has_come_with_an_old_copy(quorate, simulated):
+def test_health_says_that_a_broker_has_come_with_a_stale_copy(quorate, simulated):
     broker = simulated.brokers[simulated.controller().node % 3 + 1]
     copy = broker.disk.copy(Random(1))
     simulated.run(simulated.client().create_topic("t", 1, 3))
@@ -257,7 +257,9 @@ def test_health_says_that_a_broker_has_come_with_an_old_copy(quorate, simulated)
     restart_on(simulated, broker, copy)
     code, status = document(quorate, "cluster status")
     (warning,) = status["warnings"]
-    assert code == ExitCode.FAILED and f"broker {broker.node} was started on an old copy" in warning
+    assert (
+        code == ExitCode.FAILED and f"broker {broker.node} was started on a stale copy" in warning
+    )
     assert set(counted(simulated)) == {"old_copy"}
 
 

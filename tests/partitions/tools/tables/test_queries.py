@@ -84,12 +84,12 @@ def test_on_messy_json_an_answer_is_that_of_python_or_comes_with_its_cause(topic
                 equal += 1
                 continue
             explained += 1
-            has_twin = name == "n" and any("N" in each for each in holders)
+            has_duplicate = name == "n" and any("N" in each for each in holders)
             is_text = values and all(isinstance(each, str) for each in values)
             is_known = any(name in each for each in holders)
-            if has_twin and "differ only in case" in result.err:
+            if has_duplicate and "differ only in case" in result.err:
                 continue
-            if not is_known and not has_twin:
+            if not is_known and not has_duplicate:
                 assert result.code == 2 and name in result.err, (seed, result)
             elif result.code == 0:
                 assert "several types" in result.err and name in result.err, (seed, result)

@@ -1,4 +1,4 @@
-"""The mark of a directory that was found to be an old copy of itself.
+"""The mark of a directory that was found to be stale: an earlier copy of itself.
 
 Not every peer may know that (`raftlog.engine.network.identities`), so the mark keeps the directory
 from starting again. It is a text file with the reason.
@@ -13,25 +13,25 @@ from raftlog.disk.fs import replace_file
 from raftlog.errors import CorruptLog
 from raftlog.seams import FileSystem
 
-FILE_NAME: Final = "old-copy"
+FILE_NAME: Final = "old-copy"  # the stored spelling
 _BYTES_MAX: Final = 4096
 
 
-def mark_old_copy(fs: FileSystem, reason: str) -> None:
+def mark_stale(fs: FileSystem, reason: str) -> None:
     """Write the mark durably. Raises OSError and DiskFailed."""
     replace_file(fs, FILE_NAME, f"{reason}\n".encode())
 
 
-def remove_mark(fs: FileSystem) -> None:
+def remove_marker(fs: FileSystem) -> None:
     """Let the directory start again, durably. Raises OSError."""
     if fs.exists(FILE_NAME):
         fs.unlink(FILE_NAME)
     fs.sync_directory("")
 
 
-def refuse_old_copy(fs: FileSystem) -> None:
+def refuse_stale_directory(fs: FileSystem) -> None:
     """Raise CorruptLog if the directory has the mark."""
     if fs.exists(FILE_NAME):
         with closing(fs.open(FILE_NAME)) as file:
             reason = bytes(file.pread(_BYTES_MAX, 0)).decode(errors="replace").strip()
-        raise CorruptLog(f"{FILE_NAME}: {reason or 'this directory is an old copy of itself'}")
+        raise CorruptLog(f"{FILE_NAME}: {reason or 'this directory is stale'}")
