@@ -83,7 +83,7 @@ def _bench_size(size: int, folder: Path, programs: Mapping[str, _Command]) -> No
         again = json.loads(subprocess.run(create, stdout=subprocess.PIPE, check=True).stdout)
         say("  again, without news", bytes_read=again["bytes"])
         if programs:
-            rmtree(backup)  # the mirrors need its room
+            rmtree(backup)  # the mirrors need its space
             for program, command in programs.items():
                 with _cluster() as target:
                     try:

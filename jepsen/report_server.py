@@ -71,11 +71,11 @@ class Server(ThreadingHTTPServer):
 
     def __init__(self, address: tuple[str, int], store: Path) -> None:
         super().__init__(address, partial(_Handler, directory=str(store.resolve())))
-        self._room = Semaphore(self.clients_max)
+        self._slots = Semaphore(self.clients_max)
 
     def process_request(self, request: Any, client_address: Any) -> None:
         """Close the connection at once if there are too many clients."""
-        if self._room.acquire(blocking=False):
+        if self._slots.acquire(blocking=False):
             super().process_request(request, client_address)
         else:
             self.shutdown_request(request)
@@ -89,7 +89,7 @@ class Server(ThreadingHTTPServer):
             super().process_request_thread(request, client_address)
         finally:
             timer.cancel()
-            self._room.release()
+            self._slots.release()
 
     def handle_error(self, request: Any, client_address: Any) -> None:
         """Ignore connections that the client has closed."""

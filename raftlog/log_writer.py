@@ -97,10 +97,10 @@ class LogWriter:
     def _next_lines(self) -> list[bytes]:
         """As many as a pipe takes in one piece: several processes may share it."""
         lines: list[bytes] = []
-        room = select.PIPE_BUF
+        bytes_left = select.PIPE_BUF
         for line in self._waiting:
-            room -= len(line)
-            if lines and room < 0:
+            bytes_left -= len(line)
+            if lines and bytes_left < 0:
                 break
             lines.append(line)
         return lines

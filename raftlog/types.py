@@ -15,7 +15,7 @@ TERM_JUMP = 1 << 22
 """A forced recovery and a restore skip so many terms. The part of the history that they give up may
 have had further elections. Its entries and the new ones must not share index and term, and a leader
 epoch that its clients saw must not be reused. An election takes an election time-out and a working
-majority, so four million of them would take weeks. With 2**31 terms there is room for 510
+majority, so four million of them would take weeks. With 2**31 terms there is space for 510
 recoveries."""
 
 METADATA_GROUP = 0

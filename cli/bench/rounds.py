@@ -79,7 +79,7 @@ def run_round(target: Target, plan: Plan, title: str, check: Callable[[], object
         except KafkaException as error:
             raise _refused(error.args[0]) from error
         except BufferError as error:
-            raise Failed("the producer's queue has no room for a record") from error
+            raise Failed("the producer's queue has no space for a record") from error
         except errors.KafkaError as error:
             raise Failed(f"a batch of {topic.name} cannot be read: {error}") from error
 

@@ -134,7 +134,7 @@ def reassign(
     else:
         _require_existing(plan, there, with_brokers=moves)
     if moves:
-        run(target, balance.require_room, plan, there)
+        run(target, balance.require_space, plan, there)
     if export:
         emit_json(to_document(plan))
     elif listing:
@@ -407,7 +407,7 @@ def replace(
         there = run(target, moving.layout_with, broker)
         plan = moving.replacing(broker, successor, there)
         _warn_of_lost_replicas(broker, there)
-        run(target, balance.require_room, plan, there)
+        run(target, balance.require_space, plan, there)
         if dry_run:
             _show_moves(plan, there, output)
             return

@@ -293,7 +293,7 @@ MEANINGS: dict[E, Meaning] = {
         "List the groups to find the right id.",
     ),
     E.FETCH_SESSION_ID_NOT_FOUND: Meaning(
-        "The fetch session does not exist: the broker was restarted, or needed room for others.",
+        "The fetch session does not exist: the broker was restarted, or needed space for others.",
         _CLIENT,
     ),
     E.INVALID_FETCH_SESSION_EPOCH: Meaning(

@@ -17,7 +17,7 @@ from partitions.storage.syncing import PinnedSegment
 from raftlog.engine.callbacks import GuardedReactor
 from raftlog.engine.network.frames import has_data
 from raftlog.engine.offline import OfflineGroups
-from raftlog.engine.pacing.wal_room import WalRoom
+from raftlog.engine.pacing.wal_space import WalSpace
 from raftlog.wal import scan
 from raftlog.wal.wal import Wal
 
@@ -78,7 +78,7 @@ def let_engines_stand(patch: Patch) -> None:
             callback(*args)
 
     patch.setattr(GuardedReactor, "guard", swallow)
-    patch.setattr(manager, "lacks_room", lambda error: False)
+    patch.setattr(manager, "lacks_space", lambda error: False)
     patch.setattr(Watchdog, "start", lambda self: None)
 
 
@@ -91,7 +91,7 @@ def let_the_wal_grow(patch: Patch) -> None:
         return None if self.surplus_parts() else prepare(self, **options)
 
     patch.setattr(Wal, "prepare_spare_job", when_idle)
-    patch.setattr(WalRoom, "update", lambda self, *amounts: None)
+    patch.setattr(WalSpace, "update", lambda self, *amounts: None)
 
 
 @mutant()

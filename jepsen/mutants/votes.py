@@ -61,7 +61,7 @@ def believe_any_accuser(patch: Patch) -> None:
 
 @mutant()
 def count_on_silent_voters(patch: Patch) -> None:
-    """Campaigns that need the vote of a frozen broker take the room of those that can be won."""
+    """Campaigns that need the vote of a frozen broker take the slots of those that can be won."""
 
     def reaches_majority(self: Reachability, group: Any) -> bool:
         voters = group.node.configuration.voters

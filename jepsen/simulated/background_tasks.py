@@ -53,8 +53,8 @@ async def try_move(
     try:
         await client.reassign(topic, partition, nodes)
     except ClientError as error:
-        lacks_room = error.code == ErrorCode.INVALID_REPLICA_ASSIGNMENT
-        if not (lacks_room and context.has_planned("disk-full")):
+        lacks_space = error.code == ErrorCode.INVALID_REPLICA_ASSIGNMENT
+        if not (lacks_space and context.has_planned("disk-full")):
             raise_refusal(error)
 
 

@@ -24,7 +24,7 @@ SYNCS_MAX: Final = 20
 RATE_PPM: Final = 4_000
 """`Timing.clock_drift_ppm` allows more than twice this rate between two clocks."""
 HANG_US: Final = 3_000_000
-ROOM_BYTES_MAX: Final = 100_000
+FREE_BYTES_MAX: Final = 100_000
 LIVE_ONLY: Final = (
     "command",
     "freeze",
@@ -149,7 +149,7 @@ class DiskFull(BrokerFault):
 
     def hit(self, system: Brokers, broker: SimBroker) -> None:
         disk = system.hold(broker.node).disk
-        disk.capacity_bytes = disk.root.used_bytes() + self.random.randrange(ROOM_BYTES_MAX)
+        disk.capacity_bytes = disk.root.used_bytes() + self.random.randrange(FREE_BYTES_MAX)
 
     def release(self, broker: SimBroker, starts: int) -> None:
         broker.disk.capacity_bytes = None

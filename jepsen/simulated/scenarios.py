@@ -129,7 +129,7 @@ SCRIPTED: Final = {
     "lone-voter": _SCRIPTED._replace(script=scripts.lone_voter, brokers=5),
     "hung-leader": _SCRIPTED._replace(script=scripts.hung_leader, brokers=5),
     "empty-voter": _SCRIPTED._replace(script=scripts.empty_voter, brokers=5),
-    "no-room": _SCRIPTED._replace(script=scripts.no_room),
+    "no-room": _SCRIPTED._replace(script=scripts.no_space),
     "moved-back": _SCRIPTED._replace(script=scripts.moved_back),
     "preferred-learner": _SCRIPTED._replace(script=scripts.preferred_learner),
     "zombie-producer": _SCRIPTED._replace(script=scripts.zombie_producer),

@@ -234,7 +234,7 @@ async def rotten_leader(context: SimulatedContext) -> None:
     await partition.check_record()
 
 
-async def no_room(context: SimulatedContext) -> None:
+async def no_space(context: SimulatedContext) -> None:
     """A disk is full from one moment to the next, while its broker gets a new replica."""
     cluster, disk = context.cluster, context.cluster.brokers[3].disk
     await cluster.all_alive()

@@ -183,7 +183,7 @@ class RemoteStore(Store):
         """A factor for waits, so that another member is reached before a lease is lost."""
         return min([SHORT_LEASE_S, *self._ttls]) / SHORT_LEASE_S
 
-    def _has_room_for_watch(self) -> bool:
+    def _has_space_for_watch(self) -> bool:
         return len(self._rpc) < OPEN_CALLS_MAX // 2
 
     async def _use(self, sock: socket.socket, address: str) -> None:

@@ -410,8 +410,8 @@ class Store(AuthMethods):
         """For the time in which a lease is kept alive."""
         return nullcontext()
 
-    def _has_room_for_watch(self) -> bool:
-        """Whether one more watch would leave enough room for other requests."""
+    def _has_space_for_watch(self) -> bool:
+        """Whether one more watch would leave enough space for other requests."""
         return True
 
     def end(self) -> None:

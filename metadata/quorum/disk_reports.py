@@ -87,17 +87,17 @@ class KnownDisks:
         """Ask for the partitions' sizes, unless each destination could hold all disks' contents."""
 
         def reported(reports: Mapping[int, Report], earlier: frozenset[int]) -> None:
-            rooms = {
-                node: report.disk.room() + sum(size for _, size in report.arriving)
+            available = {
+                node: report.disk.available_bytes() + sum(size for _, size in report.arriving)
                 for node, report in reports.items()
                 if not report.disk.is_deleting
             }
             led = [each for report in reports.values() for each in report.led]
-            done(Sizes(rooms, {each.group: each.size_bytes for each in led}))
+            done(Sizes(available, {each.group: each.size_bytes for each in led}))
 
         disks = self._answering
         used = sum(disk.total - disk.free for disk in disks.values())
-        if any(disks[node].room() < used for node in disks.keys() & destinations):
+        if any(disks[node].available_bytes() < used for node in disks.keys() & destinations):
             collect(self._rpc, list(disks), index, reported)
         else:
             done(None)

@@ -176,7 +176,9 @@ class Reconciler:
         disks = {node: report.disk for node, report in reports.items()}
         self._controller.disks.update(disks)
         limit = self._settings().disk_percent_max
-        states = {node: (x.room(limit) < 0, x.offline_replicas) for node, x in disks.items()}
+        states = {
+            node: (x.available_bytes(limit) < 0, x.offline_replicas) for node, x in disks.items()
+        }
         signs = (states, self._controller.disks.full, self._lost(), self._controller.wishes.learned)
         if signs != self._signs:
             self._signs = signs

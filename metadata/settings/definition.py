@@ -27,7 +27,7 @@ ConfigValue = (
 
 VALUE_CHARACTERS_MAX = 32_768
 STORED_BYTES_MAX = 32_767
-"""Of a new dynamic value, as in Kafka: DescribeConfigs has no room for a longer string."""
+"""Of a new dynamic value, as in Kafka: DescribeConfigs has no space for a longer string."""
 _DECIMAL = re.compile(r"[+-]?([0-9]{1,20}(\.[0-9]{0,20})?|\.[0-9]{1,20})([eE][+-]?[0-9]{1,3})?")
 _INT = re.compile(r"[+-]?[0-9]{1,20}")
 BY_DURATION = "by_duration:"

@@ -138,7 +138,7 @@ class Member:
         self.open_port = ""
         """Why clients could act as members, if they could."""
         self.disk_refusal: Callable[[int], str] | None = None
-        """Why the disk has no room for so many new bytes; empty if it has."""
+        """Why the disk has no space for so many new bytes; empty if it has."""
         self.pending = PendingRequests(reactor)
         self._compaction = PeriodicTask(reactor, "store compaction", self._compact)
         self._compacting = 0
@@ -164,7 +164,7 @@ class Member:
         self.session.write(operation, on_result, actor)
 
     def check(self, operation: Operation) -> None:
-        """Raises NoSpace without room, and InvalidRequest for changes of fixed members."""
+        """Raises NoSpace on a full disk, and InvalidRequest for changes of fixed members."""
         if self._fixed and type(operation) in (AddMember, RemoveMember, UpdateMember):
             raise InvalidRequest(self._fixed)
         if type(operation) is ChangeAuth and operation.action == ENABLE and self.open_port:

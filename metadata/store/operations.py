@@ -311,7 +311,7 @@ def is_plain_put(put: Put) -> bool:
     )
 
 
-def _checked(fields: Any, nested: int, room: int) -> Operation:
+def _checked(fields: Any, nested: int, remaining: int) -> Operation:
     if type(fields) is not list or not fields or type(fields[0]) is not int:
         raise InvalidRequest("an operation is a list that begins with its number")
     if not 0 <= fields[0] < len(KINDS):
@@ -322,7 +322,7 @@ def _checked(fields: Any, nested: int, room: int) -> Operation:
     if nested and kind not in WITHIN_TXN:
         raise InvalidRequest(f"{kind.__name__} cannot be part of a transaction")
     if kind is Txn:
-        return _checked_txn(fields[1:], nested, room)
+        return _checked_txn(fields[1:], nested, remaining)
     if kind is Put and len(fields) == 1 + len(Put._fields):
         if is_plain_put(put := Put(*fields[1:])):
             return put
@@ -347,17 +347,17 @@ def _unpack(struct: Struct, fields: Any, name: str) -> Any:
         raise InvalidRequest(f"{name}.{error}") from None
 
 
-def _checked_txn(fields: list[Any], nested: int, room: int) -> Txn:
+def _checked_txn(fields: list[Any], nested: int, remaining: int) -> Txn:
     if nested >= NESTED_MAX:
         raise TooManyOperations(f"transactions are nested deeper than {NESTED_MAX}")
     if len(fields) != 3 or any(type(part) is not list for part in fields):
         raise InvalidRequest("a transaction is three lists: conditions, then, otherwise")
-    room -= max(map(len, fields))
-    if room < 0:
+    remaining -= max(map(len, fields))
+    if remaining < 0:
         raise TooManyOperations(f"a transaction of more than {OPERATIONS_MAX} operations")
     conditions = tuple([_checked_condition(condition) for condition in fields[0]])
     then, otherwise = (
-        tuple([_checked(each, nested + 1, room) for each in part]) for part in fields[1:]
+        tuple([_checked(each, nested + 1, remaining) for each in part]) for part in fields[1:]
     )
     return Txn(conditions, then, otherwise)
 

@@ -134,7 +134,7 @@ class PartitionAccess:
         return self._table.version + self._manager.offline_version
 
     @property
-    def has_room_to_follow(self) -> bool:
+    def has_space_to_follow(self) -> bool:
         """Does the disk take the records of other leaders?"""
         return not self._manager.disk.full
 

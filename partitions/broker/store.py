@@ -140,7 +140,7 @@ class BrokerStore:
         )
         parts = self._engine, self._rpc, replica, self._properties, limits
         member = self.member = member_of(*parts, fixed=FIXED, survey=survey)
-        member.disk_refusal, replica.has_room = self._disk.refusal, self._disk.takes_command
+        member.disk_refusal, replica.has_space = self._disk.refusal, self._disk.takes_command
         if self._properties.format_version >= directory_version(STORE_SKIPS):
             member.writes.skip_after_restore()  # The image may still be old when it leads.
         replica.keep_free(self._disk.upkeep_floor)

@@ -383,7 +383,7 @@ class Target(Protocol):
     """A partition that cannot be continued can be copied anew, beside the copy so far."""
 
     async def begin(self, survey: Survey, positions: dict[Place, Position]) -> Mapping[str, Cause]:
-        """Make room for the topics, and put into `positions` what is there and not yet known.
+        """Prepare for the topics, and put into `positions` what is there and not yet known.
         Returns why topics cannot be written, by their ids."""
 
     async def held(self) -> Collection[str]:

@@ -28,7 +28,7 @@ _PAGE_RECORDS: Final = CANCELLED_MAX // len(notes.CANCELLED_PAGES) + 1
 """There is always a page with fewer records that are still needed."""
 _INSERTED_MAX: Final = 256
 _PAGES_TRIED: Final = 2
-"""If so many pages in use have no room, an unused one is taken."""
+"""If so many pages in use have no space, an unused one is taken."""
 
 
 class Cancellations:

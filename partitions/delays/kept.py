@@ -78,7 +78,7 @@ class KeptRecords:
         return min(notes.KEPT_PAGES, key=lambda kind: len(self._pages[kind]) // PAGE_ROWS)
 
     def _replace_former_note(self, kind: int) -> None:
-        """Release 857b1237 has named its latest refusals in a note that has no room for more."""
+        """Release 857b1237 has named its latest refusals in a note that has no space for more."""
         former = self._pages[notes.REFUSED].items()
         rows = {at: row for at, row in former if self._page_of.get(at) == notes.REFUSED}
         self._change_page(kind, rows)

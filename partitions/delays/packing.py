@@ -67,7 +67,7 @@ def whole_batches(records: list[Waiting], batches_max: int, *, has_more: bool) -
 
 
 def fitting(records: list[Waiting], bytes_max: int) -> list[Waiting]:
-    """Return as many records as one batch of this size has room for, and at least one."""
+    """Return as many records as one batch of this size has space for, and at least one."""
     size = HEADER_BYTES
     for count, record in enumerate(records):
         size += len(record.body) + _RECORD_BYTES

@@ -143,7 +143,7 @@ REQUESTS = Section(
             "quorate_request_budget_waiting_connections",
             _G,
             (),
-            "Connections that are paused because the budget has no room for their request.",
+            "Connections that are paused because the budget has no space for their request.",
         ),
         Metric("quorate_response_budget_used_bytes", _G, (), "Bytes of responses not yet sent."),
         Metric("quorate_response_budget_limit_bytes", _G, (), "Limit of the bytes not yet sent."),

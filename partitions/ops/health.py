@@ -16,7 +16,7 @@ class ReadinessFacts(NamedTuple):
     offline: tuple[str, ...]
     """Offline replicas here, as `topic-partition`."""
     postponed: int
-    """New replicas that are postponed because the disk has no room."""
+    """New replicas that are postponed because the disk has no space."""
     draining: bool
     disk_nearly_full: bool
     engine_stuck: bool

@@ -77,7 +77,7 @@ def of_disk(node: int, *, hangs: bool, is_behind: bool) -> Iterator[HealthWarnin
 
 def of_space(node: int, disk: Disk, percent_max: int) -> Iterator[HealthWarning]:
     """For a disk that automatic balancing would relieve. A full one has a cause of its own."""
-    if disk.room(percent_max) < 0 and not disk.is_full and disk.total > 0:
+    if disk.available_bytes(percent_max) < 0 and not disk.is_full and disk.total > 0:
         used = 100 - 100 * disk.free // disk.total
         limit = f"auto.replica.rebalance.disk.percent.max={percent_max}"
         if used <= percent_max:

@@ -30,7 +30,7 @@ from raftlog.types import Buffer
 
 SPAN_MAX: Final = 2**29 - 1
 """The offsets of one batch: a quarter of a segment's. Compaction fills half of a file's offsets,
-and needs room for the gap before the next one."""
+and needs space for the gap before the next one."""
 OFFSET_MAX: Final = 2**44
 """A gap costs a segment for every 2**31 offsets, until a trim removes it."""
 BATCHES_MAX: Final = 1024

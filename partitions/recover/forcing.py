@@ -62,7 +62,7 @@ def plan_salvages(
 ) -> list[Salvage]:
     """Find what can be saved of the damaged partitions among `copies`, without changing the disk.
 
-    Raises Misconfigured if one must not be salvaged, or if the disk has no room for the new logs.
+    Raises Misconfigured if one must not be salvaged, or if the disk has no space for the new logs.
     """
     damaged = [copy for copy in copies if copy.offline and copy.topic is not None]
     if not damaged:
@@ -84,7 +84,7 @@ def plan_salvages(
     if needed > (free := usable_bytes(fs, PARTITIONS_DIRECTORY)):
         raise Misconfigured(
             f"the new logs need {needed} bytes beside the damaged ones, and the disk has "
-            f"{free} free: make room, or recover fewer partitions at once"
+            f"{free} free: make space, or recover fewer partitions at once"
         )
     return salvages
 

@@ -63,7 +63,7 @@ class LostMarkers:
         """Lost markers whose producers have written again."""
         self._last_batches: dict[int, Gap] = {}
         self.replaced: list[Gap] = []
-        """After `aborts`, the intact batches that have to make room for markers."""
+        """After `aborts`, the intact batches that have to make space for markers."""
 
     def batch(self, batch: Batch) -> None:
         """An intact batch."""

@@ -180,7 +180,7 @@ class Compactions:
         return boundary_of(self._reactor).run("duty compaction", work)
 
     def _may_roll(self, replica: PartitionReplica) -> bool:
-        return self._manager.is_steady(replica) and self._manager.disk.has_room_to_roll()
+        return self._manager.is_steady(replica) and self._manager.disk.has_space_to_roll()
 
     def _look(self) -> None:
         """Look at some partitions, and soon at the next ones: thousands would delay clients."""

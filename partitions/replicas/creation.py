@@ -16,7 +16,7 @@ import cbor2
 from metadata.settings import TopicConfig
 from partitions.storage import FileCache, LogConfig, PartitionLog
 from raftlog.cbor_schema import Id, Int, Items, Kind, Maybe, SchemaError, Struct, Text, tuple_of
-from raftlog.disk.access import NO_ROOM
+from raftlog.disk.access import NO_SPACE
 from raftlog.engine import Engine
 from raftlog.errors import CorruptLog
 from raftlog.seams import FileSystem, Reactor
@@ -39,9 +39,9 @@ _BETWEEN_TURNS_US = 1_000
 _NAME_CHARACTERS = 200
 
 
-def lacks_room(error: OSError) -> bool:
+def lacks_space(error: OSError) -> bool:
     """Is the error temporary?"""
-    return error.errno in NO_ROOM
+    return error.errno in NO_SPACE
 
 
 _VOTER = Struct(shared_replica_id, (("node", Int(0)), ("directory", Id(16))))

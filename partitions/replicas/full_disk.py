@@ -10,7 +10,7 @@ stops at its part of a minimum of free space:
 Votes, the metadata and trims are small, and are never refused. The same parts apply to a reserve of
 `inodes`. If the broker's folders are on several file systems, the one with the least left counts.
 
-Free space is read every second, and when half of the room that was seen has been taken: an entry
+Free space is read every second, and when half of what was seen has been taken: an entry
 may grow both the write-ahead log and a segment. Bytes that are not durable yet count as written.
 """
 
@@ -99,7 +99,7 @@ class DiskGuard:
         """Less than half of the minimum is free: entries of other leaders are refused as well."""
         self.low = False
         """The minimum is reached: writes of clients are refused."""
-        self.on_room: Callable[[], None] = lambda: None
+        self.on_space: Callable[[], None] = lambda: None
         """Called every second while there is enough space."""
         self.on_low: Callable[[], None] = lambda: None
         """Called when `low` or `full` changed."""
@@ -112,7 +112,7 @@ class DiskGuard:
     def start(self) -> None:
         """Start to check every second."""
         if boundary_of(self._reactor).run("duty free space", self.check) and not self.full:
-            self.on_room()  # it creates logs, so it is outside of the boundary
+            self.on_space()  # it creates logs, so it is outside of the boundary
         self._reactor.call_at(self._reactor.now_us() + CHECK_US, self.start)
 
     def set_minimum(self, free_bytes_min: int) -> None:
@@ -196,7 +196,7 @@ class DiskGuard:
 
     def takes_replicated(self, size: int) -> bool:
         """Account for a follower's entries, or the files of a replica; False if they must wait.
-        There has to be room for the copy in the write-ahead log too."""
+        There has to be space for the copy in the write-ahead log too."""
         if not self.full and self._allows(size, self._free_bytes_min // 2 + size, _FOLLOWERS):
             return True
         if self.low and not self._pending_bytes:
@@ -209,7 +209,7 @@ class DiskGuard:
             self.check()
         return not self._inodes.is_below(_NEW_REPLICAS)
 
-    def has_room_to_roll(self) -> bool:
+    def has_space_to_roll(self) -> bool:
         """May a periodic task roll a segment, so that it can be compacted or deleted?"""
         if self.low:
             self.check()
@@ -300,4 +300,4 @@ class DiskGuard:
         if self.low:
             log.error("disk nearly full, refusing writes", minimum=self._free_bytes_min, **facts)
         else:
-            log.warning("disk has room again, accepting writes", **facts)
+            log.warning("disk has free space again, accepting writes", **facts)

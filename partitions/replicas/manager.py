@@ -32,7 +32,7 @@ from partitions.replicas.creation import (
     Creation,
     CreationTurns,
     PostponedReplica,
-    lacks_room,
+    lacks_space,
     was_never_written,
 )
 from partitions.replicas.directories import orphans, sync_files
@@ -136,7 +136,7 @@ class ReplicaManager:
             fs, reactor, settings.directory, settings.free_bytes_min, _log_replication, fail
         )
         self._guard.attach(engine)
-        engine.has_room = self._has_room
+        engine.has_space = self._has_space
         self.preferred = PreferredLeaders(
             engine,
             reactor,
@@ -175,7 +175,7 @@ class ReplicaManager:
         """Groups whose directories are not removed yet. They cannot be created again before."""
         self._turns = CreationTurns(engine, reactor, self._consider_again)
         self._retention = Sweep(reactor, "retention", self._retain)
-        self._guard.on_room = self._make_up
+        self._guard.on_space = self._make_up
         self.former_traffic = Traffic()
         """Traffic of replicas that this broker no longer has."""
 
@@ -253,7 +253,7 @@ class ReplicaManager:
         """The guard of the free space."""
         return self._guard
 
-    def _has_room(self, group: Group, message: Message, size: int) -> bool:
+    def _has_space(self, group: Group, message: Message, size: int) -> bool:
         replica = self.replicas.get(group.id)
         has_joined = replica is not None and replica.creation.joined_after is not None
         return self._guard.takes_message(message, size, is_new=has_joined and group.node.is_learner)
@@ -331,7 +331,7 @@ class ReplicaManager:
             except CorruptLog as error:
                 reason = str(error)
             except OSError as error:
-                if not lacks_room(error) or not was_never_written(each):
+                if not lacks_space(error) or not was_never_written(each):
                     raise
                 config = config_of(creation.topic)
                 self._postpone(
@@ -578,7 +578,7 @@ class ReplicaManager:
             self._found_offline(group, creation, str(error))
             return True
         except OSError as error:
-            if not lacks_room(error):
+            if not lacks_space(error):
                 raise
             self._postpone(group, wanted, str(error))
             return False
@@ -788,7 +788,7 @@ class ReplicaManager:
 
 
 def _log_replication(is_stopped: bool) -> None:
-    log.warning("disk too full to replicate" if is_stopped else "disk has room to replicate again")
+    log.warning("disk too full to replicate" if is_stopped else "disk has space to replicate again")
 
 
 @lru_cache(maxsize=LOG_CONFIGS_KEPT)

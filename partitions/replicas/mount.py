@@ -11,7 +11,7 @@ from typing import Final
 from partitions.replicas.creation import PARTITIONS_DIRECTORY
 from partitions.replicas.directories import partition_directories
 from partitions.storage.file_system import PartitionFileSystem
-from raftlog.disk.access import DENIED, NO_ROOM
+from raftlog.disk.access import DENIED, NO_SPACE
 from raftlog.engine.opening import Known
 from raftlog.errors import Inaccessible
 from raftlog.seams import FileSystem
@@ -29,7 +29,7 @@ def mark_mounted(fs: FileSystem) -> None:
             fs.open(marker, create=True).close()
             fs.sync_directory(marker.rpartition("/")[0])
     except OSError as error:
-        if error.errno not in (*DENIED, *NO_ROOM):
+        if error.errno not in (*DENIED, *NO_SPACE):
             raise
 
 

@@ -299,7 +299,7 @@ class PartitionReplica:
         """Propose a note. `on_done` runs once, later: True if it is committed. Raises
         KafkaError."""
         self._check_leader()
-        if self._guard.low and not self._guard.has_room_to_roll():
+        if self._guard.low and not self._guard.has_space_to_roll():
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "the disk of its leader is full")
         done = None if on_done is None else partial(_tell_if_done, on_done)
         self._propose(EntryKind.CONTROL, 0, encode_note(Note(kind, data)), done)

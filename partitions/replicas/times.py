@@ -58,7 +58,7 @@ class Times:
         if self._manager.has_leader_clock and replica.is_leader:
             replica.expire_producers(now_ms)
         if replica.log.begins_without_time and replica.group_handle.pause.is_running:
-            if self._manager.disk.has_room_to_roll():
+            if self._manager.disk.has_space_to_roll():
                 replica.log.roll_after(replica.log.config.segment_ms, now_ms)
 
     def _begin(self) -> None:

@@ -343,11 +343,11 @@ class ConnectionRates:
         for name in (address, ""):
             limit = self._quotas.get((QuotaEntity(ip=name), CONNECTION_CREATION_RATE))
             if limit is not None:
-                self._make_room(now_us)
+                self._make_space(now_us)
                 made = self._addresses[address] = Allowance(float(limit), self._saved_us)
                 return made
         return None
 
-    def _make_room(self, now_us: int) -> None:
+    def _make_space(self, now_us: int) -> None:
         if len(self._addresses) >= CLIENTS_MAX:
             self._addresses = _in_debt(self._addresses, now_us)

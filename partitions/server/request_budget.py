@@ -54,7 +54,7 @@ class RequestBudgetStatistics(NamedTuple):
     granted_bytes: int
     unanswered_bytes: int
     waiting: int
-    """Connections that are paused because there is no room for their frame."""
+    """Connections that are paused because there is no space for their frame."""
 
 
 class _Queue:
@@ -71,7 +71,7 @@ class _Queue:
         """By address, the next one first."""
 
     def fits(self, size: int) -> bool:
-        """Is there room? A frame larger than the whole share is admitted alone, so every frame is
+        """Is there space? A frame larger than the whole share is admitted alone, so every frame is
         admitted eventually."""
         return self.used + size <= self._limit or not self.used
 
@@ -81,7 +81,7 @@ class _Queue:
         return not held or held + size <= self._limit // ADDRESS_PARTS
 
     def next(self) -> tuple[Waiter, int] | None:
-        """The next waiting session, whether or not there is room. Skips at most a few addresses:
+        """The next waiting session, whether or not there is space. Skips at most a few addresses:
         those that have reached their half."""
         for address, waiters in self.waiting.items():
             waiter, size = next(iter(waiters.items()))

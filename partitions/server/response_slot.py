@@ -49,12 +49,12 @@ class Slot:
         self.limits: ClientLimits | None = None
         """The client's quotas, if it has any."""
 
-    def release(self, room: RequestBudget, address: str) -> None:
+    def release(self, request_budget: RequestBudget, address: str) -> None:
         """Return the request's bytes to the budget: it is answered or cancelled."""
         if self.held:
-            room.answered(self.held)
+            request_budget.answered(self.held)
         elif self.granted:
-            room.release(self.granted, address)
+            request_budget.release(self.granted, address)
         self.held = self.granted = 0
 
 

@@ -126,7 +126,7 @@ class Session:
         "_received_bytes",
         "_requests",
         "_responses",
-        "_room",
+        "_request_budget",
         "_sent_bytes",
         "_services",
         "_slots",
@@ -151,18 +151,18 @@ class Session:
         peer: str,
         listener: str,
         limits: SessionLimits,
-        room: RequestBudget,
+        request_budget: RequestBudget,
         log: Log,
         on_output: Callable[[], None],
         counters: RequestCounters | None = None,
     ) -> None:
-        """`peer`: `host:port`; `listener`: its name; the broker's sessions share `room` and
-        `counters`."""
+        """`peer`: `host:port`; `listener`: its name; the broker's sessions share `request_budget`
+        and `counters`."""
         self._counters = counters or RequestCounters()
         self._services = services
         self._responses = services.response_budget
         self._limits = self._all_limits = limits
-        self._room = room
+        self._request_budget = request_budget
         self._requested = 0
         self._granted = 0
         self._buffered = 0
@@ -221,7 +221,10 @@ class Session:
             and self.unsent_bytes < self._limits.unsent_bytes_max
             # Above either limit, only sessions without pending requests are served: one request at
             # a time.
-            and (not self._slots or self._room.unanswered_bytes < self._room.unanswered_max)
+            and (
+                not self._slots
+                or self._request_budget.unanswered_bytes < self._request_budget.unanswered_max
+            )
             and (not self.unsent_bytes or not self._responses.is_short(self.address))
             and not (self._responses.used and self._responses.is_full(self.address))
         )
@@ -257,7 +260,9 @@ class Session:
             self._keep(end - used)
         responses = self._responses
         if self.close_reason is None and responses.used and responses.is_full(self.address):
-            self._unwatch = self._unwatch or responses.watch(self._room_again, self.address)
+            self._unwatch = self._unwatch or responses.watch(
+                self._response_budget_freed, self.address
+            )
         return used, needed
 
     def _next(self, data: memoryview, at: int) -> tuple[int, int]:
@@ -297,7 +302,7 @@ class Session:
         api = self._slots[-1].api
         return api.overlaps and api.key == key
 
-    def _room_again(self) -> None:
+    def _response_budget_freed(self) -> None:
         self._unwatch = None
         self._wake()
 
@@ -308,14 +313,14 @@ class Session:
     def _keep(self, size: int) -> None:
         if self.close_reason is None:
             self._buffered = size
-            self._room.hold(size)
+            self._request_budget.hold(size)
 
     def _release_buffered(self) -> None:
         kept, self._buffered = self._buffered, 0
-        self._room.answered(kept)
+        self._request_budget.answered(kept)
 
     def _acquire(self, size: int) -> None:
-        if self._room.acquire(self, size):
+        if self._request_budget.acquire(self, size):
             self._granted = size
         else:
             self._requested = size
@@ -330,9 +335,9 @@ class Session:
         granted, requested = self._granted, self._requested
         self._granted = self._requested = 0
         if granted:
-            self._room.release(granted, self.address)
+            self._request_budget.release(granted, self.address)
         elif requested:
-            self._room.cancel(self, requested)
+            self._request_budget.cancel(self, requested)
         if self._buffered:
             self._release_buffered()
 
@@ -519,7 +524,7 @@ class Session:
                 slot.granted, self._granted = self._granted, 0
             else:
                 slot.held = size
-                self._room.hold(size)
+                self._request_budget.hold(size)
             answer.then(lambda body: self._resolved(slot, body))
             return
         buffers = self._encode(slot, answer)
@@ -572,7 +577,7 @@ class Session:
 
     def _resolved(self, slot: Slot, body: Any) -> None:
         slot.pending = None
-        slot.release(self._room, self.address)
+        slot.release(self._request_budget, self.address)
         if type(body) is Failed:
             self._on_fault(slot.api.key, body.error)
         if self.close_reason is not None or self._abandoned:
@@ -642,7 +647,7 @@ class Session:
 
     def _cancel_open(self) -> None:
         for slot in self._slots:
-            slot.release(self._room, self.address)
+            slot.release(self._request_budget, self.address)
             _cancel(slot.pending)
         self._slots.clear()
 

@@ -16,7 +16,7 @@ OSError of a write or a sync is not caught: the process must end. Wrong or unrea
 CorruptLog with the file and the position: a batch is checked against its CRC, its place and its
 entry's term whenever it is read, for a follower or for a consumer, and opening a log changes no
 file before all that it reads is verified. The log start moves by committed trims, and by retention
-on a disk that has no room for them.
+on a disk that has no space for them.
 
 Start reading at `log`, `sidecar` (the format) and `recovery` (after a crash). `states` are
 independent of the rest.

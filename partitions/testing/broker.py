@@ -234,7 +234,7 @@ class SimBroker:
         )
         settings = load_settings(flags=self.settings)
         settings = replace(settings, values={**settings.values, **self.unchecked_settings})
-        self._room = RequestBudget(settings.integer("queued.max.request.bytes"))
+        self._request_budget = RequestBudget(settings.integer("queued.max.request.bytes"))
         host = Host(
             fs=self.disk,
             reactor=process,
@@ -396,7 +396,9 @@ class SimBroker:
         assert process is not None
         self._connections += 1
         services, number = self.broker.sessions, self._connections
-        ServerConnection(self._world, process, self.node, stream, services, self._room, number)
+        ServerConnection(
+            self._world, process, self.node, stream, services, self._request_budget, number
+        )
 
     def _bad_message(self, group: int, sender: ReplicaId, fault: PeerFault) -> None:
         self._world.bad_messages.append((self.address, f"group {group}, from {sender}: {fault}"))

@@ -36,7 +36,7 @@ class ServerConnection:
         node: int,
         stream: Stream[bytes],
         services: SessionServices,
-        room: RequestBudget,
+        request_budget: RequestBudget,
         number: int,
     ) -> None:
         self._world = world
@@ -51,7 +51,7 @@ class ServerConnection:
             peer=f"client{stream.peer.address}:{number}",
             listener=LISTENER,
             limits=SessionLimits(),
-            room=room,
+            request_budget=request_budget,
             log=TraceLog(world, node),
             on_output=self._on_output,
         )

@@ -142,7 +142,7 @@ class Tiering:
         if self._manager.disk_nearly_full:
             if (
                 replica.is_leader or replica.uploads.open_start < log.tier.end
-            ) and self._has_room():
+            ) and self._has_space():
                 log.roll()
             return
         age_ms = log.config.segment_ms
@@ -152,7 +152,7 @@ class Tiering:
         else:
             log.roll_after(age_ms, now_ms)
 
-    def _has_room(self) -> bool:
+    def _has_space(self) -> bool:
         """A new segment's files must fit, since a failed write ends the process."""
         try:
             return usable_bytes(self._around.fs, PARTITIONS_DIRECTORY) >= ROLL_BYTES

@@ -27,7 +27,7 @@ _SMALL_ARRAY = 16
 EXPLANATION_CHARACTERS_MAX = 8191
 _EXPLANATIONS = ("error_message", "status_detail")
 """These fields may quote a request, and are cut. A string has at most 32,767 bytes: older versions
-have no room for more, and Java's client refuses more in any version."""
+have no space for more, and Java's client refuses more in any version."""
 
 _SCOPE = {"wuv": write_uvarint, "pack": struct.pack, "pack_size": struct.Struct(">i").pack_into}
 

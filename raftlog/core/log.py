@@ -89,11 +89,11 @@ class Log:
         end = first + 1
         if end == len(tail):
             return (tail[first],)
-        room = max_bytes - len(tail[first].payload)
+        bytes_left = max_bytes - len(tail[first].payload)
         limit = min(len(tail), first + MAX_APPEND_ENTRIES)
         while end < limit:
-            room -= len(tail[end].payload)
-            if room < 0:
+            bytes_left -= len(tail[end].payload)
+            if bytes_left < 0:
                 break
             end += 1
         return tuple(tail[first:end])

@@ -7,7 +7,7 @@ import os
 from typing import Final
 
 DENIED: Final = (errno.EACCES, errno.EPERM, errno.EROFS)
-NO_ROOM: Final = (errno.ENOSPC, errno.EDQUOT, errno.EMFILE, errno.ENFILE, errno.ENOMEM)
+NO_SPACE: Final = (errno.ENOSPC, errno.EDQUOT, errno.EMFILE, errno.ENFILE, errno.ENOMEM)
 """A lack of space, descriptors or memory, which passes."""
 
 

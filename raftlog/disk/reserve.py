@@ -62,7 +62,7 @@ class Reserve:
             except OSError as error:
                 if error.errno not in _NAMES or not self._loop:
                     raise
-                self._make_room(_NAMES[error.errno])
+                self._make_space(_NAMES[error.errno])
         return call()
 
     def retry_briefly(self, call: Callable[[], T]) -> T:
@@ -73,10 +73,10 @@ class Reserve:
             except OSError as error:
                 if error.errno not in _NAMES:
                     raise
-                self._make_room(_NAMES[error.errno])
+                self._make_space(_NAMES[error.errno])
         return call()
 
-    def _make_room(self, limit: str) -> None:
+    def _make_space(self, limit: str) -> None:
         self._on_shortage(limit)
         if not self.is_low or threading.get_ident() == self._loop:
             with suppress(IndexError):

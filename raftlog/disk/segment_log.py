@@ -276,11 +276,11 @@ class SegmentLog:
         if not self._cold.may_wait:
             return _within(self._read_nowait(low, high, max_bytes), max_bytes)
         entries: list[Entry] = []
-        room = max_bytes
-        while low < high and (room > 0 or not entries):
-            found = self._segment_of(low).read(low, high, room)
+        bytes_left = max_bytes
+        while low < high and (bytes_left > 0 or not entries):
+            found = self._segment_of(low).read(low, high, bytes_left)
             entries += found
-            room -= sum(len(entry.payload) for entry in found)
+            bytes_left -= sum(len(entry.payload) for entry in found)
             low += len(found)
         return _within(entries, max_bytes)
 

@@ -10,7 +10,7 @@ latest written at the front. So clients do not wait for the elections of idle pa
 groups follow as they came: if all replicas took them in the same order, they would split the votes.
 
 A campaign cannot be won while most voters are disconnected, silent or offline. It then takes no
-room. A few such groups campaign anyway; the others wait until a voter is back. Otherwise they would
+slot. A few such groups campaign anyway; the others wait until a voter is back. Otherwise they would
 all keep asking, and be answered at once.
 """
 
@@ -24,9 +24,9 @@ from raftlog.engine.group import NEVER_US, Group
 from raftlog.thresholds import threshold
 from raftlog.types import METADATA_GROUP, Role
 
-ROOM_MIN = threshold(16, tiny=(1,))
-ROOM = threshold(32, tiny=(2,))
-ROOM_MAX = 512
+SLOTS_MIN = threshold(16, tiny=(1,))
+SLOTS = threshold(32, tiny=(2,))
+SLOTS_MAX = 512
 """The limit's lowest, first and highest value."""
 HOPELESS_MAX = threshold(16, tiny=(1,))
 """Groups that campaign although no majority answers."""
@@ -59,7 +59,7 @@ class Campaigns:
         self._hopeless: set[int] = set()
         self._cut_off: dict[int, Group] = {}
         """Groups that wait for a connection."""
-        self._room = ROOM
+        self._slots = SLOTS
         self._shrunk_us = 0
 
     def admit(self, group: Group, now_us: int) -> bool:
@@ -68,7 +68,7 @@ class Campaigns:
             return True
         if not self._reaches_majority(group):
             return self._admit_hopeless(group)
-        if len(self.under_way) >= self._room:
+        if len(self.under_way) >= self._slots:
             self._enqueue(group)
             return False
         self._waiting.pop(group.id, None)
@@ -109,9 +109,9 @@ class Campaigns:
             if took_us < self._timeout_us:
                 return
         if took_us < self._quick_us:
-            self._room = min(self._room + 1, ROOM_MAX)
+            self._slots = min(self._slots + 1, SLOTS_MAX)
         elif now_us - self._shrunk_us > self._quick_us:
-            self._room, self._shrunk_us = max(self._room // 2, ROOM_MIN), now_us
+            self._slots, self._shrunk_us = max(self._slots // 2, SLOTS_MIN), now_us
         self._release(group, now_us)
 
     def forget(self, group: Group, now_us: int) -> None:
@@ -123,7 +123,7 @@ class Campaigns:
         """The campaign has ended or is not needed: start the next ones in the queue."""
         self._waiting.pop(group.id, None)
         self.under_way.pop(group.id, None)
-        while self._order and len(self.under_way) < self._room:
+        while self._order and len(self.under_way) < self._slots:
             following = self._waiting.pop(heappop(self._order)[2], None)
             if following is not None:
                 self._begin(following[1], now_us)

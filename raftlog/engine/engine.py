@@ -88,7 +88,7 @@ class Engine:
         """Whether this process has voted in a group that has other voters."""
         self._noted_beat = -1
         self._is_election = self._is_catching_up = False
-        self.has_room: Callable[[Group, Message, int], bool] | None = None
+        self.has_space: Callable[[Group, Message, int], bool] | None = None
         """Decides whether a leader's append or chunk of so many bytes may be written. If not, it
         is dropped, and sent again. It is not asked for the metadata group."""
         self._transport = transport
@@ -327,10 +327,10 @@ class Engine:
             group.pause.queues_writes or self._snapshot_transfer.must_wait(group, message)
         ):
             return
-        has_room = self.has_room
-        if has_room is not None and group.id != METADATA_GROUP:
+        has_space = self.has_space
+        if has_space is not None and group.id != METADATA_GROUP:
             writes = type(message) is AppendRequest or type(message) is SnapshotChunk
-            if writes and not has_room(group, message, size):
+            if writes and not has_space(group, message, size):
                 return
         try:
             group.node.receive(self.reactor.now_us(), replica, message)

@@ -33,7 +33,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from typing import Final, Protocol, runtime_checkable
 
-from raftlog.disk.access import DENIED, NO_ROOM, describe
+from raftlog.disk.access import DENIED, NO_SPACE, describe
 from raftlog.disk.overlay import OverlayFileSystem
 from raftlog.errors import Cause, CorruptLog, Inaccessible, Reason, cause_of
 from raftlog.seams import FileSystem
@@ -130,7 +130,7 @@ def bring_back(
             if is_final(str(error)):
                 wal.stage_offline(group, str(error), replace=True)
         except OSError as error:
-            if error.errno not in (*DENIED, *NO_ROOM):
+            if error.errno not in (*DENIED, *NO_SPACE):
                 raise
             after[group] = each._replace(offline=describe(error))
         else:

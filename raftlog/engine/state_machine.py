@@ -97,7 +97,7 @@ class MachineReplica(AppliedLog, Generic[R]):
         """Called once after each batch of entries, and after a snapshot replaced the state."""
         self.before_proposal: Callable[[], None] = lambda: None
         """May refuse it, by raising Overloaded."""
-        self.has_room: Callable[[int], bool] | None = None
+        self.has_space: Callable[[int], bool] | None = None
         """May a command of so many bytes be proposed? If not, Overloaded is raised."""
         self.before_command: Callable[[bytes], None] | None = None
         """Gets each command before it is written to this node's log. Set it before the start."""
@@ -200,8 +200,8 @@ class MachineReplica(AppliedLog, Generic[R]):
 
         group = self.group
         self.before_proposal()
-        if self.has_room is not None and not self.has_room(len(command)):
-            raise Overloaded("the leader's disk has no room for this command")
+        if self.has_space is not None and not self.has_space(len(command)):
+            raise Overloaded("the leader's disk has no space for this command")
         index = group.propose(EntryKind.DATA, 1, command, done).index
         self._results[index] = None
 
@@ -330,7 +330,7 @@ class MachineReplica(AppliedLog, Generic[R]):
         return SpooledSnapshot(reactor, writer, self._install_file, offline, self.before_snapshot)
 
     def _install_file(self, writer: SnapshotWriter) -> None:
-        """Replace the log, then load the state from it: there is no room for two states."""
+        """Replace the log, then load the state from it: there is no space for two states."""
         assert self._stepper is not None
         self._snapshots.forget()
         self._snapshots.install(writer.meta, writer)

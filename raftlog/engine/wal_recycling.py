@@ -15,7 +15,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 
-from raftlog.disk.access import NO_ROOM
+from raftlog.disk.access import NO_SPACE
 from raftlog.engine import checkpoints
 from raftlog.engine.group import Group
 from raftlog.seams import Reactor, Timer
@@ -44,7 +44,7 @@ for as long as SPARES_MAX parts used to last."""
 FIRST_SWEEP_US = 1_000_000
 """Assumed until one has ended."""
 PAUSED_US = 10_000
-NO_ROOM_US = 1_000_000
+NO_SPACE_US = 1_000_000
 """The times after which a sweep is repeated that a paused group, or a full disk, has stopped."""
 
 
@@ -105,7 +105,7 @@ class WalRecycler:
         self._is_stopped = True
 
     def horizon_us(self) -> int:
-        """The time for which the log's room has to last: the rest of this sweep at its speed so
+        """The time for which the log's space has to last: the rest of this sweep at its speed so
         far, and a margin that grows with its age."""
         sweep = self._sweep
         if sweep is None:
@@ -226,8 +226,8 @@ class WalRecycler:
     def _kept(self, sweep: _Sweep, error: BaseException | None) -> None:
         if error is None:
             self._after_durable(partial(self._recycle, sweep))
-        elif isinstance(error, OSError) and error.errno in NO_ROOM:
-            self._later(NO_ROOM_US, partial(self._end, sweep))
+        elif isinstance(error, OSError) and error.errno in NO_SPACE:
+            self._later(NO_SPACE_US, partial(self._end, sweep))
         else:
             raise error
 

@@ -61,7 +61,7 @@ class Newcomers:
 
     @contextmanager
     def one(self) -> Iterator[None]:
-        """Count a connection. The block is cancelled, and left, if it has to make room."""
+        """Count a connection. The block is cancelled, and left, if it has to make space."""
         if self.full:
             self._scopes.pop(0).cancel()
         with trio.CancelScope() as scope:

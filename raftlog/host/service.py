@@ -453,7 +453,7 @@ class RaftHost:
                 self._fail,
                 inline_sync_below_us=INLINE_BELOW_US,
             )
-            engine.has_room = self._can_follow
+            engine.has_space = self._can_follow
             self._engine = mesh.events = engine
             self._unstarted.pop_all()
             mesh.identities.attach(

@@ -105,7 +105,7 @@ def _buffers() -> tuple[memoryview, _Pool]:
     return _of_thread.received, _of_thread.pool
 
 
-def _room(needed: int, have: int) -> int:
+def _capacity_for(needed: int, have: int) -> int:
     """Size of the buffer for a frame of `needed` bytes of which `have` were received."""
     return max(have + 1, min(needed, max(_Pool.STEP_BYTES, GROWTH * have)))
 
@@ -338,19 +338,19 @@ class Stream:
             self._pool.give_back(held)
 
     def _copy(self, rest: memoryview, needed: int) -> memoryview:
-        held = self._pool.take(_room(needed, len(rest)))
+        held = self._pool.take(_capacity_for(needed, len(rest)))
         held[: len(rest)] = rest
         return held
 
     def _carry(self, held: memoryview, consumed: int, count: int, needed: int) -> memoryview:
-        """Move the rest of `held` to the front of a buffer with room for the whole frame.
+        """Move the rest of `held` to the front of a buffer with space for the whole frame.
 
         While paused the buffer does not grow.
         """
         have = count - consumed
-        room = have if self.paused else _room(needed, have)
-        if room > len(held):
-            larger = self._pool.take(room)
+        capacity = have if self.paused else _capacity_for(needed, have)
+        if capacity > len(held):
+            larger = self._pool.take(capacity)
             larger[:have] = held[consumed:count]
             self._pool.give_back(held)
             return larger

@@ -144,21 +144,21 @@ class TlsSession:
 def _records(buffers: Iterable[Buffer]) -> Iterator[Buffer]:
     """The bytes of `buffers` in pieces of a record. Only small buffers are copied."""
     parts: list[Buffer] = []
-    room = RECORD_BYTES
+    bytes_left = RECORD_BYTES
     for buffer in buffers:
-        if len(buffer) < room:
+        if len(buffer) < bytes_left:
             parts.append(buffer)
-            room -= len(buffer)
+            bytes_left -= len(buffer)
             continue
         rest = memoryview(buffer)
-        while len(rest) >= room:
-            parts.append(rest[:room])
-            rest = rest[room:]
+        while len(rest) >= bytes_left:
+            parts.append(rest[:bytes_left])
+            rest = rest[bytes_left:]
             yield _joined(parts)
-            parts, room = [], RECORD_BYTES
+            parts, bytes_left = [], RECORD_BYTES
         if rest:
             parts.append(rest)
-            room -= len(rest)
+            bytes_left -= len(rest)
     if parts:
         yield _joined(parts)
 

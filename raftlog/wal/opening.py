@@ -74,7 +74,7 @@ def _repair(
     payloads = Payloads(fs, result.scanned_groups, max(result.durable, synced_rounds.round))
     if not result.clean or any(map(payloads.needed_in, parts)):
         spares.confirm(listing.spares)
-        _make_room(fs, directory, listing, result)
+        _make_space(fs, directory, listing, result)
         parts = _replace_tail(fs, directory, listing, result, payloads, random)
     _remove_dead(fs, directory, listing, {part.name for part in parts})
     for name, size in listing.spares:
@@ -147,9 +147,9 @@ def _make_directory(fs: FileSystem, directory: str) -> None:
         fs.sync_directory("/".join(names[:depth]))
 
 
-def _make_room(fs: FileSystem, directory: str, listing: Listing, result: Scan) -> None:
+def _make_space(fs: FileSystem, directory: str, listing: Listing, result: Scan) -> None:
     """Remove unfinished copies, and the spares if this one may not fit otherwise. The parts that it
-    replaces are removed afterwards, so there is room for new ones."""
+    replaces are removed afterwards, so there is space for new ones."""
     for name in listing.unfinished:
         fs.unlink(f"{directory}/{name}")
     if (

@@ -76,7 +76,7 @@ class Spares:
         self._fs.unlink(f"{self._directory}/{name}")
 
     def take(self, bytes_needed: int) -> tuple[str, File] | None:
-        """Take a spare with room for `bytes_needed`, or None."""
+        """Take a spare with space for `bytes_needed`, or None."""
         if self._ready and bytes_needed <= self._part_bytes:
             return self._ready.popleft()
         return None
@@ -168,7 +168,7 @@ class Spares:
         file.sync()
 
     def _fill(self, file: File, start: int) -> None:
-        """A spare leaves room for one part: a start needs that for its copy of the last one."""
+        """A spare leaves space for one part: a start needs that for its copy of the last one."""
         if (
             start < self._part_bytes
             and usable_bytes(self._fs, self._directory) < 2 * self._part_bytes - start

@@ -739,7 +739,7 @@ class Wal:
 
     @property
     def bytes_for_entries(self) -> int:
-        """The room before the reserve; negative within it."""
+        """The space before the reserve; negative within it."""
         used = self._spares.retired_bytes + min(self.part_used_bytes, self._part_bytes)
         for part in self._complete_parts():
             used += part.weight
@@ -747,9 +747,9 @@ class Wal:
 
     @property
     def is_long(self) -> bool:
-        """Is a third of the room used, apart from the parts that always stay?"""
-        room = self._ceiling() - self.parts_for_groups * self._part_bytes
-        return 3 * self.bytes_for_entries < 2 * room
+        """Is a third of the space used, apart from the parts that always stay?"""
+        free_bytes = self._ceiling() - self.parts_for_groups * self._part_bytes
+        return 3 * self.bytes_for_entries < 2 * free_bytes
 
     @property
     def is_full(self) -> bool:
@@ -757,7 +757,7 @@ class Wal:
         return 2 * self.bytes_for_entries < self._ceiling() - self.bound_bytes
 
     def bytes_beside_copy(self) -> int:
-        """The room for entries that leaves a start enough of the disk for its copy of the log.
+        """The space for entries that leaves a start enough of the disk for its copy of the log.
 
         A byte may be written to the log and to its group's file, and be copied twice: a start that
         is killed leaves a copy, which the next one copies. It only limits writers while recycling
@@ -871,11 +871,11 @@ class Wal:
 
     def room_bytes(self) -> int:
         """Bytes that can be written without allocating disk space."""
-        room = len(self._spares) * (self._part_bytes - PART_HEADER_BYTES)
+        free_bytes = len(self._spares) * (self._part_bytes - PART_HEADER_BYTES)
         if not self._sealed:
             part = self._contents.parts[-1]
-            room += max(0, part.capacity - part.end)
-        return room
+            free_bytes += max(0, part.capacity - part.end)
+        return free_bytes
 
     @property
     def active_sequence(self) -> int:

@@ -81,7 +81,7 @@ def test_a_hook_reserves_and_a_question_does_not(quorate, monkeypatch, tmp_path,
     assert asked == ([True] if reserves else [])
 
 
-def test_a_ticket_needs_no_room_and_ends_with_the_question(tmp_path) -> None:
+def test_a_ticket_needs_no_space_and_ends_with_the_question(tmp_path) -> None:
     (tmp_path / "meta.properties").touch()
     (tmp_path / "empty").mkdir()
     with ticket_in([tmp_path / "missing", tmp_path / "empty", tmp_path]) as ticket:

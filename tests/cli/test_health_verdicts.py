@@ -74,7 +74,7 @@ def test_a_filling_disk_is_a_warning(scene, quorate):
     assert health(quorate)["warnings"] == []
     disk = scene.brokers[4].disk
     scene.ask("config set --cluster auto.replica.rebalance.disk.percent.max=20")
-    scene.leave_room(4, disk.root.used_bytes())
+    scene.leave_space(4, disk.root.used_bytes())
     found = health(quorate)
     (warning,) = found["warnings"]
     assert found["verdict"] == "ok" and warning.startswith("broker 4: its disk is")

@@ -55,7 +55,7 @@ def test_text_shows_no_values_of_variables(capsys: pytest.CaptureFixture[str]) -
     assert "\x1b" not in out
 
 
-def test_a_line_for_which_there_is_no_room_is_lost(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_line_for_which_there_is_no_space_is_lost(monkeypatch: pytest.MonkeyPatch) -> None:
     with io.TextIOWrapper(
         io.FileIO("/dev/full", "w"), write_through=True
     ) as full:  # as with PYTHONUNBUFFERED

@@ -82,7 +82,7 @@ class Scene:
     def damage(self, node):
         self.cluster.replicas("t", 0)[node].group_handle.take_offline("it is damaged")
 
-    def leave_room(self, node, size):
+    def leave_space(self, node, size):
         disk, space = self.brokers[node].disk, self.brokers[node].broker.manager.disk_space()
         disk.capacity_bytes = disk.root.used_bytes() + space.minimum + size
         self.wait(2.5)
@@ -198,16 +198,16 @@ def test_a_move_ends_although_its_new_replica_is_damaged(scene):
 
 
 def test_nothing_is_placed_on_a_full_disk(scene):
-    scene.leave_room(4, -1000)
+    scene.leave_space(4, -1000)
     scene.ask("topic create new -p 10 -r 3")
     scene.ask("topic add-partitions new --total 15")
     scene.ask("cluster balance")
     scene.ask("broker decommission 3")
-    assert "has room for 0" in scene.ask("topic reassign t --brokers 4", 1).err
+    assert "has space for 0" in scene.ask("topic reassign t --brokers 4", 1).err
     with pytest.raises(ClientError, match="the disk of broker 4 is full"):
         scene.cluster.run(scene.client.reassign("t", 0, [4]))
     for node in (1, 2):
-        scene.leave_room(node, -1000)
+        scene.leave_space(node, -1000)
     assert "the disk of broker 4 is full" in scene.ask("topic create wide -p 1 -r 5", 1).err
     manager = scene.brokers[4].broker.manager
     assert not manager.replicas and not manager.postponed
@@ -218,10 +218,10 @@ def test_kafkas_request_moves_no_more_than_fits(scene):
     for topic in "tu":
         scene.cluster.run(scene.client.produce(topic, 0, batch_of(bytes(600_000))))
     scene.ask("config set --cluster leader.replication.throttled.rate=1000")
-    scene.leave_room(1, 2**30)
-    scene.leave_room(4, 1_000_000)
+    scene.leave_space(1, 2**30)
+    scene.leave_space(4, 1_000_000)
     scene.cluster.run(scene.client.reassign("t", 0, [1, 2, 4]))
-    with pytest.raises(ClientError, match="bytes, and broker 4 has room for"):
+    with pytest.raises(ClientError, match="bytes, and broker 4 has space for"):
         scene.cluster.run(scene.client.reassign("u", 0, [1, 2, 4]))
     scene.cluster.run(scene.client.reassign("t", 0, [4, 2, 1]))
 

@@ -190,7 +190,7 @@ STEPS: dict[str, Callable[[Watched], None]] = {
     "a healthy cluster fires no alert": _healthy,
     **{f"every panel of {name} has data": partial(_panels, name) for name in DASHBOARDS},
     "a lagging group fires, until it is at the end": _lagging,
-    "a full disk fires, until there is room": _full_disk,
+    "a full disk fires, until there is space": _full_disk,
     "a killed broker fires, until it is back": _killed,
     "failed logins and handshakes are counted": _refused,
 }

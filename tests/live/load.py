@@ -111,7 +111,7 @@ class Load:
             self.sent += self._produce(self._keys[key], b"%d" % number)
 
     def _produce(self, key: bytes, value: bytes) -> bool:
-        """Hand it to the client; False if it had no room until the end."""
+        """Hand it to the client; False if it had no space until the end."""
         while not self._stop.is_set():
             try:
                 self._producer.produce(self._topic, value, key, on_delivery=self._done)

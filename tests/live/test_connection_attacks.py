@@ -83,7 +83,7 @@ def test_connections_beyond_the_limit_are_closed_and_the_others_served(
             assert log_bytes(broker) - written < 100_000
             for connection in connections[:100]:
                 connection.close()
-            wait_for(lambda: ask(broker.kafka) is not None, PATIENCE_S, "room for one more")
+            wait_for(lambda: ask(broker.kafka) is not None, PATIENCE_S, "space for one more")
     finally:
         for connection in connections:
             connection.close()
@@ -175,7 +175,7 @@ def test_clients_that_take_no_responses_hold_no_more_than_the_budget(
 
 
 def _deaf(broker: Broker) -> socket.socket:
-    """A connection with hardly any room for what comes."""
+    """A connection with hardly any space for what comes."""
     sock = socket.socket()
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
     sock.connect((broker.kafka.host, broker.kafka.port))

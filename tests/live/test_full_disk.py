@@ -1,5 +1,5 @@
 """One broker's disk is full to the last byte, and a topic is created: nobody reads what is no
-longer true, and with room again the whole cluster serves."""
+longer true, and with space again the whole cluster serves."""
 
 from __future__ import annotations
 
@@ -144,12 +144,12 @@ def test_a_topic_is_created_while_a_disk_is_full(cluster: Cluster) -> None:
     wait_for(lambda: not ready(victim), PATIENCE_S, "the broker to say that it is full")
     with marks.watched(), loading(cluster, TOPIC) as load:
         client.create_topic(NEW, PARTITIONS)
-        wait_for(partial(led_by_others, cluster), PATIENCE_S, "leaders that have room")
+        wait_for(partial(led_by_others, cluster), PATIENCE_S, "leaders that have space")
         client.produce(NEW, [Record(b"x")])
         assert not ready(victim)
         ballast.unlink()
         wait_for(partial(all_ready, cluster), PATIENCE_S, "all brokers to be ready")
-        load.wait_for_progress("with room again", PARTITIONS)
+        load.wait_for_progress("with space again", PARTITIONS)
         looks = marks.looks
         wait_for(lambda: marks.looks > looks + 1, PATIENCE_S, "another look at all ends")
     assert marks.went_back == []

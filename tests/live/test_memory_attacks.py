@@ -131,7 +131,7 @@ def test_half_requests_hold_no_more_than_their_share(
                 attacker.send(MIB, keep=DRIBBLE)
         wait_for(go_on, PATIENCE_S, "the first attackers to be closed")
     assert most - before < share + MARGIN
-    use(client, 900_000)  # the rest have left: there is room for all again
+    use(client, 900_000)  # the rest have left: there is space for all again
 
 
 def test_a_thousand_connections_that_do_nothing_are_served_when_they_ask(

@@ -40,7 +40,7 @@ def balance(
     Evens out the numbers of replicas and preferred leaders, and then bytes and traffic, if a broker
     differs from the mean by more than 10%. As little as possible is copied. Replicas of a partition
     stay on different machines and in different racks. Brokers that are down, drained or full keep
-    what they have, and no disk gets more than it has room for.
+    what they have, and no disk gets more than it has space for.
 
     Exits with 0 when everything has moved, and with 4 when something has not after --wait: run it
     again then.

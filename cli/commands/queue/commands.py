@@ -107,7 +107,7 @@ def _feed(running: UserCommand, data: bytes) -> None:
 
 def environment(message: Message, command: Sequence[str] = ()) -> dict[bytes, bytes]:
     """The worker's variables, and those of the message. Keys and headers that cannot be variables
-    are left out: those with a zero byte, long ones, and what exceeds half of the system's room."""
+    are left out: those with a zero byte, long ones, and what exceeds half of the system's limit."""
     record = message.record
     found = {
         name: value
@@ -124,13 +124,13 @@ def environment(message: Message, command: Sequence[str] = ()) -> dict[bytes, by
         for name, value in record.headers[:HEADERS_MAX]
     }
     used = _size(*found, *found.values(), *map(os.fsencode, command))
-    room = (min(os.sysconf("SC_ARG_MAX"), 2 * 1024 * 1024) - used) // 2
+    bytes_left = (min(os.sysconf("SC_ARG_MAX"), 2 * 1024 * 1024) - used) // 2
     for name, value in chosen.items():
         if value is None or b"\0" in value or len(name) + len(value) >= VARIABLE_BYTES_MAX:
             continue
-        if _size(name, value) <= room:
+        if _size(name, value) <= bytes_left:
             found[name] = value
-            room -= _size(name, value)
+            bytes_left -= _size(name, value)
     return found
 
 

@@ -65,20 +65,20 @@ class Worker:
             raise self._failure
 
     def _step(self) -> None:
-        room = self._parallel - len(self._running)
+        free_slots = self._parallel - len(self._running)
         self._takes_no_more &= bool(self._running)
         if self._takes_no_more or time.monotonic() - self._short_s < SHORTAGE_S:
-            room = 0
+            free_slots = 0
         asked_s = time.monotonic()
-        found = complete(self._member.fetch(room, WAIT_S)) if room else []
+        found = complete(self._member.fetch(free_slots, WAIT_S)) if free_slots else []
         for message in self._runnable(found):
             self._locks.prove(message, asked_s, message.session.lock_s)
             if self._keep_lock(message):  # The fetch may have waited long for another broker.
                 self._running[self._start(message)] = message
         if self._running:
             self._idle_since_s = None
-            self._wait(0.0 if room > len(found) else WAIT_S)
-        elif not room:
+            self._wait(0.0 if free_slots > len(found) else WAIT_S)
+        elif not free_slots:
             time.sleep(WAIT_S)
             complete(self._member.keep())
         elif self._idle_since_s is None:

@@ -37,7 +37,7 @@ class Cache:
         """The result or the error of `work`, or of one with this key that runs or is recent."""
         entry = self._entries.get(key)
         if entry is None or entry.expires_s <= self._now_s():
-            self._make_room()
+            self._make_space()
             entry = self._entries[key] = _Entry()
             self._nursery.start_soon(self._run, entry, work, max_age_s)
         await entry.done.wait()
@@ -50,7 +50,7 @@ class Cache:
         """After a change. What is running may have been read before it, so it is forgotten too."""
         self._entries = {}
 
-    def _make_room(self) -> None:
+    def _make_space(self) -> None:
         now_s = self._now_s()
         entries = self._entries = {k: e for k, e in self._entries.items() if e.expires_s > now_s}
         if len(entries) >= ENTRIES_MAX:

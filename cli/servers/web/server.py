@@ -72,7 +72,7 @@ class _Server:
     connections: int = 0
     body_bytes: int = 0
     idle: dict[trio.CancelScope, float] = field(default_factory=dict)
-    """Since when they wait for a request, the oldest first. They make room for new ones."""
+    """Since when they wait for a request, the oldest first. They make space for new ones."""
     sending: dict[trio.CancelScope, float] = field(default_factory=dict)
 
 
@@ -99,13 +99,13 @@ async def serve(
         nursery.start_soon(_end_silent_ones, server)
         while True:
             await trio.lowlevel.wait_readable(port.socket)
-            if server.connections >= CONNECTIONS_MAX and not _make_room(server):
+            if server.connections >= CONNECTIONS_MAX and not _make_space(server):
                 await trio.sleep(PAUSE_S)
                 continue
             try:
                 accepted, peer = port.socket.accept()
             except OSError:  # the client has gone, or there is no descriptor
-                _make_room(server)
+                _make_space(server)
                 await trio.sleep(PAUSE_S)
             else:
                 server.connections += 1
@@ -122,7 +122,7 @@ async def _end_silent_ones(server: _Server) -> None:
                 scope.cancel()
 
 
-def _make_room(server: _Server) -> bool:
+def _make_space(server: _Server) -> bool:
     oldest = next(iter(server.idle), None)
     if oldest is not None:
         del server.idle[oldest]

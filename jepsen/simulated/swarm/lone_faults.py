@@ -138,11 +138,11 @@ class LoneFault:
         self._has_majority, self._patience_us = False, US
         await self._shrink(self._cluster.running(), -100_000)
 
-    async def _shrink(self, brokers: Iterable[SimBroker], room_bytes: int) -> int:
-        """Leave so much room above the reserve, until the brokers have seen it. Returns that."""
+    async def _shrink(self, brokers: Iterable[SimBroker], free_bytes: int) -> int:
+        """Leave so much space above the reserve, until the brokers have seen it. Returns that."""
         for broker in brokers:
             reserve = max(RESERVE_BYTES, 2 * broker.unchecked_settings["wal.part.bytes"])
-            broker.disk.capacity_bytes = broker.disk.root.used_bytes() + reserve + room_bytes
+            broker.disk.capacity_bytes = broker.disk.root.used_bytes() + reserve + free_bytes
             self._cures.callback(setattr, broker.disk, "capacity_bytes", None)
         await self._cluster.sleep(US + US // 10)
         return reserve

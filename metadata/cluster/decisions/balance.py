@@ -8,7 +8,7 @@ In this order, and never to the disadvantage of what came before:
 3. Brokers exchange replicas while one has TOLERANCE more or less bytes or traffic than the mean.
 4. Preferred leaders change by reordering replicas, which copies nothing.
 
-No broker gets more than its disk has room for.
+No broker gets more than its disk has space for.
 
 Each step improves a measure, and ends when no further change would. So a plan for what a plan leads
 to is empty.
@@ -65,7 +65,7 @@ class Member(NamedTuple):
     rack: str | None
     """None: the machine is a separate rack."""
     share: Share = Share.FAIR
-    room_bytes: int | None = None
+    available_bytes: int | None = None
     """What its disk can take, if that is known. Replicas that leave it add nothing, because they
     are deleted last."""
 
@@ -94,7 +94,7 @@ def balance(
     layout.empty()
     layout.spread()
     while layout.even_replicas() or (by_load and layout.even_loads()):
-        layout.spread()  # they may have made room in a rack
+        layout.spread()  # they may have made space in a rack
     layout.even_leaders()
     return layout.changes()
 
@@ -120,7 +120,9 @@ class Layout:
         self._leaving = [each.node for each in ordered if each.share is Share.NOTHING]
         self._fair = [each.node for each in ordered if each.share is Share.FAIR]
         self._partitions = partitions
-        self._room = {x.node: x.room_bytes for x in ordered if x.room_bytes is not None}
+        self._available_bytes = {
+            x.node: x.available_bytes for x in ordered if x.available_bytes is not None
+        }
         self._weights = {place: (x.size_bytes, x.bytes_per_s) for place, x in partitions.items()}
         self._weights[_NONE] = (0, 0)
         self._replicas = {place: list(load.replicas) for place, load in partitions.items()}
@@ -168,15 +170,17 @@ class Layout:
         nodes[nodes.index(source)] = target
         load = self._partitions[place]
         for node, change in ((source, load.size_bytes), (target, -load.size_bytes)):
-            if node in self._room and node not in load.replicas:
-                self._room[node] += change
+            if node in self._available_bytes and node not in load.replicas:
+                self._available_bytes[node] += change
         self._hold(place, source, -1)
         self._hold(place, target)
 
     def _fits(self, place: Place, node: int) -> bool:
         load = self._partitions[place]
         return (
-            node not in self._room or node in load.replicas or load.size_bytes <= self._room[node]
+            node not in self._available_bytes
+            or node in load.replicas
+            or load.size_bytes <= self._available_bytes[node]
         )
 
     def may_move(self, place: Place, source: int, target: int) -> bool:

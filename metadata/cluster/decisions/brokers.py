@@ -33,7 +33,7 @@ from raftlog.addresses import InvalidAddress, join, split
 from raftlog.types import ReplicaId
 
 BROKERS_MAX = 255
-"""All are members of the metadata group, whose configuration has no room for more."""
+"""All are members of the metadata group, whose configuration has no space for more."""
 _WILDCARDS = ("", "0.0.0.0", "::")
 
 

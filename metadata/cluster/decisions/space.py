@@ -1,4 +1,4 @@
-"""Refuses the reassignments for which a disk has no room."""
+"""Refuses the reassignments for which a disk has no space."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from metadata.cluster.image import MetadataImage, Partition
 class Sizes(NamedTuple):
     """What the brokers have reported, in bytes."""
 
-    rooms: Mapping[int, int]
+    available_bytes: Mapping[int, int]
     """What each broker's disk can take, with what it has of the replicas that are arriving."""
     partitions: Mapping[int, int]
     """The size of each group."""
@@ -22,9 +22,9 @@ class Space:
     """Counts what is left of each disk when all moves have ended."""
 
     def __init__(self, image: MetadataImage, full: Collection[int], sizes: Sizes | None) -> None:
-        """Without `sizes`, only the brokers that are `full` lack room."""
+        """Without `sizes`, only the brokers that are `full` lack space."""
         self._full = full
-        self._rooms = dict(sizes.rooms) if sizes else {}
+        self._available_bytes = dict(sizes.available_bytes) if sizes else {}
         self._sizes = sizes.partitions if sizes else {}
         for topic in image.topics.values() if sizes else ():
             for partition in topic.partitions:
@@ -39,11 +39,11 @@ class Space:
             if node in self._full:
                 text = f"the disk of broker {node} is full (log.dirs.free.bytes.min)"
                 raise MetadataError(ErrorCode.INVALID_REPLICA_ASSIGNMENT, text)
-            if size > (room := max(0, self._rooms.get(node, size))):
-                text = f"it has {size} bytes, and broker {node} has room for {room}"
+            if size > (available := max(0, self._available_bytes.get(node, size))):
+                text = f"it has {size} bytes, and broker {node} has space for {available}"
                 raise MetadataError(ErrorCode.INVALID_REPLICA_ASSIGNMENT, text)
         self._subtract(partition, new)
 
     def _subtract(self, partition: Partition, nodes: Iterable[int]) -> None:
-        for node in self._rooms.keys() & nodes:
-            self._rooms[node] -= self._sizes.get(partition.group, 0)
+        for node in self._available_bytes.keys() & nodes:
+            self._available_bytes[node] -= self._sizes.get(partition.group, 0)

@@ -203,7 +203,7 @@ def placed(
     """Replicas for new partitions: on live brokers, and not on draining ones if there are enough
     others. If the live ones are too few, or on too few machines, a minority of each partition's
     replicas goes to brokers that are down. A broker whose disk is `full` counts as down: it creates
-    such a replica when it has room.
+    such a replica when it has space.
 
     Such a replica is a founder like the others, in the directory that its broker has registered.
     It has neither voted nor acknowledged anything when that directory returns, however late. A
@@ -230,7 +230,7 @@ def placed(
         reason = f"{len(live)} of {len(image.brokers)} brokers"
         if 2 * len(live) > factor:
             reason = f"{_machines(live)} of {machines} machines"
-        state = f"live and have room ({_full_disks(full)})" if full else "live"
+        state = f"live and have space ({_full_disks(full)})" if full else "live"
         raise MetadataError(
             ErrorCode.INVALID_REPLICATION_FACTOR,
             f"replication factor {factor} cannot be met now: only {reason} are {state}, and a new "
@@ -248,7 +248,7 @@ def placed(
 
 
 def check_disks(layout: list[Replicas], full: Collection[int]) -> None:
-    """INVALID_REPLICA_ASSIGNMENT unless a majority of each partition's replicas has room."""
+    """INVALID_REPLICA_ASSIGNMENT unless a majority of each partition's replicas has space."""
     for replicas in layout if full else ():
         nodes = [replica.node for replica in replicas if replica.node in full]
         if 2 * len(nodes) >= len(replicas):

@@ -185,7 +185,7 @@ class Moves:
         if node not in self._situation.live or node in self._damaged(partition):
             return self._why_missing(node, partition)
         if not self._fits(node, partition):
-            return f"broker {node} has no room for it"
+            return f"broker {node} has no space for it"
         if node in self._situation.stalled:
             return f"the copies to broker {node} do not catch up: is replication throttled?"
         return ""
@@ -208,7 +208,7 @@ class Moves:
             for node in (*self.wanted(partition), *nodes_of(partition.former))
         )
 
-    # --- room
+    # --- space
 
     @cached_property
     def _filling(self) -> list[int]:
@@ -216,26 +216,32 @@ class Moves:
         if not self._settings.is_enabled:
             return []
         limit = self._settings.disk_percent_max
-        rooms = sorted((disk.room(limit), node) for node, disk in self._situation.disks.items())
-        return [node for room, node in rooms if room < 0]
+        available = sorted(
+            (disk.available_bytes(limit), node) for node, disk in self._situation.disks.items()
+        )
+        return [node for available_bytes, node in available if available_bytes < 0]
 
     @property
     def _easy_percent(self) -> int:
         return self._settings.disk_percent_max - GAP_PERCENT
 
-    def _room(self, node: int, percent: int) -> int | None:
+    def _available_bytes(self, node: int, percent: int) -> int | None:
         """What is left when all moves have ended; None if the disk is not known."""
         disk = self._situation.disks.get(node)
-        return None if disk is None else disk.room(percent) - sum(self.lacking[node].values())
+        return (
+            None
+            if disk is None
+            else disk.available_bytes(percent) - sum(self.lacking[node].values())
+        )
 
     def _fits(self, node: int, partition: Partition, percent: int = 100) -> bool:
         disk, lacking = self._situation.disks.get(node), self.lacking[node].get(partition.group)
         if not self._leaves_space(node, partition):
             return False
         if disk is not None and lacking is not None:
-            return lacking <= disk.room(percent)
-        room = self._room(node, percent)
-        return room is None or self._situation.size(partition.group) <= room
+            return lacking <= disk.available_bytes(percent)
+        available = self._available_bytes(node, percent)
+        return available is None or self._situation.size(partition.group) <= available
 
     def _leaves_space(self, node: int, partition: Partition) -> bool:
         """May the partition be copied there, as far as the limits of automatic moves go?"""
@@ -251,21 +257,24 @@ class Moves:
             disk, own = self._situation.disks.get(node), broker.registration
             takes = node in self._situation.takers and not (disk and disk.is_full)
             share = Share.FAIR if takes else Share.PRESENT
-            rooms = self._room(node, percent), self._space.room(node, TO_BEGIN)
-            room = min([each for each in rooms if each is not None], default=None)
-            members.append(Member(node, own.peer_host, own.rack, share, room))
+            available = (
+                self._available_bytes(node, percent),
+                self._space.available_bytes(node, TO_BEGIN),
+            )
+            available_bytes = min([each for each in available if each is not None], default=None)
+            members.append(Member(node, own.peer_host, own.rack, share, available_bytes))
         return members
 
     @cached_property
     def _layout(self) -> Layout:
-        """It ranks the brokers, and leaves their room to `_fits`."""
+        """It ranks the brokers, and leaves their space to `_fits`."""
         loads = {place: Load(self.wanted(each)) for place, each in self.partitions.items()}
-        members = [each._replace(room_bytes=None) for each in self._members(100)]
+        members = [each._replace(available_bytes=None) for each in self._members(100)]
         removed = {n for load in loads.values() for n in load.replicas} - set(self._image.brokers)
         return Layout([*members, *[Member(n, "", None, Share.PRESENT) for n in removed]], loads)
 
     def _choose(self, place: Place, source: int, takers: Iterable[int]) -> int | None:
-        """The best of these brokers that has room. Machines and racks count most."""
+        """The best of these brokers that has space. Machines and racks count most."""
         partition = self.partitions[place]
         return min(
             (n for n in takers if self._fits(n, partition) and n not in self._damaged(partition)),
@@ -460,7 +469,7 @@ class Moves:
         if node in situation.absent:
             return f"broker {node} is down"
         if not self._fits(node, partition) and not situation.disks[node].is_deleting:
-            return f"broker {node} has no room for it"
+            return f"broker {node} has no space for it"
         return ""
 
     def _successor(self, place: Place, node: int, nodes: list[int], cause: str) -> int | None:
@@ -506,7 +515,7 @@ class Moves:
                 f"{missing} brokers are down, more than auto.replica.rebalance.missing.brokers.max"
             )
             return
-        excess, staying = -disk.room(self._settings.disk_percent_max), Counter[Place]()
+        excess, staying = -disk.available_bytes(self._settings.disk_percent_max), Counter[Place]()
         for place, partition in self.partitions.items():
             if self._holds(node, partition):
                 if node in self.assignments.get(place, nodes_of(partition.replicas)):
@@ -543,11 +552,11 @@ class Moves:
 
     def _relieves(self, source: int, target: int, partition: Partition) -> bool:
         """A full disk may also give to one that is filling, if that stays far from full."""
-        disks, room = self._situation.disks, self._room(target, 100)
-        if room is None or self._is_crowded(target):
+        disks, available = self._situation.disks, self._available_bytes(target, 100)
+        if available is None or self._is_crowded(target):
             return False
         size = self._situation.size(partition.group)
-        is_far_from_full = room >= 2 * size + disks[target].minimum
+        is_far_from_full = available >= 2 * size + disks[target].minimum
         return self._fits(target, partition, self._easy_percent) or (
             disks[source].is_full and is_far_from_full
         )
@@ -567,7 +576,9 @@ class Moves:
             for place, each in self.partitions.items()
         }
         # Brokers that share a file system are equally full, whatever moves between them.
-        is_tight = all(disk.room(self._easy_percent) < 0 for disk in situation.disks.values())
+        is_tight = all(
+            disk.available_bytes(self._easy_percent) < 0 for disk in situation.disks.values()
+        )
         free = [100 * disk.free / max(1, disk.total) for disk in situation.disks.values()]
         is_shared = bool(free) and max(free) - min(free) < 0.1
         percent = 100 if is_tight and is_shared else self._easy_percent

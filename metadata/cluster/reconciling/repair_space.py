@@ -48,17 +48,18 @@ class RepairSpace:
 
     def allows(self, node: int, size: int, limit: Limit) -> bool:
         """Is there space for so many more bytes? A disk that is not known is judged later."""
-        room = self.room(node, limit)
-        return room is None or size <= room
+        available = self.available_bytes(node, limit)
+        return available is None or size <= available
 
-    def room(self, node: int, limit: Limit) -> int | None:
+    def available_bytes(self, node: int, limit: Limit) -> int | None:
         """The bytes that are left when all copies have ended; None if the disk is not known."""
         if node not in self._sharing:
             return None
         disk = self._disks[node]
         coming = sum(sum(self._lacking.get(each, {}).values()) for each in self._sharing[node])
         return (
-            min(disk.room(limit.percent), disk.free - int(disk.minimum * limit.minimums)) - coming
+            min(disk.available_bytes(limit.percent), disk.free - int(disk.minimum * limit.minimums))
+            - coming
         )
 
 

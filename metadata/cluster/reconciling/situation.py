@@ -37,7 +37,7 @@ class Disk(NamedTuple):
     is_unmounted: bool = False
     offline_replicas: int = 0
 
-    def room(self, percent_max: int = 100) -> int:
+    def available_bytes(self, percent_max: int = 100) -> int:
         """The bytes that may be added until so much is used; negative if more is used already.
         Below 100 percent, the minimum gets the same share as a margin."""
         share = 100 - percent_max

@@ -135,11 +135,11 @@ class Output:
             self._schedule()
 
     def _take_turns(self) -> None:
-        room = UNSENT_BYTES_MAX - self.unsent_bytes
-        while self.turns and self.window > 0 and room > 0:
+        bytes_left = UNSENT_BYTES_MAX - self.unsent_bytes
+        while self.turns and self.window > 0 and bytes_left > 0:
             call, _ = self.turns.popitem(last=False)
             if call.window > 0:  # it may have become smaller
-                room -= self._send_part(call)
+                bytes_left -= self._send_part(call)
 
     def _send_part(self, call: Receiver) -> int:
         """Send one frame of a call; returns its size."""

@@ -104,13 +104,13 @@ def _steps(call: Call, responses: Iterable[Large | None]) -> Iterator[None]:
 
 
 def _send(call: Call, pieces: Iterator[Buffer]) -> Iterator[None]:
-    batch, room = list[Buffer](), whole_bytes(call)
+    batch, bytes_left = list[Buffer](), whole_bytes(call)
     for piece in pieces:
-        while len(piece) > room or len(batch) == STEP_PIECES:
+        while len(piece) > bytes_left or len(batch) == STEP_PIECES:
             view = memoryview(piece)
-            call.send_pieces([*batch, view[:room]])
+            call.send_pieces([*batch, view[:bytes_left]])
             yield
-            piece, batch, room = view[room:], [], whole_bytes(call)
+            piece, batch, bytes_left = view[bytes_left:], [], whole_bytes(call)
         batch.append(piece)
-        room -= len(piece)
+        bytes_left -= len(piece)
     call.send_pieces(batch)

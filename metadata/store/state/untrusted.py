@@ -23,7 +23,7 @@ _WRONG_SHAPE: Final = (TypeError, LookupError, AttributeError, ArithmeticError, 
 """What the machine raises for plain data that it did not write."""
 _MANY: Final = 2**31
 _COUNTER: Final = Int(0, 2**63 - 2**40)
-"""It leaves room for a restore, and for the life of the new store."""
+"""It leaves space for a restore, and for the life of the new store."""
 _HEAD: Final = tuple_of(
     revision=_COUNTER, session=_COUNTER, auth=BOOL, auth_revision=_COUNTER, changes=_COUNTER
 )

@@ -48,7 +48,7 @@ def handle(
     results = []
     seen: set[tuple[int, str]] = set()
     shown = _Shown(request.include_synonyms, request.include_documentation)
-    room = 4 * ENTRIES_MAX
+    remaining = 4 * ENTRIES_MAX
     for resource in request.resources:
         result = _result(resource, ErrorCode.NONE, None)
         results.append(result)
@@ -56,10 +56,10 @@ def handle(
             _once(seen, resource)
             entries = _wanted(_entries(services, context, resource), resource.configuration_keys)
             cost = sum([1 if entry in shown else 4 for entry in entries])
-            if cost > room:
+            if cost > remaining:
                 text = f"more than {ENTRIES_MAX} settings in all: request fewer resources at once"
                 raise KafkaError(ErrorCode.INVALID_REQUEST, text)
-            room -= cost
+            remaining -= cost
             result.configs = [shown[entry] for entry in entries]
             result.configs += _as_settings(_former_settings(services, context, resource))
         except KafkaError as error:

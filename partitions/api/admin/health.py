@@ -67,7 +67,7 @@ def _health(services: AdminServices, shown: TopicFilter) -> schema.DescribeHealt
         )
     return schema.DescribeHealthResponse(
         node_id=services.node_id,
-        stores_nothing=bool(among({Cause.DISK})) or not services.partitions.has_room_to_follow,
+        stores_nothing=bool(among({Cause.DISK})) or not services.partitions.has_space_to_follow,
         outages=among(OUTAGES),
         degradations=among(DEGRADATIONS),
         faults=[schema.HealthFinding(cause=each.place, message=each.sentence()) for each in faults],

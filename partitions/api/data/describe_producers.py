@@ -37,7 +37,7 @@ class _Listing:
     def __init__(self, services: DataServices, context: RequestContext) -> None:
         self._services = services
         self._context = context
-        self._room = PRODUCERS_MAX
+        self._producers_left = PRODUCERS_MAX
         self._seen: set[tuple[str, int]] = set()
 
     def partition(self, name: str, number: int) -> schema.PartitionResponse:
@@ -52,10 +52,10 @@ class _Listing:
             raise KafkaError(ErrorCode.INVALID_REQUEST, "the partition is duplicated")
         self._seen.add((name, number))
         producers = self._replica(name, number).active_producers()
-        if len(producers) > self._room:
+        if len(producers) > self._producers_left:
             text = f"more than {PRODUCERS_MAX} producers in all: request fewer partitions at once"
             raise KafkaError(ErrorCode.INVALID_REQUEST, text)
-        self._room -= len(producers)
+        self._producers_left -= len(producers)
         return [
             schema.ProducerState(
                 producer_id=each.producer_id,

@@ -261,8 +261,8 @@ class FetchPlan:
         count = len(targets)
         answers = [_UNREAD] * count
         available = self._available(0)
-        room = min(self.max_bytes, available)
-        start = self._context.sequence if self._rotates or room < self.max_bytes else 0
+        bytes_left = min(self.max_bytes, available)
+        start = self._context.sequence if self._rotates or bytes_left < self.max_bytes else 0
         total, failed = 0, False
         postponed: list[tuple[int, WouldBlock | None]] = []
         turn_bytes = 0 if self._services.readers.budget.is_over else READ_BYTES_MAX
@@ -275,7 +275,7 @@ class FetchPlan:
             turn_bytes -= max(target.max_bytes, TURN_BYTES)
             first, until = not total and available > 0, _NO_END if turn_bytes >= 0 else None
             try:
-                answer = self._read_target(target, room - total, first, until)
+                answer = self._read_target(target, bytes_left - total, first, until)
             except (WouldBlock, _NoTurn) as error:
                 error.__traceback__ = None
                 postponed.append((at, error if isinstance(error, WouldBlock) else None))
@@ -316,8 +316,8 @@ class FetchPlan:
         if target.error is None:
             self._find_replica(target)
         available = self._available(held)
-        room = min(self.max_bytes, available) - total
-        return self._read_target(target, room, not total and available > 0, end)
+        bytes_left = min(self.max_bytes, available) - total
+        return self._read_target(target, bytes_left, not total and available > 0, end)
 
     def is_urgent(self, at: int, answer: _Part) -> bool:
         """Does the answer end a poll, since the client has to act?"""
@@ -345,7 +345,7 @@ class FetchPlan:
         return services.quotas.fetch_bytes(context.principal.name, context.client_id, now_us)
 
     def _read_target(
-        self, target: Target, room: int, first: bool, until: int | None = None
+        self, target: Target, bytes_left: int, first: bool, until: int | None = None
     ) -> _Part:
         """Raises _NoTurn if the turn is over, unless there is an offset `until` which to read."""
         replica = target.replica
@@ -359,7 +359,7 @@ class FetchPlan:
                 diverged = self._diverged(target, replica)
                 if diverged is not None:
                     return diverged
-            return self._records(target, replica, room, first, until)
+            return self._records(target, replica, bytes_left, first, until)
         except KafkaError as error:
             return self.failed(target, error)
 
@@ -373,9 +373,9 @@ class FetchPlan:
         )
 
     def _records(
-        self, target: Target, replica: Replica, room: int, first: bool, until: int | None
+        self, target: Target, replica: Replica, bytes_left: int, first: bool, until: int | None
     ) -> _Part:
-        limit = min(target.max_bytes, room, self._read_bytes_max)
+        limit = min(target.max_bytes, bytes_left, self._read_bytes_max)
         end = readable_end(replica, self.isolation)
         beyond = end <= target.offset <= replica.end_offset
         if beyond or target.elsewhere is not None or not (limit > 0 or first):
@@ -539,8 +539,8 @@ class Reading:
             if blocked is None:
                 self._left.append(at)
                 continue
-            room = self._plan.max_bytes - self._total - sum(self._waiting.values())
-            is_busy = self._waiting and (room <= 0 or self._services.readers.is_crowded)
+            bytes_left = self._plan.max_bytes - self._total - sum(self._waiting.values())
+            is_busy = self._waiting and (bytes_left <= 0 or self._services.readers.is_crowded)
             if is_busy and not isinstance(blocked, RemoteWouldBlock):
                 self._skipped.append(at)
             else:

@@ -22,7 +22,7 @@ FIRST_EPOCH, FINAL_EPOCH = 0, -1
 """A full request that begins a session, and one that wants none. Both end the client's old one."""
 EPOCH_MAX: Final = 2**31 - 1
 EVICTED_AFTER_US: Final = 120_000_000
-"""Unused sessions make room for new ones after this time, as in Kafka."""
+"""Unused sessions make space for new ones after this time, as in Kafka."""
 PARTITIONS_MAX: Final = 50_000
 """Partitions of all sessions: 28 MB, or twice that if each one has a topic with a long name."""
 
@@ -109,7 +109,7 @@ class FetchSessions:
             self.partitions -= session.size
 
     def _begin(self, context: RequestContext, request: schema.FetchRequest) -> FetchSession | None:
-        """A new session, if there is room."""
+        """A new session, if there is space."""
         sessions, slots = self._sessions, self._settings.fetch_sessions_max
         size = sum(len(topic.partitions) for topic in request.topics)
         while len(sessions) >= slots or self.partitions + size > PARTITIONS_MAX:

@@ -538,7 +538,7 @@ def _only_batch(records: memoryview | None, version: int) -> BatchHeader:
 def _checked(
     replica: Replica, records: memoryview, header: BatchHeader | None = None
 ) -> BatchHeader:
-    """The header of a valid batch that the topic has room for."""
+    """The header of a valid batch that the topic has space for."""
     if len(records) > replica.max_message_bytes:
         raise KafkaError(
             ErrorCode.MESSAGE_TOO_LARGE,

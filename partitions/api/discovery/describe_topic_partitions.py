@@ -62,7 +62,7 @@ class _Page:
         self._context = context
         self._image: MetadataImage = services.image()
         self._live = services.leadership.live_replicas()
-        self._room = max(1, min(limit, services.settings.described_partitions_max))
+        self._partitions_left = max(1, min(limit, services.settings.described_partitions_max))
         self.topics: list[_Topic] = []
         self.next_cursor: schema.Cursor | None = None
 
@@ -79,7 +79,7 @@ class _Page:
             if not allowed:
                 if named:
                     self.topics.append(_failed(name, ErrorCode.TOPIC_AUTHORIZATION_FAILED))
-            elif not self._room:
+            elif not self._partitions_left:
                 self.next_cursor = schema.Cursor(topic_name=name, partition_index=0)
                 return
             elif topic is None:
@@ -97,9 +97,9 @@ class _Page:
 
     def _add(self, topic: Topic, first: int) -> bool:
         """Add the topic from partition `first` on; False if it does not fit completely."""
-        end = min(len(topic.partitions), first + self._room)
+        end = min(len(topic.partitions), first + self._partitions_left)
         partitions = [self._partition(topic, number) for number in range(first, end)]
-        self._room -= len(partitions)
+        self._partitions_left -= len(partitions)
         self.topics.append(
             _Topic(
                 error_code=0,

@@ -12,7 +12,7 @@ NOBODY = ""
 
 
 class ByteBudget:
-    """Counts used bytes by address, and notifies waiting callers when there is room.
+    """Counts used bytes by address, and notifies waiting callers when there is space.
 
     `take` never fails: an existing response must be sent. Callers check `available` before they
     create a large one, so the overdraft is at most one item per caller; when it reaches a quarter
@@ -41,11 +41,11 @@ class ByteBudget:
 
     @property
     def is_contended(self) -> bool:
-        """Is there an address without room?"""
+        """Is there an address without space?"""
         return self.used >= self.limit or bool(self._crowding)
 
     def is_short(self, address: str) -> bool:
-        """Is there no room for `address`?"""
+        """Is there no space for `address`?"""
         return self.used >= self.limit or address in self._crowding
 
     def is_full(self, address: str) -> bool:
@@ -64,7 +64,7 @@ class ByteBudget:
                 self._crowding.add(address)
 
     def release(self, size: int, address: str = NOBODY) -> None:
-        """Release `size` bytes, and notify waiting callers if there is room again."""
+        """Release `size` bytes, and notify waiting callers if there is space again."""
         was_over = self.used >= self.limit
         self.used -= size
         left = self._held.pop(address, 0) - size if address else 0
@@ -88,8 +88,8 @@ class ByteBudget:
             callback()
 
     def watch(self, callback: Callable[[], None], address: str = NOBODY) -> Callable[[], None]:
-        """Run `callback` once when there is room again, also for `address`; returns a function that
-        forgets it.
+        """Run `callback` once when there is space again, also for `address`; returns a function
+        that forgets it.
 
         `callback` runs inside `release`: it should only schedule work.
         """

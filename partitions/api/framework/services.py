@@ -180,7 +180,7 @@ class Partitions(Protocol):
         """Tells which replicas are behind, and which groups need a broker."""
 
     @property
-    def has_room_to_follow(self) -> bool:
+    def has_space_to_follow(self) -> bool:
         """Does the disk take the records of other leaders?"""
 
     @property

@@ -297,11 +297,11 @@ class SharePlan:
         """(partitions with records or an error, bytes of records, is there an error)."""
         answers: _Parts = []
         total, left, failed = 0, self._max_records, False
-        room = min(self._max_bytes, self._services.response_budget.available(self.address))
+        bytes_left = min(self._max_bytes, self._services.response_budget.available(self.address))
         targets, how = self._admitted()
         for target in targets:
-            first = not total and room > 0
-            part, count = self._read(target, room - total, left, how, first=first)
+            first = not total and bytes_left > 0
+            part, count = self._read(target, bytes_left - total, left, how, first=first)
             if part is not None:
                 answers.append((target.place, part))
                 total += len(part.records or b"")
@@ -321,16 +321,16 @@ class SharePlan:
         return sorted(self.targets, key=lambda each: each not in urgent), how
 
     def _read(
-        self, target: _Target, room: int, records: int, how: IfIsolated | None, *, first: bool
+        self, target: _Target, bytes_left: int, records: int, how: IfIsolated | None, *, first: bool
     ) -> tuple[_Part | None, int]:
         error = target.error
         if error is None and target.led is not None and target.led.closed is not None:
             error = KafkaError(target.led.closed, "the state of the share group is not available")
         if error is not None:
             return self._failed(target, error), 0
-        if how is None or records <= 0 or not (first or room > 0) or target.led is None:
+        if how is None or records <= 0 or not (first or bytes_left > 0) or target.led is None:
             return None, 0
-        wanted = Wanted(max(0, room), records, self._exactly, first, how)
+        wanted = Wanted(max(0, bytes_left), records, self._exactly, first, how)
         try:
             data, acquired = target.led.deliver(self._member_id, wanted)
         except KafkaError as broken:

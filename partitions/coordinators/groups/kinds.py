@@ -85,7 +85,7 @@ class Host(Protocol):
         """Write records; `done` is called later."""
 
     def may_write(self, size: int) -> bool:
-        """Is there room for a record of this size?"""
+        """Is there space for a record of this size?"""
 
     def may_hold(self, size: int) -> bool:
         """May members take so much more memory?"""

@@ -65,7 +65,7 @@ class Shared:
         if self.held_bytes < self.limits.held_bytes:
             _wake_all(self.readers)
 
-    def make_room(self) -> None:
+    def make_space(self) -> None:
         """If the newest records take too much memory, make a run of those that take the most."""
         if self.recent_bytes > self.limits.recent_bytes:
             max(self._used, key=self._used.__getitem__).seal()
@@ -191,7 +191,7 @@ class Upkeep:
             self.close()
             self._on_corrupt(error)
         self._account()
-        self._shared.make_room()
+        self._shared.make_space()
         if self.end not in (self._told_end, None):
             self._told_end = self.end
             self._on_change()

@@ -54,7 +54,7 @@ class Pump:
 class Shared(NamedTuple):
     """Objects shared by all listeners of a broker."""
 
-    room: RequestBudget
+    request_budget: RequestBudget
     pump: Pump
     connections: Connections
     stalls: StallDetector
@@ -135,7 +135,7 @@ class Connection:
             sock,
             max_pending_bytes=limits.unsent_bytes_max + limits.request_bytes_max,
             on_sent=self._on_sent,
-            ahead=shared.room,
+            ahead=shared.request_budget,
         )
 
     def _on_output(self) -> None:
@@ -183,7 +183,7 @@ class Connection:
                 return used, needed
             if needed or used == len(view):
                 return used, needed
-            # there is room after writing: handle the remaining frames
+            # there is space after writing: handle the remaining frames
 
     def statistics(self) -> SessionStatistics:
         """The session's statistics."""
@@ -294,7 +294,7 @@ class Listener:
                 peer=peer,
                 listener=self._name,
                 limits=self._limits,
-                room=self._shared.room,
+                request_budget=self._shared.request_budget,
                 log=self._shared.complaints,
                 on_output=on_output,
                 counters=self._counters,

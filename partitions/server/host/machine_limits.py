@@ -85,7 +85,7 @@ def _of_address_space(root: Path) -> Iterator[MemoryLimit]:
 
 
 def segment_bytes_max(settings: BrokerSettings) -> int:
-    """The largest segment that `ulimit -f` allows, with room for one more batch. Raises
+    """The largest segment that `ulimit -f` allows, with space for one more batch. Raises
     Misconfigured if the write-ahead log may not fit."""
     size, _ = resource.getrlimit(resource.RLIMIT_FSIZE)
     if size == resource.RLIM_INFINITY:

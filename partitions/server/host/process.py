@@ -179,14 +179,18 @@ class _Process:
         compactor = CompactionProcesses(reactor, str(self._fs.root), sync=sync)
         broker = self._make_broker(self._addresses(sockets), reactor, mesh, compactor)
         _note_peer_protection(settings, self._fs)
-        limits, room = self._request_limits()
+        limits, request_budget = self._request_limits()
         descriptors, boundary = self._descriptors, broker.engine.boundary
         connections = Connections(broker.engine.reactor, _connection_limits(broker, descriptors))
         broker.metadata.watch(partial(_follow_limits, broker, descriptors, connections))
-        stalls = StallDetector(broker.engine.reactor, room, broker.sessions.response_budget)
+        stalls = StallDetector(
+            broker.engine.reactor, request_budget, broker.sessions.response_budget
+        )
         counters = RequestCounters()
-        shared = Shared(room, Pump(reactor), connections, stalls, lines)
-        sources = _sources(broker, counters, partial(_front, broker, room, connections, mesh))
+        shared = Shared(request_budget, Pump(reactor), connections, stalls, lines)
+        sources = _sources(
+            broker, counters, partial(_front, broker, request_budget, connections, mesh)
+        )
         listeners = [
             Listener(
                 name, sock, broker.sessions, limits, shared, counters, self._tls.clients.get(name)
@@ -511,9 +515,9 @@ async def _listen(settings: BrokerSettings, notifier: Notifier) -> _Sockets:
 
 
 def _front(
-    broker: Broker, room: RequestBudget, connections: Connections, mesh: Mesh
+    broker: Broker, request_budget: RequestBudget, connections: Connections, mesh: Mesh
 ) -> ConnectionStatistics:
-    requests, responses = room.statistics(), broker.sessions.response_budget
+    requests, responses = request_budget.statistics(), broker.sessions.response_budget
     services = broker.services
     return ConnectionStatistics(
         connections=connections.present,

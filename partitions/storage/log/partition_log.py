@@ -67,7 +67,7 @@ UNSAVED_TIERING_MAX = threshold(64, tiny=(2,))
 """Entries about the remote tier after which a manifest is due, so that they leave memory."""
 DIRECT_BYTES_MIN = threshold(256 * 1024, tiny=(1, 1000))
 """A smaller append is no cheaper without the page cache."""
-DIRECT_ROOM_BYTES = threshold(64 * 1024 * 1024, tiny=(0,))
+DIRECT_FREE_BYTES = threshold(64 * 1024 * 1024, tiny=(0,))
 """Near the end of a segment nothing is queued, so that its seal finds no write to wait for."""
 _DATA = EntryKind.DATA
 
@@ -228,10 +228,10 @@ class PartitionLog:
     def size_bytes(self) -> int:
         """Bytes of all batches on this disk, and of a waiting room's notes and index."""
         size = sum(segment.size for segment in self._segments) + self.compacted.size_bytes
-        return size if self.index_bytes is None else size + sum(self._room_bytes().values())
+        return size if self.index_bytes is None else size + sum(self._delay_index_bytes().values())
 
     @only_reads
-    def _room_bytes(self) -> dict[BatchFile, int]:
+    def _delay_index_bytes(self) -> dict[BatchFile, int]:
         """Return what a waiting room stores beside each segment. The index counts for the last."""
         if self.index_bytes is None:
             return {}
@@ -503,7 +503,7 @@ class PartitionLog:
         is_direct = (
             may_queue
             and written + DIRECT_BYTES_MIN <= active.size
-            and active.size + DIRECT_ROOM_BYTES <= self.config.segment_bytes
+            and active.size + DIRECT_FREE_BYTES <= self.config.segment_bytes
         )
         self._write(active, written, data, side, is_direct)
 
@@ -700,7 +700,7 @@ class PartitionLog:
                 self.tier, files, config, start, now_ms, high_watermark
             )
         return retention.retention_target(
-            files, config, start, now_ms, high_watermark, beside=self._room_bytes()
+            files, config, start, now_ms, high_watermark, beside=self._delay_index_bytes()
         )
 
     def committed(self, index: int, offset: int) -> None:

@@ -251,8 +251,8 @@ class ReadPool:
             if not block.waits and block.asked_us < forsaken_us:
                 self._remove(block)
                 continue
-            room = self.limits.buffer_bytes - block.size
-            if not self.buffer.shrink(room, unread_too=True):
+            keep_bytes = self.limits.buffer_bytes - block.size
+            if not self.buffer.shrink(keep_bytes, unread_too=True):
                 if self.running or self._waits.woken:
                     return
                 if others and self.buffer.size:  # operations that hold memory have to end
@@ -275,9 +275,9 @@ class ReadPool:
                 return  # the end of the file
             first = block.stop
         stop = max(wanted, first + count // 2)
-        room = self.limits.buffer_bytes * 3 // 4 - (stop - first) * unit
+        keep_bytes = self.limits.buffer_bytes * 3 // 4 - (stop - first) * unit
         last.holders += 1
-        if first < wanted and self.buffer.shrink(room, unread_too=False):
+        if first < wanted and self.buffer.shrink(keep_bytes, unread_too=False):
             self.counters.reads_ahead += 1
             self._run(self.buffer.add(last.path, first, stop, unit))
         last.holders -= 1

@@ -241,10 +241,10 @@ class RemoteReader:
             if share < 0:
                 return
             if known is None:
-                room = limits.cache_bytes * 3 // 4 - piece.memory_bytes
+                keep_bytes = limits.cache_bytes * 3 // 4 - piece.memory_bytes
                 if self._queue or 4 * self.running >= 3 * limits.requests:
                     return
-                if not self._cache.shrink(room, unread_too=False):
+                if not self._cache.shrink(keep_bytes, unread_too=False):
                     return
                 self._request(self._cache.add(piece))
 
@@ -316,14 +316,14 @@ class RemoteReader:
         """A piece for which nobody waits any more does not evict what is still to be read."""
         while self._queue and self.running < self.limits.requests:
             piece = next(iter(self._queue))
-            room = self.limits.cache_bytes - piece.memory_bytes
-            if not self._cache.shrink(room, unread_too=piece.holders > 0):
+            keep_bytes = self.limits.cache_bytes - piece.memory_bytes
+            if not self._cache.shrink(keep_bytes, unread_too=piece.holders > 0):
                 awaited = next((each for each in self._queue if each.holders), None)
                 if awaited is None:
                     return
-                piece, room = awaited, self.limits.cache_bytes - awaited.memory_bytes
+                piece, keep_bytes = awaited, self.limits.cache_bytes - awaited.memory_bytes
                 will_free = self.running or self._waits.woken
-                if not self._cache.shrink(room, unread_too=True) and will_free:
+                if not self._cache.shrink(keep_bytes, unread_too=True) and will_free:
                     return
             del self._queue[piece]
             self._request(piece)

@@ -1,12 +1,12 @@
 """Which partitions may read from the object store now.
 
 A consumer's read ends inside a chunk, whose rest it needs next. If more partitions are read than
-the cache has room for, each chunk is evicted before that, and requested again. So only as many as
+the cache has space for, each chunk is evicted before that, and requested again. So only as many as
 fit are *inside*, each for a turn of many chunks, and the others wait in a line. What is cached is
 read without a turn.
 
 This saves requests, and the cache bounds the memory. So a partition that has waited too long is let
-in although there is no room.
+in although there is no space.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from raftlog.errors import ReadDone
 from raftlog.seams import Reactor
 
 STREAM_BYTES: Final = 4 * CHUNK_BYTES
-"""The room of one partition, unless its segments are smaller."""
+"""The cache's space for one partition, unless its segments are smaller."""
 TURN_BYTES: Final = 16 * CHUNK_BYTES
 PATIENCE_US: Final = 500_000
 """After this time without a newcomer, one that keeps asking is let in."""
@@ -31,7 +31,7 @@ WAIT_US_MAX: Final = 2_000_000
 ABSENT_US: Final = 1_000_000
 """A consumer that has not asked for this time is busy, or gone."""
 UNUSED_US: Final = 30_000_000
-"""A partition that is not read for this time loses its room to one that keeps asking."""
+"""A partition that is not read for this time loses its space to one that keeps asking."""
 IDLE_US: Final = 330_000_000
 """Longer than consumers may take between two polls by default. Then a partition's turn ends."""
 STARVED_MAX: Final = 20_000
@@ -48,7 +48,7 @@ class Stream:
         self.asked_us = self.since_us = now_us
         """Its last read or attempt, and the first one since it was absent."""
         self.may_return = False
-        """It has lost its room while it was absent."""
+        """It was evicted while idle, so its next read skips the queue."""
         self.read_bytes = 0
         """In this turn."""
         self.waits: dict[ReadDone, int] = {}
@@ -59,11 +59,11 @@ class Streams:
     """One per broker. Partitions are known by their folders."""
 
     def __init__(
-        self, reactor: Reactor, room: Callable[[], int], left: Callable[[str], None]
+        self, reactor: Reactor, capacity: Callable[[], int], left: Callable[[str], None]
     ) -> None:
-        """`room` is the size of the cache. `left` is called when a turn has ended."""
+        """`capacity` is the size of the cache. `left` is called when a turn has ended."""
         self._reactor = reactor
-        self._room = room
+        self._capacity = capacity
         self._left = left
         self._known: OrderedDict[str, Stream] = OrderedDict()
         """The one that was asked for longest ago is first."""
@@ -110,7 +110,9 @@ class Streams:
             self._enter(folder)
         if folder not in self._inside:
             return 0
-        share = self._room() * 3 // 4 * stream.cost // self._cost - min(CHUNK_BYTES, segment.size)
+        share = self._capacity() * 3 // 4 * stream.cost // self._cost - min(
+            CHUNK_BYTES, segment.size
+        )
         return min(share, TURN_BYTES - stream.read_bytes) if self._line else share
 
     def wait(self, folder: str, callback: ReadDone) -> None:
@@ -141,7 +143,7 @@ class Streams:
             if not stream.waits and stream.asked_us < stream.since_us + PATIENCE_US:
                 continue
             waited_us = now_us - min(stream.waits.values(), default=now_us)
-            may_squeeze = waited_us >= PATIENCE_US or 2 * self._cost < 3 * self._room()
+            may_squeeze = waited_us >= PATIENCE_US or 2 * self._cost < 3 * self._capacity()
             if unused:
                 self._leave(unused[-1])
                 self._known[unused.pop()].may_return = True
@@ -170,7 +172,7 @@ class Streams:
         return stream
 
     def _fits(self, stream: Stream) -> bool:
-        return not self._inside or self._cost + stream.cost <= self._room()
+        return not self._inside or self._cost + stream.cost <= self._capacity()
 
     def _fill(self) -> None:
         while self._line and self._fits(next(iter(self._line.values()))):

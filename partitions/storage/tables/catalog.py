@@ -46,7 +46,7 @@ _MAGIC = b"QCatl\x00\x00\x01"
 _FRAME = Struct("<8sII")
 _HEAD = Struct("<QQIq?I")
 """Base offset, birth, the first batch's timestamp, whether times are saved, bytes of pages."""
-_NO_ROOM = (errno.ENOSPC, errno.EDQUOT, errno.EMFILE, errno.ENFILE)
+_NO_SPACE = (errno.ENOSPC, errno.EDQUOT, errno.EMFILE, errno.ENFILE)
 Birth = tuple[int, int]
 
 
@@ -206,7 +206,7 @@ class Catalog:
         return found
 
     def _write(self, change: _Change) -> None:
-        """Without room, the next start is slower. No other error is caught."""
+        """Without space, the next start is slower. No other error is caught."""
         fs, path = self._files.fs, f"{self._path}/{CATALOG_NAME}"
         try:
             if change.stale_from is not None and fs.exists(path):
@@ -217,7 +217,7 @@ class Catalog:
             elif is_new:
                 fs.sync_directory(self._path)
         except OSError as error:
-            if error.errno not in _NO_ROOM:
+            if error.errno not in _NO_SPACE:
                 raise
             if change.stale_from is not None and fs.exists(path):
                 fs.unlink(path)

@@ -210,7 +210,10 @@ def _unchecked(main: View, views: Mapping[int, View]) -> list[dict[str, str]]:
         )
         return [{"cause": DENIED, "text": text}]
     found = []
-    for level, what in (TELLS_LAG, "the lag of replicas"), (TELLS_OUTAGES, "the room for writes"):
+    for level, what in (
+        (TELLS_LAG, "the lag of replicas"),
+        (TELLS_OUTAGES, "the free space for writes"),
+    ):
         if older := [n for n, v in views.items() if v.levels and v.levels.highest < level]:
             text = f"{what} was not checked where brokers {store.listed(older)} lead"
             found.append({"cause": UNSUPPORTED, "text": f"{text}: they run an earlier release"})

@@ -157,8 +157,8 @@ class Identities:
         hello = hello._replace(first_round=self._first_round, knows=self._known(node))
         if self._timelines is None:
             return hello._replace(timelines={})
-        room = HELLO_BYTES_MAX - len(encode_hello(hello)) - _FIELD_BYTES
-        return hello._replace(timelines=self._timelines.for_hello(room, node))
+        bytes_left = HELLO_BYTES_MAX - len(encode_hello(hello)) - _FIELD_BYTES
+        return hello._replace(timelines=self._timelines.for_hello(bytes_left, node))
 
     def check(self, mine: Hello, theirs: Hello, address: str) -> None:
         """Raise PeerFault unless both processes may speak for their nodes."""

@@ -205,7 +205,7 @@ class KnownTimelines:
 
     def _learn(self, replica: ReplicaId, news: Timeline) -> None:
         before = self.all.get(replica)
-        if before is None and not self._make_room(replica, news):
+        if before is None and not self._make_space(replica, news):
             return
         after = timelines.shortened(timelines.merged(before or (), news))
         if after != before:
@@ -216,7 +216,7 @@ class KnownTimelines:
             self._has_event |= any((run.key, run.has_voted) not in known for run in changed)
             self._store(replica)
 
-    def _make_room(self, replica: ReplicaId, news: Timeline) -> bool:
+    def _make_space(self, replica: ReplicaId, news: Timeline) -> bool:
         """Forget the former directory of this node. Returns False if `replica` is the former."""
         if not news or replica.node == self._me.node or replica.node < 0:
             return False

@@ -121,11 +121,11 @@ class Peer:
         resends = self.resent == self.sequence + 1
         if resends:
             added, self.removed = list(self.leads.terms.items()), []
-        room = ADDITIONS_MAX - len(added)
-        has_more = len(self.candidates) > room
+        remaining = ADDITIONS_MAX - len(added)
+        has_more = len(self.candidates) > remaining
         if not self.candidates:
             self.candidates.clear()  # iterating takes time for each key that a dict has had
-        for group in list(islice(self.candidates.values(), room)):
+        for group in list(islice(self.candidates.values(), remaining)):
             node = group.node
             if node.is_known_to(self.replica) or node.coverable(self.replica):
                 node.cover(self.replica, True)

@@ -10,7 +10,7 @@ writer sleep, the loop too. So the engine stays below that point, in three steps
 
 Bytes count until their group's own files are synced. Those that are not even durable in the
 write-ahead log have a lower limit, because the core keeps them in memory. The bound of the
-write-ahead log holds writers back in the same two ways (`wal_room`).
+write-ahead log holds writers back in the same two ways (`wal_space`).
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from heapq import nlargest
 from raftlog.engine import checkpoints
 from raftlog.engine.group import Group
 from raftlog.engine.pacing.held_appends import Deliver, HeldAppends
-from raftlog.engine.pacing.wal_room import CLIENTS_SHARE, WalRoom
+from raftlog.engine.pacing.wal_space import CLIENTS_SHARE, WalSpace
 from raftlog.ready import Ready
 from raftlog.seams import Reactor
 from raftlog.types import Role
@@ -111,7 +111,7 @@ class WriteBack:
         self._is_syncing = self._is_looking = self._is_far_behind = False
         self._wal = wal
         self._horizon_us = horizon_us
-        self._room = WalRoom()
+        self._space = WalSpace()
         self._checked_us = self._checked_written = self._checked_synced = 0
         self._of_clients = 0
         """Bytes since the last check in groups that this node leads."""
@@ -186,7 +186,9 @@ class WriteBack:
         undurable = (self._written - self._durable) / self.memory_bytes
         load = max(undurable, self.unsynced_bytes / limit)
         self._is_far_behind = load >= (2 * CAUGHT_UP if self._is_far_behind else 2)
-        self.refuses = self._is_far_behind or self._room.for_leaders < 0 or self.held.size_bytes > 0
+        self.refuses = (
+            self._is_far_behind or self._space.for_leaders < 0 or self.held.size_bytes > 0
+        )
         backlog.is_behind = backlog.is_behind or self._holds_clients()
         if (backlog.is_behind or self.refuses) and not self._is_looking:
             self._is_looking = True
@@ -202,16 +204,16 @@ class WriteBack:
         if wal.is_long or on_disk < in_log:
             elapsed = (now_us - self._checked_us) / max(1, self._horizon_us())
             written = self._written - self._checked_written
-            self._room.update(written, self._of_clients, min(in_log, on_disk), elapsed)
+            self._space.update(written, self._of_clients, min(in_log, on_disk), elapsed)
         else:
-            self._room.relax()
-        self.backlog.is_full = self._room.holds_clients and wal.is_full
+            self._space.relax()
+        self.backlog.is_full = self._space.holds_clients and wal.is_full
         self._checked_us, self._checked_written = now_us, self._written
         self._checked_synced, self._of_clients = synced, 0
 
     def _holds_clients(self) -> bool:
         return (
-            self._room.holds_clients
+            self._space.holds_clients
             or self._written - self._durable >= self.memory_bytes
             or (self.unsynced_bytes >= self.limit_bytes and self._credit <= 0)
         )
@@ -241,9 +243,9 @@ class WriteBack:
     def _look(self, since_us: int) -> None:
         self.behind_us += self._reactor.now_us() - since_us
         self._check()
-        if not self._is_far_behind and self._room.for_leaders >= 0:
+        if not self._is_far_behind and self._space.for_leaders >= 0:
             most = min(self.memory_bytes // 4, self._wal.bound_bytes // 16)
-            self.held.release(min(self._room.for_leaders, most))
+            self.held.release(min(self._space.for_leaders, most))
             self.refuses = self.held.size_bytes > 0
         holds_clients = self._holds_clients()
         self._is_looking = holds_clients or self.refuses

@@ -182,7 +182,7 @@ class SimNode:
         if self.disk.capacity_bytes is not None and not self.disk.free_bytes():
             probes["ended for lack of space"] += 1
         for replica in self.replicas.values():
-            probes["no room for a snapshot"] += bool(replica.snapshot_failed)
+            probes["no space for a snapshot"] += bool(replica.snapshot_failed)
             if replica.leads:
                 probes["leader crashed"] += 1
             if replica.directory.visible.last_index > replica.directory.durable.last_index:

@@ -22,7 +22,7 @@ PLAN = Plan([b"x"], Span(10), Span(1), 1, False, RATE, None, True, 1, 1, {}, 1, 
 
 @dataclass
 class World:
-    room: int = 10**6
+    capacity: int = 10**6
     """In the producer's queue."""
     stall: tuple[float, float] = (0, 0)
     broker_s: float = 0
@@ -45,7 +45,7 @@ class World:
         return found["latency"], found["ok"], " ".join(found["remarks"])
 
     def send(self, number):
-        if len(self.queue) >= self.room:
+        if len(self.queue) >= self.capacity:
             return False
         self.sleep(self.client_s)
         begin_s = max(self.now_s, self.free_s)
@@ -73,11 +73,11 @@ def test_a_healthy_cluster_has_no_remarks():
     assert found["end_to_end_ms"]["p50"] == pytest.approx(4, abs=0.3)
 
 
-@pytest.mark.parametrize("room", [5, 10**6])
+@pytest.mark.parametrize("capacity", [5, 10**6])
 @pytest.mark.parametrize("kind", ["acknowledgement_ms", "end_to_end_ms"])
-def test_a_stall_counts_for_every_record_that_was_due(room, kind):
-    """With little room, only five records are in flight during the stall, a thousandth of all."""
-    found, is_ok, _ = World(room, stall=(4, 5)).run()
+def test_a_stall_counts_for_every_record_that_was_due(capacity, kind):
+    """With little space, only five records are in flight during the stall, a thousandth of all."""
+    found, is_ok, _ = World(capacity, stall=(4, 5)).run()
     assert is_ok and found["records"] == COUNT
     assert found[kind]["p50"] < 5
     assert 490 < found[kind]["p95"] < 650
@@ -93,7 +93,7 @@ def test_the_warm_up_is_not_counted():
     ("world", "who"),
     [
         ({"broker_s": 2 / RATE}, "cluster"),
-        ({"broker_s": 2 / RATE, "room": 5}, "cluster"),
+        ({"broker_s": 2 / RATE, "capacity": 5}, "cluster"),
         ({"client_s": 2 / RATE}, "client"),
     ],
 )
@@ -106,7 +106,7 @@ def test_who_does_not_keep_the_rate_is_named(world, who):
 
 
 def test_records_that_are_given_up_count_with_their_wait():
-    world = World(room=5, stall=(2, 20))
+    world = World(capacity=5, stall=(2, 20))
     found, is_ok, remarks = world.run(grace_s=1)
     assert not is_ok and "never sent" in remarks
     assert found["unsent"] + found["records"] == world.pacer.end_to_end.histogram.count == COUNT

@@ -53,6 +53,6 @@ def test_a_repair_without_enough_space_leaves_the_cluster_writable():
 
 @pytest.mark.guard
 def test_a_repair_that_takes_all_space_is_caught(monkeypatch):
-    monkeypatch.setattr(RepairSpace, "room", lambda *given: None)
+    monkeypatch.setattr(RepairSpace, "available_bytes", lambda *given: None)
     verdicts = (verdict_of(TightRepair(seed, Random(seed))) for seed in range(10))
     assert any("harmful-repair" in each.anomalies for each in verdicts)

@@ -127,7 +127,7 @@ def losing_a_broker(used):
 @pytest.mark.parametrize("is_mutant", [False, True])
 def test_automatic_repair_stops_below_90_percent_and_reports_the_rest(is_mutant, monkeypatch):
     if is_mutant:
-        monkeypatch.setattr(moves.RepairSpace, "room", lambda *arguments: None)
+        monkeypatch.setattr(moves.RepairSpace, "available_bytes", lambda *arguments: None)
     model = losing_a_broker(750)
     for _ in range(4):
         model.step(lost=frozenset({5}))
@@ -162,7 +162,7 @@ def test_a_refill_that_is_given_up_is_made_up_for():
     model.used[3] = 850
     assert model.step() == {FIRST: (1, 2)}
     model.settle()
-    assert "no room" in model.plan().moves.problems[FIRST]
+    assert "no space" in model.plan().moves.problems[FIRST]
     model.used[3] = 0
     assert model.step() == {FIRST: (1, 2, 3)}
 
@@ -207,7 +207,7 @@ def test_a_damaged_replica_is_refilled_but_not_for_ever():
     assert model.image.wanted_replicas(model.partitions[0]) == 3
     model.settle()
     model.damaged, model.used = set(), {3: TOTAL}
-    assert model.step() == {FIRST: (1, 2, 4)}, "its own disk has no room any more"
+    assert model.step() == {FIRST: (1, 2, 4)}, "its own disk has no space any more"
 
 
 def moving_from_a_damaged_replica():

@@ -198,7 +198,7 @@ def test_an_election_costs_a_healthy_member_no_lock(seed: int) -> None:
     virtual.run(store, main)
 
 
-async def test_a_client_without_room_for_watches_reads_its_key(member: str, monkeypatch) -> None:
+async def test_a_client_without_space_for_watches_reads_its_key(member: str, monkeypatch) -> None:
     monkeypatch.setattr("metadata.host.client.OPEN_CALLS_MAX", 0)
     monkeypatch.setattr("metadata.host.locks.LOOK_S", 0.01)
     with trio.fail_after(60), pytest.raises(LeaseLost, match="deleted"):

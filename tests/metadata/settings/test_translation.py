@@ -172,7 +172,7 @@ def test_only_options_of_java_that_protect_something_are_refused():
     assert "opts" in of_an_image(KAFKA_OPTS="-Djava.security.properties=/strict").refused
 
 
-def test_large_requests_get_room():
+def test_large_requests_get_space():
     settings, _ = loaded({"socket.request.max.bytes": "500000000"})
     assert settings.integer("queued.max.request.bytes") == 1_000_000_000
 

@@ -131,7 +131,7 @@ def test_history_does_not_fill_a_small_store() -> None:
         assert member.status().bytes_used < 150_000
 
 
-def test_a_full_store_has_room_again_after_its_keys_are_deleted() -> None:
+def test_a_full_store_has_space_again_after_its_keys_are_deleted() -> None:
     store = VirtualStore(2, StoreLimits(quota_bytes=20_000))
     store.leader()
     store.do(1, Txn((), tuple(Put(b"%d" % number, b"") for number in range(100))))

@@ -282,16 +282,16 @@ class FakeReplica:
         self.reads.append((offset, max_bytes, at_least_one))
         if not self.log_start_offset <= offset <= self.high_watermark:
             raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE, f"{offset} is out of range")
-        data, room = bytearray(), max_bytes
+        data, bytes_left = bytearray(), max_bytes
         for batch in self.batches:
             header = parse_header(batch)
             end = self.high_watermark if end_offset is None else end_offset
             if header.next_offset <= offset or header.next_offset > end:
                 continue
-            if len(batch) > room and (data or not at_least_one):
+            if len(batch) > bytes_left and (data or not at_least_one):
                 break
             data += batch
-            room -= len(batch)
+            bytes_left -= len(batch)
         return bytes(data)
 
     def watch(self, callback: Callable[[], None]) -> Callable[[], None]:
@@ -364,7 +364,7 @@ class FakeServices(BrokerServices):
         """Calls of `catch_up` that wait; None: the image is current."""
         self.replicas: dict[tuple[bytes, int], FakeReplica] = {}
         self.leaders_version = 0
-        self.has_room_to_follow = True
+        self.has_space_to_follow = True
         self.leader_changes = Watchers()
         self.leaders: dict[int, Leader] = {}
         self.offline: set[tuple[int, int]] = set()

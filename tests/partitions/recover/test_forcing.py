@@ -126,7 +126,7 @@ def test_what_cannot_be_forced_is_said() -> None:
     refused("offline.*bad sector", offline="bad sector")
     refused("not a voter", configuration=Configuration(others))
     refused("only voter already", configuration=Configuration((here.properties.replica,)))
-    refused("no room", hard_state=HardState(MAX_TERM - TERM_JUMP, None))
+    refused("no space", hard_state=HardState(MAX_TERM - TERM_JUMP, None))
     learner = copy._replace(configuration=Configuration(others, (), (here.properties.replica,)))
     plan = recover.plan(here.properties, [learner], (), accept_worse=True, digits=DIGITS)
     assert plan.properties.abandoned == tuple(sorted(others))
@@ -134,11 +134,11 @@ def test_what_cannot_be_forced_is_said() -> None:
     assert kept.properties.abandoned == others[1:], "a survivor is not left for lost"
 
 
-def test_terms_leave_room() -> None:
+def test_terms_leave_space() -> None:
     assert forced_term(3, 2) == 3 + TERM_JUMP
     assert forced_term(2, 3) == 3 + TERM_JUMP
     assert forced_term(MAX_TERM - 2 * TERM_JUMP, 0) == MAX_TERM - TERM_JUMP
-    with pytest.raises(Misconfigured, match="no room"):
+    with pytest.raises(Misconfigured, match="no space"):
         forced_term(MAX_TERM - 2 * TERM_JUMP + 1, 0)
 
 

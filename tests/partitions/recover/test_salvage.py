@@ -133,7 +133,7 @@ def test_an_offset_in_a_compacted_file_is_not_taken_on_trust():
     damaged = Damaged("keys")
     damaged.zero(9, 9)
     damaged.salvage()
-    damaged.flip(6, 7)  # to 7, where there is room now
+    damaged.flip(6, 7)  # to 7, where there is space now
     assert lost(damaged.salvage()) == []
     assert damaged.offsets() == all_but((9, 12))
 
@@ -290,7 +290,7 @@ def test_a_retired_replica_and_a_full_disk_are_refused():
     damaged = Damaged("plain")
     damaged.flip(0)
     damaged.disk.capacity_bytes = damaged.disk.root.used_bytes() + 1000
-    with pytest.raises(Misconfigured, match="make room"):
+    with pytest.raises(Misconfigured, match="make space"):
         damaged.plan()
     damaged.disk.capacity_bytes = None
     wal, _ = Wal.open(damaged.disk, "wal", part_bytes=PART_BYTES, random=Random(0))

@@ -116,7 +116,7 @@ class Rig:
         self.jobs: list[tuple[CompactionJob, Callable[[Compacted | Failure], None]]] = []
         self.removed: list[FakeReplica] = []
         self.may_compact = True
-        self.disk = SimpleNamespace(is_tight=False, has_room_to_roll=lambda: True)
+        self.disk = SimpleNamespace(is_tight=False, has_space_to_roll=lambda: True)
         self.is_steady = lambda replica: True
         self.compactions = Compactions(
             self.reactor,

@@ -78,14 +78,14 @@ def test_a_fast_producer_does_not_pass_the_minimum_between_two_looks() -> None:
     assert written == 10_000
 
 
-@pytest.mark.parametrize(("room", "is_low"), [(999, True), (MINIMUM, False)])
-def test_a_disk_without_room_for_one_more_batch_counts_as_low(room, is_low) -> None:
+@pytest.mark.parametrize(("free_bytes", "is_low"), [(999, True), (MINIMUM, False)])
+def test_a_disk_without_space_for_one_more_batch_counts_as_low(free_bytes, is_low) -> None:
     """Only then its leaderships move and health warns. A huge batch alone does not cause that."""
-    for_batches, for_keys = Rig(MINIMUM + room), Rig(MINIMUM + room)
-    assert not for_batches.accepts(room + 1)
-    assert for_keys.guard.refusal(room + 1)
+    for_batches, for_keys = Rig(MINIMUM + free_bytes), Rig(MINIMUM + free_bytes)
+    assert not for_batches.accepts(free_bytes + 1)
+    assert for_keys.guard.refusal(free_bytes + 1)
     for rig in for_batches, for_keys:
-        rig.free(MINIMUM + room)
+        rig.free(MINIMUM + free_bytes)
         assert rig.guard.low is is_low
         rig.free(MINIMUM + MINIMUM // 8)
         assert rig.accepts()

@@ -314,7 +314,7 @@ def test_a_failed_transfer_is_repeated_after_growing_pauses(is_mutant, monkeypat
         monkeypatch.setattr(TransferBackoff, "start", counted)
         cluster.replicas("t", 0)[preferred.node].group_handle.transfer(other.replica)
         await cluster.sleep(50_000)
-        preferred.broker.engine.has_room = lambda *_: False
+        preferred.broker.engine.has_space = lambda *_: False
         await client.produce("t", 0, batch_of(b"it never gets this"))
         await cluster.sleep(50_000_000)
 

@@ -23,14 +23,14 @@ from raftlog.volumes import RESERVED_INODES_MIN, Volume, usable_bytes
 from tests.partitions.kit import batch_of
 
 MINIMUM = 1_000_000
-ROOMY = Volume(100 * MINIMUM, 50 * MINIMUM)
+AMPLE = Volume(100 * MINIMUM, 50 * MINIMUM)
 
 
 def guard_on(mounts):
     """`mounts` has the file systems other than the root's, by path."""
     disk = VirtualDisk(Random(1))
     disk.mkdir("partitions/7-t-0")
-    fs = SimpleNamespace(listdir=disk.listdir, volume=lambda path: mounts.get(path, ROOMY))
+    fs = SimpleNamespace(listdir=disk.listdir, volume=lambda path: mounts.get(path, AMPLE))
     return DiskGuard(fs, VirtualReactor(1).process("broker"), "/data", MINIMUM, bool, pytest.fail)
 
 
@@ -40,10 +40,10 @@ def guard_on(mounts):
 def test_each_file_system_of_the_broker_counts(path, lack, is_mutant, monkeypatch):
     if is_mutant:
         monkeypatch.setattr(full_disk, "one_per_volume", lambda *arguments: [""])
-    mounts = {path: ROOMY._replace(device=1, **lack)}
+    mounts = {path: AMPLE._replace(device=1, **lack)}
     guard = guard_on(mounts)
     assert (guard.low, guard.full) == (not is_mutant, not is_mutant)
-    mounts[path] = ROOMY._replace(device=1)
+    mounts[path] = AMPLE._replace(device=1)
     guard.check()
     assert (guard.low, guard.full) == (False, False)
 
@@ -53,7 +53,7 @@ def test_a_full_mount_that_is_not_the_brokers_does_not_count():
 
 
 def test_writes_that_are_not_on_the_disk_yet_count_as_new_segments():
-    guard = guard_on({"": ROOMY._replace(total_inodes=500, free_inodes=RESERVED_INODES_MIN + 20)})
+    guard = guard_on({"": AMPLE._replace(total_inodes=500, free_inodes=RESERVED_INODES_MIN + 20)})
     waiting = []
     write_back = SimpleNamespace(backlog=Backlog())
     guard.attach(SimpleNamespace(after_durable=waiting.append, write_back=write_back))

@@ -23,14 +23,14 @@ def test_no_frame_of_make_fuzz_does_more_than_end_its_own_connection() -> None:
     services = FakeServices()
     replica = services.add_topic("fuzz", 3)[0]
     replica.store(5)
-    room = RequestBudget(1 << 28)
-    other = Client(services, room=room)
+    request_budget = RequestBudget(1 << 28)
+    other = Client(services, request_budget=request_budget)
     kinds: Counter[tuple[str, bool]] = Counter()
     reached: set[tuple[int, int]] = set()
     hostile = Hostile(1, ("fuzz",), (replica.topic_id,))
     with capture_logs() as logs:
         for kind, frame in hostile.frames(FRAMES):
-            client = Client(services, room=room)
+            client = Client(services, request_budget=request_budget)
             client.feed(frame)
             services.reactor.advance(1000)
             settle(services)
@@ -49,7 +49,7 @@ def test_no_frame_of_make_fuzz_does_more_than_end_its_own_connection() -> None:
     services.reactor.advance(A_WHILE_US)
     settle(services)
     assert [line for line in logs if line.get("logger") != "audit"] == []
-    assert room.statistics() == (0, 0, 0)
+    assert request_budget.statistics() == (0, 0, 0)
     assert services.response_budget.used == 0
     assert other.ask(18, 0, wire.api_versions.ApiVersionsRequest()).error_code == 0
     check_reach(kinds, reached)

@@ -38,42 +38,42 @@ def large(client: Client, size: int) -> bytes:
     return client.encode(0, 9, produce(("t", 0, batch(value=bytes(size)))))
 
 
-def test_a_frame_in_part_has_room_until_it_is_answered(
+def test_a_frame_in_part_has_space_until_it_is_answered(
     services: FakeServices, replica: FakeReplica
 ) -> None:
-    room = RequestBudget(1 << 20)
-    client = Client(services, room=room)
+    request_budget = RequestBudget(1 << 20)
+    client = Client(services, request_budget=request_budget)
     frame = large(client, 100 * KIB)
     assert client.feed(frame[:3]) == (0, 4)
-    assert room.statistics().granted_bytes == 0
+    assert request_budget.statistics().granted_bytes == 0
     assert client.feed(frame[:50]) == (0, len(frame))
     assert client.feed(frame[:60_000]) == (0, len(frame))
-    assert room.statistics() == (len(frame), 0, 0), "asked once"
+    assert request_budget.statistics() == (len(frame), 0, 0), "asked once"
     client.feed(frame)
-    assert room.statistics() == (len(frame), 0, 0)
+    assert request_budget.statistics() == (len(frame), 0, 0)
     replica.commit()
-    assert room.statistics() == (0, 0, 0)
+    assert request_budget.statistics() == (0, 0, 0)
 
 
 def test_a_whole_frame_is_counted_while_it_is_open(
     services: FakeServices, replica: FakeReplica
 ) -> None:
-    room = RequestBudget(1 << 20)
-    client = Client(services, room=room)
+    request_budget = RequestBudget(1 << 20)
+    client = Client(services, request_budget=request_budget)
     frame = large(client, 100 * KIB)
     client.feed(frame)
-    assert room.statistics() == (0, len(frame), 0)
+    assert request_budget.statistics() == (0, len(frame), 0)
     replica.commit()
     client.receive()
     client.ask(60, 0, CLUSTER.DescribeClusterRequest())
-    assert room.statistics() == (0, 0, 0)
+    assert request_budget.statistics() == (0, 0, 0)
 
 
-def test_who_gets_no_room_is_not_read_from_until_there_is(
+def test_who_gets_no_space_is_not_read_from_until_there_is(
     services: FakeServices, replica: FakeReplica
 ) -> None:
-    room = RequestBudget(1 << 20)  # ordinary frames have 192 KiB
-    first, second, small = [Client(services, room=room) for _ in range(3)]
+    request_budget = RequestBudget(1 << 20)  # ordinary frames have 192 KiB
+    first, second, small = [Client(services, request_budget=request_budget) for _ in range(3)]
     one, two = large(first, 150 * KIB), large(second, 150 * KIB)
     first.feed(one[:100])
     assert second.feed(two[:100]) == (0, len(two))
@@ -94,15 +94,15 @@ def test_who_gets_no_room_is_not_read_from_until_there_is(
 def test_a_connection_that_ends_takes_nothing_with_it(
     services: FakeServices, replica: FakeReplica, end: str
 ) -> None:
-    room = RequestBudget(1 << 20)
-    clients = [Client(services, room=room) for _ in range(3)]
+    request_budget = RequestBudget(1 << 20)
+    clients = [Client(services, request_budget=request_budget) for _ in range(3)]
     frames = [large(client, 150 * KIB) for client in clients]
     for client, frame in zip(clients, frames, strict=True):
         client.send(0, 9, produce(("t", 0, batch())))
         client.feed(frame[:100])
-    assert room.statistics().waiting == 2
+    assert request_budget.statistics().waiting == 2
     clients[1].session.close()  # while it waits
-    assert room.statistics().waiting == 1
+    assert request_budget.statistics().waiting == 1
     if end == "close":
         clients[0].session.close()
     else:
@@ -113,21 +113,24 @@ def test_a_connection_that_ends_takes_nothing_with_it(
         assert clients[0].session.close_reason is not None
     assert clients[2].session.wants_read
     clients[2].session.close()
-    assert room.statistics() == (0, 0, 0)
+    assert request_budget.statistics() == (0, 0, 0)
     replica.commit()
-    assert room.statistics() == (0, 0, 0), "a late answer gives nothing back twice"
+    assert request_budget.statistics() == (0, 0, 0), "a late answer gives nothing back twice"
 
 
 def test_over_the_bound_each_connection_has_one_request_open(
     services: FakeServices, replica: FakeReplica
 ) -> None:
-    room = RequestBudget(1 << 20)  # 256 KiB unanswered
-    busy, other = Client(services, room=room), Client(services, room=room)
+    request_budget = RequestBudget(1 << 20)  # 256 KiB unanswered
+    busy, other = (
+        Client(services, request_budget=request_budget),
+        Client(services, request_budget=request_budget),
+    )
     frames = [large(busy, 100 * KIB) for _ in range(5)]
     used, needed = busy.feed(b"".join(frames))
     assert (used, needed) == (sum(map(len, frames[:3])), 0)
     kept = sum(map(len, frames[3:]))
-    assert room.statistics() == (0, used + kept, 0), "what the host keeps counts as well"
+    assert request_budget.statistics() == (0, used + kept, 0), "what the host keeps counts as well"
     frames_too = [large(other, 100) for _ in range(2)]
     used, _ = other.feed(b"".join(frames_too))
     assert used == len(frames_too[0])
@@ -137,7 +140,7 @@ def test_over_the_bound_each_connection_has_one_request_open(
     assert busy.feed(b"".join(frames[3:]))[0] == kept
     assert other.feed(frames_too[1])[0] == len(frames_too[1])
     replica.commit()
-    assert room.statistics() == (0, 0, 0)
+    assert request_budget.statistics() == (0, 0, 0)
 
 
 def test_over_the_budget_of_responses_only_readers_are_read_from(services: FakeServices) -> None:
@@ -207,9 +210,11 @@ def test_an_address_far_over_its_half_of_them_waits_alone(services: FakeServices
 class Host:
     """What `raftlog.host.stream` does, with bytes that come when the test says so."""
 
-    def __init__(self, services: FakeServices, room: RequestBudget, limits: SessionLimits) -> None:
-        self.client = Client(services, limits, room=room)
-        self.room = room
+    def __init__(
+        self, services: FakeServices, request_budget: RequestBudget, limits: SessionLimits
+    ) -> None:
+        self.client = Client(services, limits, request_budget=request_budget)
+        self.request_budget = request_budget
         self.unread = b""
         self.held = bytearray()
         self.needed = 0
@@ -224,7 +229,7 @@ class Host:
         if self.held:
             most = min(most, max(1, self.needed - len(self.held)))
         else:
-            most = min(most, self.room.read_bytes)
+            most = min(most, self.request_budget.read_bytes)
         self.held += self.unread[:most]
         self.unread = self.unread[most:]
         self.offer()
@@ -243,24 +248,24 @@ LIMIT = 1 << 20
 SIZES = (1, 100, 20_000, 60_000, 140_000)
 
 
-def check_held(room: RequestBudget, hosts: list[Host]) -> None:
+def check_held(request_budget: RequestBudget, hosts: list[Host]) -> None:
     """All that hosts hold is counted, but for parts of lengths; and the sum has its bound."""
-    granted, counted, _ = room.statistics()
+    granted, counted, _ = request_budget.statistics()
     assert sum(len(host.held) for host in hosts) <= granted + counted + 3 * len(hosts)
     assert granted <= LIMIT // 4  # the shares of small and ordinary frames
     beyond = READ_BYTES + 2 * CONTENDED_READ_BYTES * len(hosts)
-    assert counted <= room.unanswered_max + beyond
+    assert counted <= request_budget.unanswered_max + beyond
 
 
 @given(st.integers(0, 2**32))
 @settings(max_examples=40)
 def test_many_sessions_hold_no_more_than_the_budget_and_all_are_answered(seed: int) -> None:
     random = Random(seed)
-    services, room = FakeServices(), RequestBudget(LIMIT)
+    services, request_budget = FakeServices(), RequestBudget(LIMIT)
     replica = services.add_topic("t")[0]
     replica.max_message_bytes = 1 << 30
     limits = SessionLimits(in_flight_max=random.randint(1, 4))
-    hosts = [Host(services, room, limits) for _ in range(12)]
+    hosts = [Host(services, request_budget, limits) for _ in range(12)]
     stallers = [host for host in hosts if random.random() < 0.25]
     for host in hosts:
         stream = b"".join(large(host.client, random.choice(SIZES)) for _ in range(4))
@@ -270,15 +275,15 @@ def test_many_sessions_hold_no_more_than_the_budget_and_all_are_answered(seed: i
         random.choice(hosts).receive(random.choice((1, 3, 1000, 5000, READ_BYTES, READ_BYTES)))
         if random.random() < 0.2:
             commit(replica, hosts)
-        check_held(room, hosts)
+        check_held(request_budget, hosts)
     for host in stallers:
         hosts.remove(host)
         host.client.session.close()
-    finish(replica, room, hosts)
+    finish(replica, request_budget, hosts)
     for host in hosts:
         host.answers += [number for number, _ in host.client.receive()]
         assert host.answers == [1, 2, 3, 4]
-    assert room.statistics() == (0, 0, 0)
+    assert request_budget.statistics() == (0, 0, 0)
 
 
 def commit(replica: FakeReplica, hosts: list[Host]) -> None:
@@ -287,8 +292,8 @@ def commit(replica: FakeReplica, hosts: list[Host]) -> None:
         host.offer()
 
 
-def finish(replica: FakeReplica, room: RequestBudget, hosts: list[Host]) -> None:
-    """All that was sent is read and handled: in every round something moves, or gets room."""
+def finish(replica: FakeReplica, request_budget: RequestBudget, hosts: list[Host]) -> None:
+    """All that was sent is read and handled: in every round something moves, or gets space."""
 
     def left() -> list[tuple[int, int, object]]:
         return [
@@ -300,7 +305,7 @@ def finish(replica: FakeReplica, room: RequestBudget, hosts: list[Host]) -> None
     while before := left():
         for host in hosts:
             host.receive(READ_BYTES)
-            check_held(room, hosts)
+            check_held(request_budget, hosts)
         commit(replica, hosts)
         assert left() != before, "deadlock"
     replica.commit()
@@ -310,8 +315,8 @@ def finish(replica: FakeReplica, room: RequestBudget, hosts: list[Host]) -> None
 def test_frames_may_be_cut_anywhere(data: st.DataObject) -> None:
     services = FakeServices()
     replica = services.add_topic("t")[0]
-    room = RequestBudget(1 << 20)
-    host = Host(services, room, SessionLimits(in_flight_max=data.draw(st.integers(1, 5))))
+    request_budget = RequestBudget(1 << 20)
+    host = Host(services, request_budget, SessionLimits(in_flight_max=data.draw(st.integers(1, 5))))
     count = data.draw(st.integers(1, 5))
     frames = [
         large(host.client, data.draw(st.integers(0, 300)))
@@ -328,7 +333,7 @@ def test_frames_may_be_cut_anywhere(data: st.DataObject) -> None:
     replica.commit()
     host.answers += [number for number, _ in host.client.receive()]
     assert host.answers == list(range(1, count + 1))
-    assert room.statistics() == (0, 0, 0)
+    assert request_budget.statistics() == (0, 0, 0)
 
 
 @given(
@@ -340,11 +345,11 @@ def test_frames_may_be_cut_anywhere(data: st.DataObject) -> None:
     cut=st.integers(4, 40),
 )
 def test_impossible_lengths_end_it_and_hold_nothing(good: int, size: int, cut: int) -> None:
-    services, room = FakeServices(), RequestBudget(1 << 20)
-    client = Client(services, room=room)
+    services, request_budget = FakeServices(), RequestBudget(1 << 20)
+    client = Client(services, request_budget=request_budget)
     frame = client.encode(60, 0, CLUSTER.DescribeClusterRequest())
     client.feed(frame * good + (struct.pack(">i", size) + bytes(40))[:cut])
     assert client.session.close_reason is not None
     assert len(client.log.warnings) == 1
     assert client.log.errors == []
-    assert room.statistics() == (0, 0, 0)
+    assert request_budget.statistics() == (0, 0, 0)

@@ -260,20 +260,20 @@ def test_writes_overlap_with_their_like_only(services: FakeServices, replica: Fa
     assert client.feed(write + commit)[0] == len(write)
 
 
-def test_who_waits_for_its_turn_asks_for_no_room(
+def test_who_waits_for_its_turn_asks_for_no_space(
     services: FakeServices, replica: FakeReplica
 ) -> None:
-    """Its room would be held for as long as a poll lasts, and others would wait for it."""
-    room = RequestBudget(1 << 20)
-    client = Client(services, room=room)
+    """Its space would be held for as long as a poll lasts, and others would wait for it."""
+    request_budget = RequestBudget(1 << 20)
+    client = Client(services, request_budget=request_budget)
     poll = client.encode(1, 12, fetch(("t", 0, 0)))
     write = client.encode(0, 9, produce(("t", 0, batch(value=bytes(50_000))), acks=1))
     assert client.feed(poll + write[:3]) == (len(poll), SIZE_AND_HEADER)
     assert client.feed(write[:1000]) == (0, 0)
-    assert room.statistics() == (0, len(poll) + 1000, 0), "what came of it is counted"
+    assert request_budget.statistics() == (0, len(poll) + 1000, 0), "what came of it is counted"
     services.reactor.advance(1_000_000)
     assert client.feed(write[:1000]) == (0, len(write))
-    assert room.statistics() == (len(write), 0, 0)
+    assert request_budget.statistics() == (len(write), 0, 0)
     assert client.feed(write)[0] == len(write)
 
 

@@ -99,18 +99,18 @@ def test_a_request_that_holds_memory_does_not_keep_it_while_its_client_waits(
     services: FakeServices, replica: FakeReplica
 ) -> None:
     limit(services, producer_byte_rate="1000")
-    room = RequestBudget(1 << 28)
-    client = Client(services, room=room)
+    request_budget = RequestBudget(1 << 28)
+    client = Client(services, request_budget=request_budget)
     send_batch(client, acks=-1)
     frame = client.encode(0, 9, produce(("t", 0, batch(value=bytes(5_000)))))
     client.feed(frame[:-1])
     replica.commit()
     assert len(client.receive()) == 1
-    assert room.statistics().granted_bytes == len(frame)
+    assert request_budget.statistics().granted_bytes == len(frame)
     used, _ = client.feed(frame + frame)
     assert used == len(frame), "this one, and no other"
     replica.commit()
-    assert room.statistics().granted_bytes == 0
+    assert request_budget.statistics().granted_bytes == 0
     assert not client.session.wants_read
 
 

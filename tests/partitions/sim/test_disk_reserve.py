@@ -106,7 +106,7 @@ def test_a_compaction_gets_a_broker_out_of_a_full_disk():
     assert within(cluster, 10, lambda: not facts_of(broker.broker).disk_nearly_full), "still full"
 
 
-def test_no_segment_is_begun_for_a_compaction_without_room():
+def test_no_segment_is_begun_for_a_compaction_without_space():
     configs = {"cleanup.policy": "compact", "segment.ms": "3000"}
     cluster, client = with_partition(1, [1], SETTINGS, configs)
     batch = build_batch([Record(key=b"k")], base_timestamp=cluster.reactor.wall_ms())

@@ -44,7 +44,7 @@ def leave(broker: SimBroker, free: int) -> None:
     broker.disk.capacity_bytes = broker.disk.root.used_bytes() + free
 
 
-def make_room(cluster: SimCluster) -> None:
+def make_space(cluster: SimCluster) -> None:
     for broker in cluster.brokers.values():
         broker.disk.capacity_bytes = 64 * MIB
         if not broker.running:  # its service manager has tried it all the time
@@ -59,7 +59,7 @@ async def written(client: SimClient, topic: str, partitions: int) -> None:
 
 @pytest.mark.parametrize("free", first(2, [0, 50_000, 1, 100, 5_000, MIB]))
 @pytest.mark.parametrize("full", [1, 3])
-def test_a_topic_made_while_disks_are_full_serves_when_there_is_room(full: int, free: int) -> None:
+def test_a_topic_made_while_disks_are_full_serves_when_there_is_space(full: int, free: int) -> None:
     """Nearly without space a broker may end at its next write: never may it stand."""
     cluster, client = started(free)
 
@@ -72,7 +72,7 @@ def test_a_topic_made_while_disks_are_full_serves_when_there_is_room(full: int, 
         if full == 1:
             assert made.done
             await written(cluster.client(), "new", 6)
-        make_room(cluster)
+        make_space(cluster)
         await cluster.sleep(3 * SECOND_US)
         assert made.done
         if full > 1:
@@ -85,7 +85,7 @@ def test_a_topic_made_while_disks_are_full_serves_when_there_is_room(full: int, 
 
 
 @unknown_disks
-def test_a_broker_without_room_for_partitions_says_so_and_lives() -> None:
+def test_a_broker_without_space_for_partitions_says_so_and_lives() -> None:
     cluster, client = started(1, nodes=1)
     (broker,) = cluster.running()
 
@@ -102,7 +102,7 @@ def test_a_broker_without_room_for_partitions_says_so_and_lives() -> None:
         broker.start()
         while not facts_of(broker.broker).registered:
             await cluster.sleep(SECOND_US // 10)
-        make_room(cluster)
+        make_space(cluster)
         await written(client, "new", 3)
         assert facts_of(broker.broker).postponed == 0
 
@@ -155,8 +155,8 @@ def test_a_broken_disk_ends_the_broker() -> None:
     assert broker.failure is not None and "disk write failed" in broker.failure
 
 
-def test_retention_makes_room_on_a_follower_that_takes_no_records() -> None:
-    """What its leader decided lies behind records that it has no room for."""
+def test_retention_makes_space_on_a_follower_that_takes_no_records() -> None:
+    """What its leader decided lies behind records that it has no space for."""
     cluster = SimCluster(3, 3, settings={**SETTINGS, "log.retention.check.interval.ms": "1000"})
     cluster.start()
     client = cluster.client()

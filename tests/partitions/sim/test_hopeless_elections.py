@@ -9,7 +9,7 @@ from tests.partitions.sim.test_draining import leaders, started
 
 
 def test_a_frozen_broker_leaves_partitions_with_two_replicas_without_a_majority(monkeypatch):
-    for name in "ROOM_MIN", "ROOM", "ROOM_MAX", "HOPELESS_MAX":
+    for name in "SLOTS_MIN", "SLOTS", "SLOTS_MAX", "HOPELESS_MAX":
         monkeypatch.setattr(campaigns, name, 2)
     cluster = started(1, partitions=60)
     client, frozen = cluster.client(), cluster.brokers[1]

@@ -18,7 +18,7 @@ from partitions.testing import SimBroker, SimClient, SimCluster
 from raftlog.testing.reactor import VirtualReactor
 from raftlog.types import ReplicaId, Role
 from tests.partitions.kit import batch_of
-from tests.partitions.sim.test_full_disk import MIB, SECOND_US, leave, make_room, started
+from tests.partitions.sim.test_full_disk import MIB, SECOND_US, leave, make_space, started
 
 TOPIC = "strict"
 
@@ -28,7 +28,7 @@ async def one_starved(cluster: SimCluster, client: SimClient) -> SimBroker:
     await client.create_topic(TOPIC, 1, 3, {"min.insync.replicas": "3"})
     await client.produce(TOPIC, 0, batch_of(b"before"))
     starved = next(b for b in cluster.running() if b is not cluster.leader(TOPIC, 0))
-    starved.broker.engine.has_room = lambda *_: False
+    starved.broker.engine.has_space = lambda *_: False
     await cluster.sleep(2 * SECOND_US)
     return starved
 
@@ -74,7 +74,7 @@ def test_beside_a_full_disk_nothing_is_appended_until_it_has_space() -> None:
         await cluster.sleep(2 * SECOND_US)
         with pytest.raises(KafkaError, check=lambda e: e.code is ErrorCode.NOT_ENOUGH_REPLICAS):
             offer(cluster, pytest.fail)
-        make_room(cluster)
+        make_space(cluster)
         assert await client.produce(TOPIC, 0, batch_of(b"after")) == 1
 
     cluster.run(story())
@@ -90,7 +90,7 @@ def test_a_batch_sent_again_waits_for_as_many_replicas() -> None:
         batch = batch_of(b"x", base_sequence=0, **facts)
         with pytest.raises(ClientError, check=lambda error: error.retriable):
             await client.produce(TOPIC, 0, batch)
-        starved.broker.engine.has_room = None
+        starved.broker.engine.has_space = None
         assert await client.produce(TOPIC, 0, batch) == 1
         assert cluster.replicas(TOPIC, 0)[starved.node].end_offset == 2
 

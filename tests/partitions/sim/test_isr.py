@@ -46,10 +46,10 @@ class Scene:
 
     def starve(self) -> None:
         """The follower stays connected, and drops what it gets for the partition."""
-        self.follower.broker.engine.has_room = lambda group, *_: not group.id
+        self.follower.broker.engine.has_space = lambda group, *_: not group.id
 
     def feed(self) -> None:
-        self.follower.broker.engine.has_room = lambda *_: True
+        self.follower.broker.engine.has_space = lambda *_: True
 
     def shown(self) -> set[frozenset[int]]:
         """The different answers of the running brokers."""

@@ -178,7 +178,7 @@ def test_a_cluster_of_level_4_is_not_marked(monkeypatch):
 
 
 @pytest.mark.parametrize("between", ["1", "1000000"], ids=["in a snapshot", "in the log"])
-def test_an_existing_directory_is_marked_at_its_start_if_there_is_room(between, monkeypatch):
+def test_an_existing_directory_is_marked_at_its_start_if_there_is_space(between, monkeypatch):
     cluster = started(monkeypatch, 7, settings={BETWEEN_SNAPSHOTS: between})
     wait(cluster, 1)
     for each in cluster.running():
@@ -188,13 +188,13 @@ def test_an_existing_directory_is_marked_at_its_start_if_there_is_room(between, 
     replace_file(broker.disk, FILE_NAME, encode_properties(unmarked))
     pwrite = VirtualFile.pwrite
 
-    def without_room(file, buffers, offset):
+    def without_space(file, buffers, offset):
         if file.path.startswith(FILE_NAME):
             file._disk.fail_write(code=28)
         pwrite(file, buffers, offset)
 
     with monkeypatch.context() as full:
-        full.setattr(VirtualFile, "pwrite", without_room)
+        full.setattr(VirtualFile, "pwrite", without_space)
         broker.start()
         wait(cluster, 1)
         assert (broker.running, versions(cluster)[0]) == (True, 3)

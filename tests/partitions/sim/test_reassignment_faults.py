@@ -215,7 +215,7 @@ def test_a_snapshot_is_received_again_after_the_replica_was_removed(
     cluster.run(story())
 
 
-def test_many_moves_to_a_dead_broker_leave_room_for_other_calls(
+def test_many_moves_to_a_dead_broker_leave_space_for_other_calls(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(rpc, "OPEN_CALLS_MAX", 100)  # of 10,000

@@ -130,7 +130,7 @@ async def elections(cluster, partitions):
 
 @pytest.mark.parametrize("event", ["failover", "start"])
 def test_partitions_in_use_get_their_leaders_before_the_idle_ones(event, monkeypatch):
-    for limit in ("ROOM", "ROOM_MAX"):
+    for limit in ("SLOTS", "SLOTS_MAX"):
         monkeypatch.setattr(f"raftlog.engine.campaigns.{limit}", 2)
     monkeypatch.setattr("raftlog.engine.campaigns.HOPELESS_MAX", 0)
     cluster, used = SimCluster(5, 3, whole_trace=False), range(54, 60)

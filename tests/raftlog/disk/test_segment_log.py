@@ -188,7 +188,7 @@ def test_compact_and_install() -> None:
 
 
 def test_the_loop_waits_for_no_disk_when_the_log_is_cut(monkeypatch: pytest.MonkeyPatch) -> None:
-    """To sync the directory, and to free the room of a large file, takes long."""
+    """To sync the directory, and to free the space of a large file, takes long."""
     fs, entries = disk(), _entries(24)
     log = _filled(fs, entries)
     sync = log.sync_job()

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from raftlog.core import Timing
-from raftlog.engine.campaigns import HOPELESS_MAX, ROOM, ROOM_MIN, Campaigns
+from raftlog.engine.campaigns import HOPELESS_MAX, SLOTS, SLOTS_MIN, Campaigns
 from raftlog.engine.group import NEVER_US
 from raftlog.types import METADATA_GROUP, Role
 
@@ -42,19 +42,19 @@ class World:
         self.campaigns.update(group, now_us)
 
 
-def test_a_campaign_that_ends_quickly_makes_room_for_two() -> None:
+def test_a_campaign_that_ends_quickly_frees_two_slots() -> None:
     world = World()
-    groups = world.groups(*range(1, ROOM + 5))
-    assert world.begun == groups[:ROOM]
+    groups = world.groups(*range(1, SLOTS + 5))
+    assert world.begun == groups[:SLOTS]
     world.campaigns.update(groups[0], 10)
-    assert len(world.begun) == ROOM
+    assert len(world.begun) == SLOTS
     world.win(groups[0], 10)
-    assert world.begun == groups[: ROOM + 2]
+    assert world.begun == groups[: SLOTS + 2]
 
 
 def test_those_written_last_leave_the_queue_first_on_the_replica_that_campaigns_first() -> None:
     world = World()
-    running = world.groups(*range(1, ROOM + 1))
+    running = world.groups(*range(1, SLOTS + 1))
     second = world.groups(100, written=9)
     idle = world.groups(101)
     idle[0].campaigns_first = True
@@ -63,24 +63,24 @@ def test_those_written_last_leave_the_queue_first_on_the_replica_that_campaigns_
     newer = world.groups(103, written=7, first=True)
     for group in running[:2]:
         world.win(group, 10)
-    assert world.begun[ROOM:] == [*newer, *older, *idle, *second]
+    assert world.begun[SLOTS:] == [*newer, *older, *idle, *second]
     assert not newer[0].campaigns_first
 
 
-def test_slow_ones_halve_the_room_down_to_the_least() -> None:
+def test_slow_ones_halve_the_slots_down_to_the_least() -> None:
     world = World()
-    groups = world.groups(*range(1, 3 * ROOM))
+    groups = world.groups(*range(1, 3 * SLOTS))
     slow = TIMING.election_max_us
-    for number, group in enumerate(groups[: ROOM - ROOM_MIN], 1):
+    for number, group in enumerate(groups[: SLOTS - SLOTS_MIN], 1):
         world.win(group, slow * number)
-        assert len(world.begun) == ROOM
-    world.win(groups[ROOM - ROOM_MIN], slow * ROOM)
-    assert len(world.begun) == ROOM + 1
+        assert len(world.begun) == SLOTS
+    world.win(groups[SLOTS - SLOTS_MIN], slow * SLOTS)
+    assert len(world.begun) == SLOTS + 1
 
 
 def test_one_without_answers_holds_up_the_others_for_a_while_only() -> None:
     world = World()
-    groups = world.groups(*range(1, ROOM + 2))
+    groups = world.groups(*range(1, SLOTS + 2))
     world.campaigns.update(groups[0], 2 * TIMING.election_max_us - 1)
     assert groups[-1] not in world.begun
     for group in groups[:-1]:
@@ -88,11 +88,11 @@ def test_one_without_answers_holds_up_the_others_for_a_while_only() -> None:
     assert groups[-1] in world.begun
 
 
-def test_the_metadata_group_and_those_who_cannot_win_take_no_room() -> None:
+def test_the_metadata_group_and_those_who_cannot_win_take_no_slots() -> None:
     world = World()
     world.hopeless = set(range(1_000, 1_000 + HOPELESS_MAX))
     alone = world.groups(*world.hopeless)
-    groups = world.groups(*range(1, ROOM + 2))
+    groups = world.groups(*range(1, SLOTS + 2))
     metadata = world.groups(METADATA_GROUP)
     assert world.begun == [*alone, *groups[:-1], *metadata]
 
@@ -107,17 +107,17 @@ def test_most_of_those_who_cannot_win_wait_for_a_connection() -> None:
     assert world.campaigns.reconnected() == []
 
 
-def test_a_group_that_is_removed_makes_room_or_waits_no_more() -> None:
+def test_a_group_that_is_removed_frees_its_slot_or_waits_no_more() -> None:
     world = World()
-    groups = world.groups(*range(1, ROOM + 3))
+    groups = world.groups(*range(1, SLOTS + 3))
     world.campaigns.forget(groups[-2], 1)
     world.campaigns.forget(groups[0], 1)
-    assert world.begun == [*groups[:ROOM], groups[-1]]
+    assert world.begun == [*groups[:SLOTS], groups[-1]]
 
 
-def test_a_campaign_that_has_become_hopeless_gives_up_its_room() -> None:
+def test_a_campaign_that_has_become_hopeless_gives_up_its_slot() -> None:
     world = World()
-    groups = world.groups(*range(1, ROOM + 3))
+    groups = world.groups(*range(1, SLOTS + 3))
     world.hopeless = {1}
     world.campaigns.update(groups[0], TIMING.election_max_us)
     assert world.begun == groups[:-1]

@@ -291,7 +291,7 @@ def test_a_group_that_has_ended_takes_no_snapshot() -> None:
         assert kept.disk.listdir("group") == ["snapshot"], "what was written is cleared away"
 
 
-def test_without_room_the_log_stays_and_the_next_one_is_tried() -> None:
+def test_without_space_the_log_stays_and_the_next_one_is_tried() -> None:
     kept = Kept()
     kept.node.slowest_live_match = 100
     kept.begin(EVERY)
@@ -306,7 +306,7 @@ def test_without_room_the_log_stays_and_the_next_one_is_tried() -> None:
     assert (kept.node.taken, kept.replica.snapshot_failed) == ([2 * EVERY], "")
 
 
-def test_a_sync_that_fails_is_final_even_for_lack_of_room() -> None:
+def test_a_sync_that_fails_is_final_even_for_lack_of_space() -> None:
     kept = Kept()
     kept.begin(EVERY)
     kept.disk.fail_sync(1, errno.ENOSPC)

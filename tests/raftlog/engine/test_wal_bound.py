@@ -99,7 +99,7 @@ def test_a_longer_log_opens_and_shrinks():
     assert sum(len(app.payloads) for app in load.node.apps.values()) > committed
 
 
-def test_other_leaders_and_own_clients_share_the_room():
+def test_other_leaders_and_own_clients_share_the_space():
     load = Load(nodes=3).run(2)
     for _ in range(3):
         before = {group: group.log.last() for group in load.engine.groups.values()}
@@ -113,7 +113,7 @@ def test_other_leaders_and_own_clients_share_the_room():
         assert group.log.last() == load.rig.leader(number).group(number).log.last()
 
 
-def test_a_full_log_has_room_for_elections_and_commands():
+def test_a_full_log_has_space_for_elections_and_commands():
     load = Load(4)
     load.node.process.latency = lambda random, background: 10**9 if background else 2000
     group = load.run(1).node.group(1)
@@ -139,7 +139,7 @@ def test_a_round_that_is_larger_than_the_reserve_passes_the_bound_by_its_own_fil
     assert load.sizes[-1] <= 4 * PART
 
 
-def test_an_offline_group_pins_nothing_once_there_is_room_for_its_entries():
+def test_an_offline_group_pins_nothing_once_there_is_space_for_its_entries():
     def full(*_):
         raise OSError(errno.ENOSPC, "No space left on device")
 

@@ -1,4 +1,4 @@
-"""Parts of the write-ahead log for which there is no room."""
+"""Parts of the write-ahead log for which there is no space."""
 
 from __future__ import annotations
 

@@ -147,8 +147,10 @@ def read(
         try:
             size, records = _wanted_in(batch, offsets, wanted, check)
             cut = (_found(partition, record, batch, wanted.whole) for record in records)
-            room = limit - len(found)
-            found += reversed(deque(cut, room)) if wanted.backward else list(islice(cut, room))
+            remaining = limit - len(found)
+            found += (
+                reversed(deque(cut, remaining)) if wanted.backward else list(islice(cut, remaining))
+            )
             decoded += size
         except KafkaError as error:
             problem = f"the batch at offset {header.base_offset} cannot be read: {error.message}"

@@ -260,7 +260,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         if member is None and not joins:
             raise _unknown(request.member_id)
         if member is None:
-            self.check_room()
+            self.check_capacity()
         elif not joins:  # a member may join again at any time: it has given up everything then
             self._check_epoch(member.position, request)
         return member
@@ -275,7 +275,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
             text = f"its epoch is {position.epoch}, not {request.epoch}: it has to join again"
             raise KafkaError(ErrorCode.FENCED_MEMBER_EPOCH, text)
 
-    def check_room(self) -> None:
+    def check_capacity(self) -> None:
         """Raise KafkaError if the group takes no more members."""
         if len(self.members) >= self.settings.max_size:
             text = f"the group has its {self.settings.max_size} members already"

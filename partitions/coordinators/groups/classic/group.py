@@ -120,7 +120,7 @@ class ClassicGroup:
         refusal = self._join_refusal(request)
         if refusal is not ErrorCode.NONE:
             self._answer_join(ticket, refusal, request.member_id)
-        elif not self._has_room(request):
+        elif not self._has_capacity(request):
             self._turn_away(now_us, ticket, request)
         elif self._phases.members and not self._compatible(request):
             self._answer_join(ticket, ErrorCode.INCONSISTENT_GROUP_PROTOCOL, request.member_id)
@@ -142,7 +142,7 @@ class ClassicGroup:
             return ErrorCode.INCONSISTENT_GROUP_PROTOCOL
         return ErrorCode.NONE
 
-    def _has_room(self, request: JoinRequest) -> bool:
+    def _has_capacity(self, request: JoinRequest) -> bool:
         """During a rebalance only the members that have joined count: so a group that is too large
         loses its slowest members. A static member that rejoins does not count as a new one."""
         if self.state is GroupState.EMPTY:

@@ -82,7 +82,7 @@ def _joining(group: ConsumerGroup, request: JoinRequest) -> Member[Subscription]
         raise KafkaError(ErrorCode.FENCED_INSTANCE_ID, text)
     member = holder or group.members.get(request.member_id)
     if member is None:
-        group.check_room()
+        group.check_capacity()
     return member
 
 

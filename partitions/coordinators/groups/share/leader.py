@@ -368,7 +368,7 @@ class LedSharePartition:
         self.skip_deleted()
         end = replica.last_stable_offset if rules.read_committed else replica.high_watermark
         if self._leader.is_full:
-            end = min(end, partition.end)  # Only finishing these makes room.
+            end = min(end, partition.end)  # Only finishing these makes space.
         for attempt in range(READS_MAX):
             offset = partition.next_offset(wanted.if_isolated)
             if offset is None or offset >= end:

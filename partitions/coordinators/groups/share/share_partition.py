@@ -17,8 +17,9 @@ not part of the durable state: the next leader begins it again for every record 
 is the mark of a record whose last delivery needs `isolation`.
 
 Offsets without a record (compacted, markers, aborted transactions) are archived when they are read.
-What is archived takes no room in the window, so any number of records can pass a slow one. Archived
-neighbours are one range, so there are at most twice as many ranges as records that take room.
+What is archived takes no space in the window, so any number of records can pass a slow one.
+Archived neighbours are one range, so there are at most twice as many ranges as records that take
+space.
 
 Neighbours with the same state are one range, so the cost depends on the number of batches, not of
 records. A lock is not part of the durable state: the next leader finds the record available, with
@@ -306,7 +307,7 @@ class SharePartition:
     @property
     @only_reads
     def size(self) -> int:
-        """Records that take room in the window."""
+        """Records that take space in the window."""
         return self.end - self.start - self._index.records[RecordState.ARCHIVED]
 
     @property
@@ -386,7 +387,7 @@ class SharePartition:
         """Lock available records of `read` for the member: `records_max`, and the rest of their
         batch unless `exactly`."""
         missing = read.missing()
-        self._extend(min(read.end, self._end_of_room(missing)))
+        self._extend(min(read.end, self._end_of_space(missing)))
         self._archive_missing(missing)
         chosen = list(self._choose(read, records_max, exactly, if_isolated))
         until_us = now_us + self.limits.lock_us
@@ -401,7 +402,7 @@ class SharePartition:
         self._traffic.delivered += sum([each.last + 1 - each.first for each in chosen])
         return chosen
 
-    def _end_of_room(self, missing: Iterable[tuple[int, int]]) -> int:
+    def _end_of_space(self, missing: Iterable[tuple[int, int]]) -> int:
         """Where the window is full, if it grows over these offsets without records."""
         end = self.end + max(0, self.limits.record_locks - self.size)
         for first, last in missing:

@@ -21,7 +21,7 @@ NOTE_CHARACTERS_MAX: Final = 4096
 NOTE_BOUNDS_MAX: Final = 8000
 """A note is encoded for each batch, so it must be small also before compression."""
 POSTPONED_MAX: Final = 4
-"""A note has room for so many postponed batches, whatever their offsets are."""
+"""A note has space for so many postponed batches, whatever their offsets are."""
 
 
 class Intent(NamedTuple):

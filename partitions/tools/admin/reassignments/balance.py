@@ -42,7 +42,7 @@ class Seen(NamedTuple):
 
     is_draining: bool
     sizes: Mapping[Place, int]
-    room_bytes: int | None = None
+    available_bytes: int | None = None
     """The free space above its minimum, if it tells that."""
 
 
@@ -80,43 +80,47 @@ def without(broker: int, there: Layout, seen: Mapping[int, Seen]) -> dict[Place,
         if broker in plan.get(place, nodes):
             raise Failed(
                 f"{place[0]}-{place[1]} has a replica on every other broker that is running, is "
-                "not drained and has room: add a broker first, or reduce the replicas with "
+                "not drained and has space: add a broker first, or reduce the replicas with "
                 "`quorate topic reassign`"
             )
     return plan
 
 
-async def require_room(client: Client, plan: Mapping[Place, Sequence[int]], there: Layout) -> None:
+async def require_space(client: Client, plan: Mapping[Place, Sequence[int]], there: Layout) -> None:
     """Fail if an operator's plan gives a broker more than its disk can take."""
     seen = await ask_all(client)
     sizes = _sizes(seen)
-    for node, room in sorted(_rooms(there, seen).items()):
+    for node, available in sorted(_available_bytes(there, seen).items()):
         new = [at for at in plan if node in plan[at] and node not in there.replicas[at]]
         needed = sum(sizes.get(place, 0) for place in new if place not in seen[node].sizes)
-        if needed > max(0, room):
+        if needed > max(0, available):
             raise Failed(
-                f"broker {node} would get {needed} bytes, and has room for {max(0, room)} above "
-                f"{_FREE_MIN}; nothing was moved"
+                f"broker {node} would get {needed} bytes, and has space for {max(0, available)} "
+                f"above {_FREE_MIN}; nothing was moved"
             )
 
 
-def _rooms(there: Layout, seen: Mapping[int, Seen]) -> dict[int, int]:
+def _available_bytes(there: Layout, seen: Mapping[int, Seen]) -> dict[int, int]:
     """What the known disks can take when the present moves have ended."""
-    rooms = {node: each.room_bytes for node, each in seen.items() if each.room_bytes is not None}
+    available = {
+        node: each.available_bytes
+        for node, each in seen.items()
+        if each.available_bytes is not None
+    }
     sizes = _sizes(seen)
     for place in there.leaving:
-        for node in rooms.keys() & there.replicas.get(place, ()):
-            rooms[node] -= sizes.get(place, 0) - seen[node].sizes.get(place, 0)
-    return rooms
+        for node in available.keys() & there.replicas.get(place, ()):
+            available[node] -= sizes.get(place, 0) - seen[node].sizes.get(place, 0)
+    return available
 
 
 def _members(there: Layout, seen: Mapping[int, Seen]) -> Iterator[Member]:
     """Brokers that are down, drained or full keep what they have."""
-    rooms = _rooms(there, seen)
+    available = _available_bytes(there, seen)
     for node, each in there.nodes.items():
         is_fair = each.is_live and node in seen and not seen[node].is_draining
-        share = Share.FAIR if is_fair and rooms.get(node, 0) >= 0 else Share.PRESENT
-        yield Member(node, each.host, each.rack, share, rooms.get(node))
+        share = Share.FAIR if is_fair and available.get(node, 0) >= 0 else Share.PRESENT
+        yield Member(node, each.host, each.rack, share, available.get(node))
 
 
 async def ask_all(client: Client) -> dict[int, Seen]:
@@ -130,8 +134,8 @@ async def ask_all(client: Client) -> dict[int, Seen]:
         free = log_dirs.row(nodes[0], address, answer, set())["free_bytes"]
         minimum = max(int(own.get(_FREE_MIN) or 0), 2 * int(own.get(_WAL_PART) or 0))
         # A disk that was full only takes writes again at an eighth above its minimum.
-        room = None if free is None else free - minimum - minimum // 8
-        return Seen(own.get(DRAINING) == "true", log_dirs.sizes(answer), room)
+        available = None if free is None else free - minimum - minimum // 8
+        return Seen(own.get(DRAINING) == "true", log_dirs.sizes(answer), available)
 
     answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), ask)
     return {node: each for node, each in answers.items() if not isinstance(each, ClientError)}

@@ -30,7 +30,7 @@ _NO_COPY = (
 )
 _ENDS = {
     STOP: "its reservation for stopping ends when it has restarted, or after two minutes",
-    SPACE: "its row ends when its disk has room again",
+    SPACE: "its row ends when its disk has space again",
     MOVE: "`quorate topic reassign TOPIC --cancel` ends its move",
 }
 """How the rows end that are no wishes."""

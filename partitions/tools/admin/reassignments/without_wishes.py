@@ -73,7 +73,7 @@ async def _renew(
 ) -> None:
     """Take the broker out of these partitions, and put it back in."""
     led, seen = await leaders(client), await balance.ask_all(client)
-    if broker in seen and (seen[broker].room_bytes or 0) < 0:
+    if broker in seen and (seen[broker].available_bytes or 0) < 0:
         raise Failed(f"the disk of broker {broker} is full; nothing was deleted")
     for topic, number in sorted(damaged):
         if led.get((topic, number), -1) < 0:

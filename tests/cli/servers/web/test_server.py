@@ -94,7 +94,7 @@ async def test_an_exception_ends_its_request_and_health_tells() -> None:
     assert "ZeroDivisionError" in told["reasons"][0]
 
 
-async def test_silent_connections_make_room(monkeypatch) -> None:
+async def test_silent_connections_make_space(monkeypatch) -> None:
     monkeypatch.setattr(server, "CONNECTIONS_MAX", 2)
     async with serving() as connect, await connect() as oldest, await connect():
         assert b" 200 " in await exchange(await connect(), request())

@@ -92,7 +92,7 @@ def test_what_is_true_of_every_plan(
 
 
 def test_racks_that_become_free_are_used() -> None:
-    """A replica that moves to another rack, for the sake of numbers, makes room for one of a rack
+    """A replica that moves to another rack, for the sake of numbers, makes space for one of a rack
     with two."""
     kinds = [("m1", None), ("m1", "b"), ("m2", "a"), ("m2", "b"), ("m3", "a")]
     members = [Member(at, *kind) for at, kind in enumerate([*kinds, ("m1", None), ("m4", None)])]

@@ -315,8 +315,10 @@ def test_the_list_of_aborted_transactions_without_records(services: FakeServices
         replica.store(1)
     parts = [("t", 0, 0), ("t", 1, 0), ("t", 2, 1), ("t", 3, 0)]
     body = Client(services).ask(1, 12, fetch(*parts, max_bytes=1, isolation_level=1))
-    _, no_room, at_the_end, unknown = (p.aborted_transactions for p in body.responses[0].partitions)
-    assert list(no_room) == list(at_the_end) == list(unknown) == []
+    _, no_space, at_the_end, unknown = (
+        p.aborted_transactions for p in body.responses[0].partitions
+    )
+    assert list(no_space) == list(at_the_end) == list(unknown) == []
 
 
 def test_divergence_at_the_end_of_the_log_does_not_wait(

@@ -131,7 +131,7 @@ def test_a_full_request_ends_the_old_session(
 
 
 @pytest.mark.parametrize("limit", ["sessions", "partitions"])
-def test_a_new_session_needs_room(
+def test_a_new_session_needs_space(
     services: FakeServices, consumer: Consumer, limit: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if limit == "sessions":
@@ -172,7 +172,7 @@ def test_a_session_ends_with_its_last_partition(services: FakeServices, consumer
     assert (consumer.session, len(services.for_data.fetch_sessions)) == (0, 0)
 
 
-def test_partitions_take_turns_when_there_is_room_for_one(services, consumer: Consumer) -> None:
+def test_partitions_take_turns_when_there_is_space_for_one(services, consumer: Consumer) -> None:
     for replica in services.replicas.values():
         replica.store(1)
     polls = [told(consumer.poll(max_bytes=1)) for _ in range(2)]

@@ -71,7 +71,7 @@ def bomb(records: int) -> bytes:
 
 
 def test_a_request_is_decoded_up_to_a_limit(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Each batch would delay the event loop by a second, and a request has room for thousands."""
+    """Each batch would delay the event loop by a second, and a request has space for thousands."""
     monkeypatch.setattr(record_checks, "RECORDS_MAX", 1000)
     assert answer(bomb(1001), "compact")[0] == ErrorCode.MESSAGE_TOO_LARGE
     assert answer(bomb(1001), "delete")[0] == 0

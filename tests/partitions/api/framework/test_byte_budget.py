@@ -3,7 +3,7 @@ from __future__ import annotations
 from partitions.api import ByteBudget
 
 
-def test_a_budget_wakes_who_waits_when_there_is_room() -> None:
+def test_a_budget_wakes_who_waits_when_there_is_space() -> None:
     budget = ByteBudget(10)
     woken: list[str] = []
     budget.take(25)
@@ -12,7 +12,7 @@ def test_a_budget_wakes_who_waits_when_there_is_room() -> None:
     forget = budget.watch(lambda: woken.append("b"))
     forget()
     budget.release(15)
-    assert woken == [], "full is not room"
+    assert woken == [], "a full budget has no space"
     budget.release(1)
     assert woken == ["a"]
     budget.release(1)

@@ -53,7 +53,7 @@ def test_max_records_counts_records_and_a_batch_is_decoded_once(
     assert len(decoded) == 2
 
 
-def test_a_gap_of_any_width_takes_no_room_in_the_window() -> None:
+def test_a_gap_of_any_width_takes_no_space_in_the_window() -> None:
     services, replica = sharing(1, limits=Limits(record_locks=3))
     compacted(replica, WIDE, range(WIDE, WIDE + 5), WIDE + 4)
     member = Member(services, "a", 1)

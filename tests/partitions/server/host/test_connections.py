@@ -112,15 +112,15 @@ def test_an_address_that_connects_too_often_is_refused_for_a_while() -> None:
 async def serving(
     limits: ConnectionLimits,
     services: FakeServices | None = None,
-    room: RequestBudget | None = None,
+    request_budget: RequestBudget | None = None,
 ) -> AsyncIterator[tuple[Connections, int]]:
     """A listener on loopback: (its connections, its port)."""
     reactor = TrioReactor()
     sock = socket.create_server(("127.0.0.1", 0))
     connections = Connections(reactor, limits)
-    services, room = services or FakeServices(), room or RequestBudget(1 << 28)
-    stalls = StallDetector(reactor, room, services.response_budget, CHECK_US)
-    shared = Shared(room, Pump(reactor), connections, stalls, Complaints(reactor))
+    services, request_budget = services or FakeServices(), request_budget or RequestBudget(1 << 28)
+    stalls = StallDetector(reactor, request_budget, services.response_budget, CHECK_US)
+    shared = Shared(request_budget, Pump(reactor), connections, stalls, Complaints(reactor))
     listener = Listener("PLAIN", sock, services.sessions, SessionLimits(), shared)
     async with trio.open_nursery() as nursery:
         await nursery.start(reactor.run)

@@ -104,13 +104,13 @@ async def test_no_part_of_it_lasts_longer_than_its_limit(autojump_clock: object)
 
 
 async def test_who_is_connected_is_served_on_and_nobody_else_gets_in() -> None:
-    reactor, services, room = TrioReactor(), FakeServices(), RequestBudget(1 << 28)
+    reactor, services, request_budget = TrioReactor(), FakeServices(), RequestBudget(1 << 28)
     sock = socket.create_server(("127.0.0.1", 0))
     port = sock.getsockname()[1]
     connections = Connections(reactor, AMPLE)
-    stalls = StallDetector(reactor, room, ByteBudget(1 << 28))
+    stalls = StallDetector(reactor, request_budget, ByteBudget(1 << 28))
     limits = SessionLimits()
-    shared = Shared(room, Pump(reactor), connections, stalls, Complaints(reactor))
+    shared = Shared(request_budget, Pump(reactor), connections, stalls, Complaints(reactor))
     listener = Listener("PLAIN", sock, services.sessions, limits, shared)
     async with trio.open_nursery() as nursery:
         await nursery.start(reactor.run)

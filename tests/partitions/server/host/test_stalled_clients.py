@@ -45,10 +45,10 @@ class Connection:
 def closed(connection: Connection, *, requests: bool, responses: bool) -> bool:
     """Is it closed within two looks while others wait for these?"""
     reactor = VirtualReactor(1)
-    room, budget = RequestBudget(1000), ByteBudget(100)
-    room.hold(1000 if requests else 0)
+    request_budget, budget = RequestBudget(1000), ByteBudget(100)
+    request_budget.hold(1000 if requests else 0)
     budget.take(100 if responses else 0)
-    stalls = StallDetector(reactor.process("broker"), room, budget, CHECK_US)
+    stalls = StallDetector(reactor.process("broker"), request_budget, budget, CHECK_US)
     stalls.watch(connection)
     reactor.run_until(reactor.now_us() + CHECK_US + 10)
     assert not connection.reason, "one look says nothing"
@@ -96,11 +96,11 @@ def test_who_is_closed(connection: object, for_requests: bool, for_responses: bo
 
 def test_who_waits_for_his_own_address_ends_nobody_elses_request() -> None:
     reactor = VirtualReactor(1)
-    room = RequestBudget(1 << 20)
+    request_budget = RequestBudget(1 << 20)
     greedy = [Session("greedy"), Session("greedy")]
-    assert room.acquire(greedy[0], 90 << 10)
-    assert not room.acquire(greedy[1], 90 << 10), "96 KiB are half"
-    stalls = StallDetector(reactor.process("broker"), room, ByteBudget(100), CHECK_US)
+    assert request_budget.acquire(greedy[0], 90 << 10)
+    assert not request_budget.acquire(greedy[1], 90 << 10), "96 KiB are half"
+    stalls = StallDetector(reactor.process("broker"), request_budget, ByteBudget(100), CHECK_US)
     slow, cause = [
         Connection(MIDDLE._replace(granted=90 << 10, address=address))
         for address in ("other", "greedy")
@@ -128,20 +128,20 @@ def test_little_left_to_take_counts_once_nobody_is_served(used: int, ended: bool
 
 
 class Session:
-    """Asks for room."""
+    """Asks for space."""
 
     def __init__(self, address: str) -> None:
         self.address = address
 
     def granted(self) -> None:
-        raise AssertionError("there is no room")
+        raise AssertionError("there is no space")
 
 
 def test_the_timer_rests_while_there_is_nobody() -> None:
     reactor = VirtualReactor(1)
-    room = RequestBudget(1000)
-    room.hold(1000)
-    stalls = StallDetector(reactor.process("broker"), room, ByteBudget(100), CHECK_US)
+    request_budget = RequestBudget(1000)
+    request_budget.hold(1000)
+    stalls = StallDetector(reactor.process("broker"), request_budget, ByteBudget(100), CHECK_US)
     first = Connection(MIDDLE)
     forget = stalls.watch(first)
     forget()
@@ -158,25 +158,25 @@ async def half(stream: trio.SocketStream, size: int) -> None:
     await stream.send_all(struct.pack(">ihhih", size, 0, 9, 1, -1) + bytes(500))
 
 
-async def test_room_moves_on_from_those_who_stop() -> None:
-    room = RequestBudget(1 << 20)
+async def test_space_moves_on_from_those_who_stop() -> None:
+    request_budget = RequestBudget(1 << 20)
     with capture_logs() as logs:
-        async with serving(AMPLE, room=room) as (connections, port):
+        async with serving(AMPLE, request_budget=request_budget) as (connections, port):
             streams = [await trio.open_tcp_stream("127.0.0.1", port) for _ in range(3)]
             for stream in streams:
                 await half(stream, 180 * 1024)
-            for stream in streams[:2]:  # the last has room then, and nobody waits for it
+            for stream in streams[:2]:  # the last has space then, and nobody waits for it
                 assert await ended(stream)
                 await ask_versions_anew(port)
             while connections.present > 1:
                 await trio.lowlevel.checkpoint()
-            assert room.statistics().waiting == 0
-            assert room.statistics().granted_bytes == 180 * 1024 + 4
+            assert request_budget.statistics().waiting == 0
+            assert request_budget.statistics().granted_bytes == 180 * 1024 + 4
             for stream in streams:
                 await stream.aclose()
             while connections.present:
                 await trio.lowlevel.checkpoint()
-    assert room.statistics() == (0, 0, 0)
+    assert request_budget.statistics() == (0, 0, 0)
     reasons = [line["reason"] for line in logs if line["event"] == "closing connection"]
     assert len(reasons) == 2
     assert all("queued.max.request.bytes" in reason for reason in reasons)

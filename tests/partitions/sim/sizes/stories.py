@@ -18,7 +18,7 @@ from tests.partitions.wire.bodies import classes_of
 
 TOPIC = "t"
 NO_SUCH_GROUP = (ErrorCode.INVALID_GROUP_ID, ErrorCode.GROUP_ID_NOT_FOUND)
-NO_ROOM = "the version of the request has no room for the value"
+NO_SPACE = "the version of the request has no space for the value"
 CLIENT_ID = ("header", "client_id")
 IDS = ("group_id", "transactional_id", "member_id", "group_instance_id")
 """They are changed in all requests of a story, and other fields in one kind of struct."""
@@ -59,7 +59,7 @@ class Teller:
             if "partitions/client" not in _files_of(error):
                 raise
             self.client.close()
-            self.errors.append(NO_ROOM)
+            self.errors.append(NO_SPACE)
         except ClientError as error:
             self.errors.append(error.code.name)
         raise Refused

@@ -155,7 +155,7 @@ class Walk:
         return offset
 
     async def read(self):
-        """From each offset with room for its batch or just not, and then as much as there is."""
+        """From each offset with space for its batch or just not, and then as much as there is."""
         where = TopicPartition(TOPIC, 0)
         for offset, (size, record) in enumerate(zip(self.sizes, self.written, strict=False)):
             part = await records.fetch(

@@ -21,7 +21,7 @@ from raftlog.testing.disk import VirtualDisk, VirtualFile
 from raftlog.testing.reactor import VirtualReactor
 from tests.partitions.storage.references.follower import CREATION, LARGE, SMALL, Follower
 from tests.partitions.storage.references.test_crashes import WAYS, cut_everywhere, recover, story
-from tests.partitions.storage.references.test_rules import ROOMY, SEGMENT
+from tests.partitions.storage.references.test_rules import AMPLE, SEGMENT
 from tests.soak import first
 
 PATH = "segment"
@@ -30,7 +30,7 @@ PATH = "segment"
 @pytest.fixture(autouse=True)
 def small_sizes(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(partition_log, "DIRECT_BYTES_MIN", LARGE)
-    monkeypatch.setattr(partition_log, "DIRECT_ROOM_BYTES", 0)
+    monkeypatch.setattr(partition_log, "DIRECT_FREE_BYTES", 0)
     monkeypatch.setattr(file_system, "CACHED_AFTER_READ", 0)
 
 
@@ -40,7 +40,7 @@ def content(disk: VirtualDisk, path: str = PATH) -> bytes:
 
 
 def test_the_sync_writes_a_large_batch_and_the_small_ones_behind_it() -> None:
-    follower = Follower(**ROOMY).warm_up()
+    follower = Follower(**AMPLE).warm_up()
     disk, partition = follower.disk, follower.partitions[1]
     before = disk.size(SEGMENT)
     for size in (5 * LARGE, SMALL):

@@ -12,7 +12,7 @@ from raftlog.wal.format import RecordKind
 from raftlog.wal.references import ReferencedFiles
 from tests.partitions.storage.references.follower import CREATION, LARGE, SMALL, Follower
 
-ROOMY = {"segment_bytes": 1 << 30, "part_bytes": 1 << 18}
+AMPLE = {"segment_bytes": 1 << 30, "part_bytes": 1 << 18}
 SEGMENT = f"{CREATION.path(1)}/{0:020d}.log"
 
 
@@ -22,7 +22,7 @@ def referenced(follower: Follower) -> int:
 
 def written(**options) -> Follower:
     """Each of two partitions has three acknowledged references, in rounds that they share."""
-    follower = Follower(**ROOMY, **options).warm_up()
+    follower = Follower(**AMPLE, **options).warm_up()
     for _ in range(3):
         for partition in follower.partitions.values():
             partition.append(LARGE)
@@ -36,7 +36,7 @@ def ends(follower: Follower) -> list[int | None]:
 
 
 def test_large_batches_are_written_once_and_a_start_replays_no_more_than_before() -> None:
-    follower = Follower(**ROOMY).warm_up()
+    follower = Follower(**AMPLE).warm_up()
     for number in range(60):
         if number == 20:  # the spare files exist
             before = follower.disk.written_bytes
@@ -46,11 +46,11 @@ def test_large_batches_are_written_once_and_a_start_replays_no_more_than_before(
     follower.disk.kill()
     before = follower.disk.written_bytes
     assert ends(follower.start()) == [31, 31]
-    assert follower.disk.written_bytes - before < 2.1 * ROOMY["part_bytes"], "copy and replay"
+    assert follower.disk.written_bytes - before < 2.1 * AMPLE["part_bytes"], "copy and replay"
 
 
 def test_many_partitions_with_a_medium_batch_each_get_few_syncs() -> None:
-    follower = Follower(groups=3 * PARALLEL_SYNCS, **ROOMY).warm_up()
+    follower = Follower(groups=3 * PARALLEL_SYNCS, **AMPLE).warm_up()
     for size, files in ((SMALL, 0), (LARGE, PARALLEL_SYNCS), (3 * LARGE, 3 * PARALLEL_SYNCS)):
         before = follower.disk.syncs
         for partition in follower.partitions.values():
@@ -60,7 +60,7 @@ def test_many_partitions_with_a_medium_batch_each_get_few_syncs() -> None:
 
 
 def test_one_large_batch_does_not_make_all_wait_for_many_small_ones() -> None:
-    follower = Follower(**ROOMY).warm_up()
+    follower = Follower(**AMPLE).warm_up()
     for size in [SMALL] * 100 + [LARGE]:
         follower.partitions[1].append(size)
         follower.run()
@@ -175,7 +175,7 @@ def test_after_a_clean_stop_nothing_is_copied(is_syncing: bool) -> None:
     assert (follower.disk.written_bytes - before > LARGE) == is_syncing
 
 
-def test_a_start_on_a_full_disk_has_room_for_the_copy() -> None:
+def test_a_start_on_a_full_disk_has_space_for_the_copy() -> None:
     follower = written()
     follower.disk.kill()
     follower.disk.capacity_bytes = follower.disk.root.used_bytes()

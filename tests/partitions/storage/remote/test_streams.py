@@ -1,4 +1,4 @@
-"""Consumers of more remote partitions than the cache has room for."""
+"""Consumers of more remote partitions than the cache has space for."""
 
 from __future__ import annotations
 
@@ -35,16 +35,16 @@ class Wide:
 
     def fetch(self, numbers):
         """As a Fetch of 50 MiB, which waits until it has any records. Returns their partitions."""
-        found, waits, room = [], {}, 50 * MIB
+        found, waits, bytes_left = [], {}, 50 * MIB
 
         def read(at, failure=None):
-            nonlocal room
+            nonlocal bytes_left
             assert failure is None
             waits.pop(at, None)
             try:
-                if room > 0 and self.offsets[at] < self.end:
+                if bytes_left > 0 and self.offsets[at] < self.end:
                     data, _ = self.parts[at].read_batches(self.offsets[at], MIB, self.end, True)
-                    self.offsets[at], room = end_of(data), room - len(data)
+                    self.offsets[at], bytes_left = end_of(data), bytes_left - len(data)
                     self.size += len(data)
                     found.append(at)
             except RemoteWouldBlock as blocked:

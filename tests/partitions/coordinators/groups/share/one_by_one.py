@@ -115,10 +115,10 @@ class History:
         end = found[-1][1] + 1 if found else self.log_end
         present = {n for a, b in found for n in range(a, b + 1)} - self.gaps
         window = range(partition.start, partition.end)
-        room = 40 - sum(self.expected(n).state is not ARCHIVED for n in window)
+        free_slots = 40 - sum(self.expected(n).state is not ARCHIVED for n in window)
         for n in range(offset, end):
-            room -= n in present and n not in window
-            if room < 0:
+            free_slots -= n in present and n not in window
+            if free_slots < 0:
                 break
             if n not in present and self.expected(n).state is AVAILABLE:
                 self.records[n] = Record(ARCHIVED)

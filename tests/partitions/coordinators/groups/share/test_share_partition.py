@@ -167,7 +167,7 @@ def missing_records_stay(self: SharePartition, missing: Any) -> None:
     pass
 
 
-def gaps_take_room(self: SharePartition, missing: Any) -> int:
+def gaps_take_space(self: SharePartition, missing: Any) -> int:
     return self.start + self.limits.record_locks
 
 
@@ -178,7 +178,7 @@ MUTANTS: list[tuple[str, Callable[..., Any]]] = [
     ("_returned", a_bad_record_returns_for_ever),
     ("expire", a_lock_never_ends),
     ("_archive_missing", missing_records_stay),
-    ("_end_of_room", gaps_take_room),
+    ("_end_of_space", gaps_take_space),
     ("_lost", SharePartition._returned),
 ]
 
@@ -193,7 +193,7 @@ def test_a_mistake_is_noticed(
             History(seed).play(STEPS)
 
 
-def test_finished_records_behind_a_slow_one_take_no_room() -> None:
+def test_finished_records_behind_a_slow_one_take_no_space() -> None:
     partition = new(record_locks=20)
     assert fetch(partition, "slow", records=1, size=1) == [(0, 0, 1)]
     for offset in range(1, 500):

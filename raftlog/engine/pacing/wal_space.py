@@ -1,7 +1,7 @@
-"""Spreads the room that the write-ahead log has left over the time until recycling frees more.
+"""Spreads the space that the write-ahead log has left over the time until recycling frees more.
 
-Room comes back in large pieces, seconds apart. Writers that ran up to the bound would stand until
-then. So once the log is long, written bytes are a debt, which is paid at the rate that the room
+Space comes back in large pieces, seconds apart. Writers that ran up to the bound would stand until
+then. So once the log is long, written bytes are a debt, which is paid at the rate that the space
 allows. Clients wait while there is any. Leaders' appends wait in memory, so they may run up more of
 it; clients then still get a share.
 """
@@ -13,12 +13,12 @@ import sys
 CLIENTS_SHARE = 4
 """Clients get at least one in so many bytes, however much other leaders send."""
 LEADERS_DEBT = 8
-"""Appends wait while their debt exceeds this part of the room."""
+"""Appends wait while their debt exceeds this part of the space."""
 SAVINGS = 32
-"""Writers that are slower than they may be save up to this part of the room for a burst."""
+"""Writers that are slower than they may be save up to this part of the space for a burst."""
 
 
-class WalRoom:
+class WalSpace:
     """Decides who has to wait for the write-ahead log's recycling."""
 
     def __init__(self) -> None:
@@ -32,14 +32,14 @@ class WalRoom:
         self.holds_clients, self.for_leaders = False, sys.maxsize
         self._debt = self._clients_debt = 0
 
-    def update(self, written: int, of_clients: int, room: int, elapsed: float) -> None:
+    def update(self, written: int, of_clients: int, free_bytes: int, elapsed: float) -> None:
         """Account for the bytes since the last call. `elapsed` is the time since then, as a part of
-        the time for which the room has to last."""
-        room = max(0, room)
-        paid, least = int(room * elapsed), -room // SAVINGS
+        the time for which the space has to last."""
+        free_bytes = max(0, free_bytes)
+        paid, least = int(free_bytes * elapsed), -free_bytes // SAVINGS
         self._debt = max(least, self._debt + written - paid)
         own = self._clients_debt + of_clients - paid // CLIENTS_SHARE
         self._clients_debt = max(least, min(own, self._debt))
-        self.holds_clients = not room or self._clients_debt > 0
+        self.holds_clients = not free_bytes or self._clients_debt > 0
         of_leaders = self._debt - max(0, self._clients_debt)
-        self.for_leaders = room // LEADERS_DEBT - of_leaders if room else -1
+        self.for_leaders = free_bytes // LEADERS_DEBT - of_leaders if free_bytes else -1

@@ -31,7 +31,7 @@ def killed_while_recycling_lags():
     async def fill():
         await client.create_topic("t", 1, 1)
         count = 0
-        while write_back._room.for_leaders >= 0 and not guard.is_tight:
+        while write_back._space.for_leaders >= 0 and not guard.is_tight:
             await client.produce("t", 0, batch_of(bytes(100_000)))
             await cluster.sleep(10_000)
             count += 1
@@ -51,7 +51,7 @@ def killed_while_recycling_lags():
     return disk, count
 
 
-def test_writers_leave_room_for_a_start_and_its_repetition():
+def test_writers_leave_space_for_a_start_and_its_repetition():
     disk, count = killed_while_recycling_lags()
     Wal.open(disk, "wal", part_bytes=PART_BYTES, random=Random(1))
     disk.kill()
@@ -65,7 +65,7 @@ def test_writers_that_only_heed_the_reserve_are_caught(monkeypatch):
         start(disk)
 
 
-def test_a_follower_leaves_room_for_its_start_and_catches_up_after_it():
+def test_a_follower_leaves_space_for_its_start_and_catches_up_after_it():
     cluster, client = with_partition(3, [1, 2, 3], SETTINGS)
     cluster.run(client.produce(TOPIC, 0, batch_of(b"x")))
     node = cluster.brokers[cluster.leader(TOPIC, 0).node % 3 + 1]
@@ -93,7 +93,7 @@ def test_a_follower_leaves_room_for_its_start_and_catches_up_after_it():
 def test_followers_that_only_heed_the_reserve_are_caught(monkeypatch):
     monkeypatch.setattr(Wal, "bytes_beside_copy", lambda self: self.bound_bytes)
     with pytest.raises(DiskFailed, match="No space left"):
-        test_a_follower_leaves_room_for_its_start_and_catches_up_after_it()
+        test_a_follower_leaves_space_for_its_start_and_catches_up_after_it()
 
 
 def test_a_copy_that_does_not_fit_gives_its_space_back():
