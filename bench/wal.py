@@ -23,7 +23,7 @@ from raftlog.wal.wal import Wal
 
 ENTRY_BYTES = 5 * 1024
 GROUPS = 10
-PART_BYTES = 16 * 1024 * 1024
+WAL_SEGMENT_BYTES = 16 * 1024 * 1024
 
 
 class _NoFile(VirtualFile):
@@ -66,22 +66,26 @@ class Rates(NamedTuple):
     p99_us: float
 
 
-def durable_rates(root: Path, parts: int = 6) -> tuple[Rates, Rates]:
+def durable_rates(root: Path, segments: int = 6) -> tuple[Rates, Rates]:
     """Rounds of 50 KiB on files that grow, then on the same files recycled."""
     wal, _ = Wal.open(
-        OsFileSystem(root), "wal", part_bytes=PART_BYTES, spare_parts=parts, random=Random(2)
+        OsFileSystem(root),
+        "wal",
+        part_bytes=WAL_SEGMENT_BYTES,
+        spare_parts=segments,
+        random=Random(2),
     )
     for group in range(GROUPS):
         wal.stage_create(group, b"")
-    rounds = (parts - 1) * PART_BYTES // (GROUPS * (ENTRY_BYTES + 64))
+    rounds = (segments - 1) * WAL_SEGMENT_BYTES // (GROUPS * (ENTRY_BYTES + 64))
     fresh = _stream(wal, 1, rounds)
     for group in range(GROUPS):
         wal.stage_checkpoint(group, Checkpoint(LogPosition(rounds, 1, rounds), b""))
     _sync(wal)
-    for part in wal.retirable():
-        wal.carry_forward(part.sequence)
+    for segment in wal.retirable():
+        wal.carry_forward(segment.sequence)
         _sync(wal)
-        wal.recycle(part.sequence)
+        wal.recycle(segment.sequence)
         _sync(wal)
     job = wal.prepare_spare_job()
     if job is not None:

@@ -2,7 +2,7 @@
 
 Durability is not the GroupLog's job: entries are durable in the shared write-ahead log
 first. A GroupLog writes its own files at once and without fsync; `sync` makes them durable
-before the part of the write-ahead log that covers them is recycled.
+before the segment of the write-ahead log that covers them is recycled.
 """
 
 from __future__ import annotations

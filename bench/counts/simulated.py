@@ -23,7 +23,7 @@ SETTINGS = {
     "wal.reference.min.bytes": str(128 * 1024),
     "wal.part.bytes": str(32 * 1024 * 1024),
 }
-"""As in production, but for the smaller parts of the write-ahead log."""
+"""As in production, but for the smaller segments of the write-ahead log."""
 
 
 def count(name: str, turns: int = 0) -> dict[str, float]:

@@ -9,7 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from bench.cluster import led_topic_on, metrics_at
-from bench.endurance.growth import WAL_MIB, WAL_PART_MIB
+from bench.endurance.growth import WAL_MIB, WAL_SEGMENT_MIB
 from bench.endurance.plan import DELIVERY_S, EVENTS, Plan, ms
 from jepsen.clients import delays
 from jepsen.clients.client import Client, Unsuitable
@@ -80,7 +80,7 @@ class Cluster(Quorate):
             "default.replication.factor": 3,
             "store.listener": self.store(node),
             "store.history.revisions": 20,
-            "wal.part.bytes": WAL_PART_MIB * MIB,
+            "wal.part.bytes": WAL_SEGMENT_MIB * MIB,
             "wal.max.bytes": WAL_MIB * MIB,
             "metadata.log.max.record.bytes.between.snapshots": 4096,
             "leader.imbalance.check.interval.seconds": round(cycle_s / 4),

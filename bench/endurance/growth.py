@@ -34,9 +34,10 @@ TOLERANCES = {
     FILES: (0.1, 50.0),
 }
 """A rise is tolerated up to this share of the first window, or up to this amount."""
-WAL_PART_MIB, WAL_MIB = 16, 128
+WAL_SEGMENT_MIB, WAL_MIB = 16, 128
 LIMITS = {
-    f"{BYTES}: brokers, write-ahead log": 3 * WAL_MIB + WAL_PART_MIB,  # A sample may see one twice.
+    # A sample may see one segment twice.
+    f"{BYTES}: brokers, write-ahead log": 3 * WAL_MIB + WAL_SEGMENT_MIB,
     f"{BYTES}: brokers, store": 3 * 64,
 }
 """These come and go in large files. They may do anything below their limit, and never exceed it."""

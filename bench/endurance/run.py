@@ -39,7 +39,7 @@ RATES = {"queue": 6, "subscribe": 6, "txn": 4, "share": 12, "table": 8, "delay":
 CLIENTS = 2
 VALUE_BYTES, VALUE_S = 100_000, 0.25
 PERIODIC_TASKS = {
-    "parts of the write-ahead log": "quorate_wal_rolls_total",
+    "segments of the write-ahead log": "quorate_wal_rolls_total",
     "compactions": "quorate_compactions_total",
     "scrubbed bytes": "quorate_scrub_read_bytes_total",
     "uploads": "kafka_server_brokertopicmetrics_remotecopyrequests_total",

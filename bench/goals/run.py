@@ -32,7 +32,7 @@ JVM_WARM_UP_S = 600.0
 JVM_LOAD_S_MAX = 8.0
 """The length of one load of that warm-up. At full speed, it writes gigabytes."""
 STEADY_S = 20.0
-"""At 10 MB/s, this fills three parts of the write-ahead log."""
+"""At 10 MB/s, this fills three segments of the write-ahead log."""
 ROUND_FACTOR = 4
 """No load is meant to take longer than so many rounds."""
 OVERDUE_S = 90

@@ -30,7 +30,7 @@ from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import read_properties
 from raftlog.storage import Checkpoint
 from raftlog.types import Entry, EntryKind, LogPosition
-from raftlog.wal.wal import PART_BYTES
+from raftlog.wal.wal import WAL_SEGMENT_BYTES
 
 BATCH_BYTES = 4096
 VALID_BYTES = 1024 * 1024
@@ -77,7 +77,7 @@ def extend_logs(data: Path, topic: str, fill: Callable[[PartitionLog, int], Chec
     """In a stopped broker's directory, call `fill(log, number of partitions)` for each log of a
     topic, and record the end that it returns."""
     fs = OsFileSystem(str(data))
-    found = opened(fs, read_properties(fs), PART_BYTES, None, SystemRandom())
+    found = opened(fs, read_properties(fs), WAL_SEGMENT_BYTES, None, SystemRandom())
     logs = {
         group: log
         for group, log in found.logs.items()

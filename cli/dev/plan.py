@@ -29,7 +29,7 @@ VOTERS_MAX = 3
 """The first brokers of a larger cluster are voters of the metadata quorum, the others observers."""
 CONSUMER_HEARTBEAT_MS = 500
 """Members learn of changes of their group with their heartbeats."""
-ONE_NODE_WAL_PART_BYTES = 16 * 1024 * 1024
+ONE_NODE_WAL_SEGMENT_BYTES = 16 * 1024 * 1024
 PLAN_FILE = "dev.json"
 FORMAT = 2
 """Version of the plan file. Format 1 did not record which directories had been formatted."""
@@ -217,8 +217,8 @@ def settings(broker: BrokerPlan, nodes: int, *, fsync: bool) -> dict[str, str | 
     if broker.store is not None:
         wanted["store.listener"] = str(broker.store)
     if nodes == 1:
-        # Small parts start faster: two are preallocated before the first write.
-        wanted["wal.part.bytes"] = ONE_NODE_WAL_PART_BYTES
+        # Small WAL segments start faster: two are preallocated before the first write.
+        wanted["wal.part.bytes"] = ONE_NODE_WAL_SEGMENT_BYTES
     return wanted if fsync else {**wanted, "unsafe.no.fsync": True}
 
 

@@ -20,7 +20,7 @@ from partitions.tools.errors import PreconditionFailed
 from raftlog.core.membership import voters_of
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.peer_addresses import read_addresses
-from raftlog.host.service import WAL_PART_BYTES
+from raftlog.host.service import WAL_SEGMENT_BYTES
 from raftlog.types import METADATA_GROUP
 
 
@@ -53,7 +53,7 @@ def recover_store(
     if choice.forced and plan is not None:
         mine = Report(plan.properties, mine.copies, (copy.group,))
         report = recover.keep_report(fs, wall_ms, json.dumps(recover.encode_report(mine, plan)))
-        size = part_bytes if in_broker else WAL_PART_BYTES
+        size = part_bytes if in_broker else WAL_SEGMENT_BYTES
         recover.force(fs, plan, wall_ms, part_bytes=size, random=SystemRandom())
     if output == "json":
         emit_json({**recover.encode_report(mine, plan), "compared": [compared_row(compared[0])]})

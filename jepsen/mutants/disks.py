@@ -42,7 +42,7 @@ def sync_only_the_reference(patch: Patch) -> None:
 @mutant(fault=16)
 def recover_without_checksums(patch: Patch) -> None:
     """Recovery accepts a torn round of the write-ahead log."""
-    patch.setattr(scan, "_body_is_valid", lambda part, found: True)
+    patch.setattr(scan, "_body_is_valid", lambda wal_segment, found: True)
 
 
 @mutant(fault=16)
@@ -84,7 +84,7 @@ def let_engines_stand(patch: Patch) -> None:
 
 @mutant()
 def let_the_wal_grow(patch: Patch) -> None:
-    """The write-ahead log holds nobody back, and releases its files only when no part waits."""
+    """The write-ahead log holds nobody back, and releases its files only when no segment waits."""
     prepare = Wal.prepare_spare_job
 
     def when_idle(self: Wal, **options: Any) -> Callable[[], None] | None:

@@ -38,7 +38,7 @@ from raftlog.disk.properties import (
 )
 from raftlog.disk.properties import FILE_NAME as PROPERTIES
 from raftlog.errors import Misconfigured
-from raftlog.host.service import WAL_PART_BYTES
+from raftlog.host.service import WAL_SEGMENT_BYTES
 from raftlog.logs import get_logger
 from raftlog.seams import FileSystem
 from raftlog.types import Configuration, ReplicaId
@@ -149,7 +149,7 @@ def _leftovers(fs: FileSystem) -> list[str]:
 
 
 def restore_into(
-    fs: FileSystem, name: str, state: bytes, address: str, *, part_bytes: int = WAL_PART_BYTES
+    fs: FileSystem, name: str, state: bytes, address: str, *, part_bytes: int = WAL_SEGMENT_BYTES
 ) -> None:
     """Make a member with `state` in the root of `fs`, which may be a mount point.
 

@@ -80,7 +80,7 @@ CONSENSUS: tuple[ConfigDef, ...] = (
         str(64 * _MIB),
         Scope.BROKER,
         Whole(_MIB, 4096 * _MIB),
-        "Size of one preallocated file of the write-ahead log.",
+        "Size of one segment of the write-ahead log, a preallocated file.",
         kafka=False,
     ),
     ConfigDef(

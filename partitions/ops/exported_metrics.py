@@ -577,7 +577,7 @@ CONSENSUS = Section(
             "Bytes of batches that were written only to their segments.",
         ),
         Metric("quorate_wal_unsynced_bytes", _G, (), "Bytes written that are not durable yet."),
-        Metric("quorate_wal_parts", _G, (), "Files of the write-ahead log, without spares."),
+        Metric("quorate_wal_parts", _G, (), "Segments of the write-ahead log, without spares."),
         Metric("quorate_wal_parts_bytes", _G, (), "Size of these files and the spares."),
         Metric("quorate_wal_limit_bytes", _G, (), "The bound of that size: see `wal.max.bytes`."),
         Metric("quorate_wal_spares", _G, (), "Preallocated spare files."),

@@ -36,7 +36,7 @@ from raftlog.types import (
     ReplicaId,
 )
 from raftlog.wal.synced_rounds import MARK_SUFFIX
-from raftlog.wal.wal import PART_BYTES, RecoveredGroup, Wal
+from raftlog.wal.wal import WAL_SEGMENT_BYTES, RecoveredGroup, Wal
 
 WAL_DIRECTORY = "wal"
 
@@ -130,7 +130,7 @@ class Opened(NamedTuple):
 
 
 def examine(
-    fs: FileSystem, part_bytes: int = PART_BYTES, verified: Iterable[int] = ()
+    fs: FileSystem, part_bytes: int = WAL_SEGMENT_BYTES, verified: Iterable[int] = ()
 ) -> Directory:
     """Inspect everything, without changing the disk. The partitions in `verified` are read whole.
 

@@ -19,7 +19,7 @@ from raftlog.disk.segment_log import SegmentLog
 from raftlog.errors import RaftError
 from raftlog.seams import FileSystem
 from raftlog.types import METADATA_GROUP, EntryKind, LogPosition
-from raftlog.wal.wal import PART_BYTES
+from raftlog.wal.wal import WAL_SEGMENT_BYTES
 
 PROTECTED = "peers.protected"
 """An empty file in every directory that has run with a secret or TLS."""
@@ -47,7 +47,7 @@ def may_stay_open(directory: str) -> bool:
 def image_of(fs: FileSystem) -> MetadataImage:
     """The metadata at the end of a stopped broker's log, committed or not. Changes nothing."""
     overlay = OverlayFileSystem(fs)
-    found = opened(overlay, read_properties(fs), PART_BYTES, [METADATA_GROUP], Random(0))
+    found = opened(overlay, read_properties(fs), WAL_SEGMENT_BYTES, [METADATA_GROUP], Random(0))
     try:
         log = found.logs.get(METADATA_GROUP)
         return _replayed(log) if isinstance(log, SegmentLog) else EMPTY_IMAGE

@@ -36,7 +36,7 @@ from raftlog.types import (
     ReplicaId,
     SnapshotMeta,
 )
-from raftlog.wal.wal import PART_BYTES
+from raftlog.wal.wal import WAL_SEGMENT_BYTES
 
 INDEXES_PER_TERM: Final = 1 << 24
 """The new log begins at this multiple of its term: 2**46 above the last recovery."""
@@ -58,7 +58,7 @@ def saved_parts(fs: FileSystem) -> Iterator[Iterator[bytes]]:
     properties, overlay = read_properties(fs), OverlayFileSystem(fs)
     if not overlay.exists(WAL_DIRECTORY):
         raise Misconfigured("it has no store: it was never started")
-    found = opened(overlay, properties, PART_BYTES, (GROUP, STORE_GROUP), Random(0))
+    found = opened(overlay, properties, WAL_SEGMENT_BYTES, (GROUP, STORE_GROUP), Random(0))
     try:
         copy = copy_of_store(Directory(properties, tuple(found.copies.values())))
         if copy.offline:

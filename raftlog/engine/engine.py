@@ -266,7 +266,7 @@ class Engine:
         self.request_flush()
 
     def checkpoint(self, group: Group) -> None:
-        """Sync a group's own files soon, without waiting for the WAL to recycle a part."""
+        """Sync a group's own files soon, without waiting for the WAL to recycle a segment."""
         self.after_durable(partial(self.checkpoints.request, group))
 
     def _checkpoint(self, groups: list[Group], done: Callable[[], None]) -> None:

@@ -19,7 +19,7 @@ from raftlog.ready import Ready
 from raftlog.storage import DirectLog, FileEnd, GroupLog, ReferableLog
 from raftlog.thresholds import threshold
 from raftlog.types import Entry, EntryKind, Role
-from raftlog.wal.wal import PART_BYTES, Wal
+from raftlog.wal.wal import WAL_SEGMENT_BYTES, Wal
 
 PARALLEL_SYNCS = threshold(8, tiny=(1, 2))
 """Files that hosts sync at the same time, besides the write-ahead log."""
@@ -82,7 +82,7 @@ class References:
         if size < self.min_bytes * (1 + len(synced) // PARALLEL_SYNCS):
             group.backlog_bytes += size
             return False
-        backlog = min(group.backlog_bytes, PART_BYTES)  # checkpoints have synced the rest
+        backlog = min(group.backlog_bytes, WAL_SEGMENT_BYTES)  # checkpoints have synced the rest
         group.backlog_bytes = max(0, backlog - BACKLOG_PER_BYTE * size)
         return not group.backlog_bytes
 

@@ -1,7 +1,7 @@
-"""Recycles parts of the write-ahead log: sync the logs, carry records forward, reuse the files.
+"""Recycles segments of the write-ahead log: sync the logs, carry records forward, reuse the files.
 
-A sweep does that for all parts that are complete when it begins, with one checkpoint for each log.
-So the further the disk is behind, the more a sync frees.
+A sweep does that for all segments that are complete when it begins, with one checkpoint for each
+log. So the further the disk is behind, the more a sync frees.
 
 While the log is short and the disk has space, a sweep is put off: a little, so that the replicas of
 a group do not sync at the same moment, and longer if it has many logs. After a start, their syncs
@@ -25,22 +25,22 @@ from raftlog.wal.wal import Wal
 MANY_LOGS = threshold(256, tiny=(2,))
 WAIT_US_EACH = 3_000
 """A sweep of many logs is put off by this time for each."""
-START_PARTS_MAX = 2
-"""A start does not wait with more old parts: a process that always ends early would pile them
+START_SEGMENTS_MAX = 2
+"""A start does not wait with more old segments: a process that always ends early would pile them
 up."""
 TURNS = 5
 TURN_US = 100_000
-"""Nodes take turns by their ids. All turns end within a quarter of the time that a part lasts."""
+"""Nodes take turns by their ids. All turns end within a quarter of a segment's lifetime."""
 GROUPS_PER_STEP = threshold(256, tiny=(1, 3))
 """Groups are carried forward so many at a time. Tens of thousands at once would block the event
 loop for longer than an election time-out."""
 STEPS_AHEAD = 2
 """The disk works on one step while a busy event loop learns that the other has ended."""
-PARTS_PER_STEP = threshold(4, tiny=(1,))
+SEGMENTS_PER_STEP = threshold(4, tiny=(1,))
 SPARES_MAX = 8
 SPARES_US = 10_000_000
 """The files of a sweep stay as spares, until the log has had nothing to recycle for this time, or
-for as long as SPARES_MAX parts used to last."""
+for as long as SPARES_MAX segments used to last."""
 FIRST_SWEEP_US = 1_000_000
 """Assumed until one has ended."""
 PAUSED_US = 10_000
@@ -50,9 +50,9 @@ NO_SPACE_US = 1_000_000
 
 @dataclass(slots=True)
 class _Sweep:
-    """What remains to do for some parts."""
+    """What remains to do for some segments."""
 
-    parts: deque[int]
+    segments: deque[int]
     dirty: list[tuple[int, int]]
     """Groups, each with the index that its checkpoint has to reach."""
     held: list[int]
@@ -63,7 +63,7 @@ class _Sweep:
 
 
 class WalRecycler:
-    """Recycles old parts and allocates spare ones whenever the WAL moves to a new part."""
+    """Recycles old segments and allocates spare ones whenever the WAL moves to a new segment."""
 
     def __init__(
         self,
@@ -85,19 +85,23 @@ class WalRecycler:
         self._is_starting = True
         self._active = -1
         self._rolled_us = self._tending_us = reactor.now_us()
-        self._part_us, self._sweep_us = 0, FIRST_SWEEP_US
-        """How long the last part, and the last sweep, have lasted."""
+        self._segment_us, self._sweep_us = 0, FIRST_SWEEP_US
+        """How long the last segment, and the last sweep, have lasted."""
         self._due_us: int | None = None
         self._timer: Timer | None = None
         self._sweep: _Sweep | None = None
         self._spares = 0
 
     def check(self) -> None:
-        """Called in every pass: start work if the WAL was just opened or moved to another part."""
+        """Called in every pass: start work if the WAL was just opened, or has a new segment."""
         active = self._wal.active_sequence
         if active != self._active:
             now_us = self._reactor.now_us()
-            self._active, self._part_us, self._rolled_us = active, now_us - self._rolled_us, now_us
+            self._active, self._segment_us, self._rolled_us = (
+                active,
+                now_us - self._rolled_us,
+                now_us,
+            )
             self._after_durable(self._work)
 
     def stop(self) -> None:
@@ -122,29 +126,29 @@ class WalRecycler:
         self._timer = self._reactor.call_at(due_us, partial(self._after_durable, then))
 
     def _work(self, *, allocate: bool = True) -> None:
-        """Sweep the parts that are complete; if there are none, allocate missing spares."""
+        """Sweep the segments that are complete; if there are none, allocate missing spares."""
         if self._busy or self._is_stopped:
             return
         wal, now_us = self._wal, self._reactor.now_us()
-        parts = wal.surplus_parts()
+        segments = wal.surplus_parts()
         is_starting, self._is_starting = self._is_starting, False
-        if not parts:
+        if not segments:
             if wal.spares > 1 and self._spares:
-                self._later(min(SPARES_US, SPARES_MAX * self._part_us), self._drop_spares)
+                self._later(min(SPARES_US, SPARES_MAX * self._segment_us), self._drop_spares)
             if allocate:
                 self._tend_files(partial(self._work, allocate=False), allocate=True)
             return
         if self._due_us is None:
-            is_piled_up = is_starting and len(parts) > START_PARTS_MAX
-            self._due_us = now_us + (0 if is_piled_up else self._delay_us(parts[-1]))
+            is_piled_up = is_starting and len(segments) > START_SEGMENTS_MAX
+            self._due_us = now_us + (0 if is_piled_up else self._delay_us(segments[-1]))
         if now_us < self._due_us and not wal.is_long and wal.may_grow():
             self._later(self._due_us - now_us, self._work)
         else:
-            self._begin(parts)
+            self._begin(segments)
 
     def _delay_us(self, last: int) -> int:
         logs = len(self._wal.dirty_through(last))
-        turn_us = self._turn * min(TURN_US, self._part_us // (4 * TURNS))
+        turn_us = self._turn * min(TURN_US, self._segment_us // (4 * TURNS))
         return turn_us + (WAIT_US_EACH * logs if logs >= MANY_LOGS else 0)
 
     def _drop_spares(self) -> None:
@@ -153,7 +157,7 @@ class WalRecycler:
             self._work()
 
     def _tend_files(self, then: Callable[[], None], *, allocate: bool) -> None:
-        """After a failed allocation, the next is tried when the log moves to another part."""
+        """After a failed allocation, the next is tried when the log moves to another segment."""
         job = self._wal.prepare_spare_job(keep=self._spares, allocate=allocate)
         was_busy, self._busy = self._busy, True
         self._tending_us = self._reactor.now_us()
@@ -170,13 +174,13 @@ class WalRecycler:
         else:
             self._reactor.offload(job, done, background=True)
 
-    def _begin(self, parts: list[int]) -> None:
-        dirty, held = self._wal.dirty_through(parts[-1]), self._wal.held_through(parts[-1])
+    def _begin(self, segments: list[int]) -> None:
+        dirty, held = self._wal.dirty_through(segments[-1]), self._wal.held_through(segments[-1])
         syncing = -(-len(dirty) // checkpoints.LOGS_PER_STEP)
         steps = max(1, syncing, -(-len(held) // GROUPS_PER_STEP))
-        sweep = self._sweep = _Sweep(deque(parts), dirty, held, self._reactor.now_us(), steps)
+        sweep = self._sweep = _Sweep(deque(segments), dirty, held, self._reactor.now_us(), steps)
         self._busy, may_grow = True, self._wal.may_grow()
-        self._spares = min(SPARES_MAX, max(len(parts), self._spares - 1)) if may_grow else 0
+        self._spares = min(SPARES_MAX, max(len(segments), self._spares - 1)) if may_grow else 0
         for _ in range(min(STEPS_AHEAD, steps)):
             self._step(sweep)
 
@@ -195,7 +199,7 @@ class WalRecycler:
     def _stepped(self, sweep: _Sweep) -> None:
         if self._is_stopped:
             return
-        self._wal.carry_forward(sweep.parts[-1], sweep.held[sweep.ended :: sweep.steps])
+        self._wal.carry_forward(sweep.segments[-1], sweep.held[sweep.ended :: sweep.steps])
         sweep.ended += 1
         is_last = sweep.ended == sweep.steps
         self._after_durable(partial(self._recycle, sweep) if is_last else lambda: None)
@@ -203,21 +207,21 @@ class WalRecycler:
             self._step(sweep)
 
     def _recycle(self, sweep: _Sweep) -> None:
-        """Recycle some parts, and release their files before anything else is begun."""
+        """Recycle some segments, and release their files before anything else is begun."""
         count = 0
-        while sweep.parts and count < PARTS_PER_STEP:
-            keep = self._wal.keep_job(sweep.parts[0])
+        while sweep.segments and count < SEGMENTS_PER_STEP:
+            keep = self._wal.keep_job(sweep.segments[0])
             if keep is not None and not count:
                 self._reactor.offload(keep, partial(self._kept, sweep), background=True)
                 return
-            if keep is not None or not self._wal.recycle(sweep.parts[0]):
+            if keep is not None or not self._wal.recycle(sweep.segments[0]):
                 break
-            sweep.parts.popleft()
+            sweep.segments.popleft()
             count += 1
         if count:
             then = partial(self._recycle, sweep)
             self._after_durable(partial(self._tend_files, then, allocate=False))
-        elif sweep.parts:  # a log was cut, or its group is paused
+        elif sweep.segments:  # a log was cut, or its group is paused
             self._later(PAUSED_US, partial(self._end, sweep))
         else:
             self._due_us = None

@@ -73,8 +73,8 @@ from raftlog.wal.wal import Recovered, Wal
 
 log = get_logger()
 
-WAL_PART_BYTES = 16 * 1024 * 1024
-"""Size of a part of the write-ahead log; two parts are allocated at the start."""
+WAL_SEGMENT_BYTES = 16 * 1024 * 1024
+"""Size of a segment of the write-ahead log; two are allocated at the start."""
 RESERVE = 24
 """Spare descriptors, for a time in which the program around the node has used up all others."""
 CHECK_S = 0.25
@@ -219,7 +219,7 @@ class RaftHost:
         *,
         timing: Timing | None = None,
         listen: tuple[str, int] | None = None,
-        wal_part_bytes: int = WAL_PART_BYTES,
+        wal_part_bytes: int = WAL_SEGMENT_BYTES,
         secret: str = "",
         sync: bool = True,
         tls: PeerTls | None = None,

@@ -29,8 +29,8 @@ from raftlog.testing.reactor import VirtualProcess, VirtualReactor
 from raftlog.types import Buffer, Configuration, ReplicaId, Role
 from raftlog.wal.wal import Wal
 
-WAL_PART_BYTES = 64 * 1024
-"""Small, so that parts are recycled within a test."""
+WAL_SEGMENT_BYTES = 64 * 1024
+"""Small, so that segments are recycled within a test."""
 PATIENCE_S = 30.0
 
 Machines = Mapping[int, StateMachine[Any]]
@@ -164,7 +164,7 @@ class VirtualNode:
         name = f"node{self.id.node}"
         self.process = self.service.reactor.process(name, incarnation=self._starts)
         wal, recovered = Wal.open(
-            self.disk, "wal", part_bytes=WAL_PART_BYTES, random=self.process.random
+            self.disk, "wal", part_bytes=WAL_SEGMENT_BYTES, random=self.process.random
         )
         timing = self.service.timing
         self.engine = Engine(self.id, self.process, wal, self, timing, self._failed)

@@ -1,4 +1,4 @@
-"""Files of old parts, which are not kept open: there are many while recycling lags behind."""
+"""Files of old segments, which are not kept open: there are many while recycling lags behind."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from typing import NoReturn
 from raftlog.seams import FileSystem
 from raftlog.thresholds import threshold
 from raftlog.types import Buffer
-from raftlog.wal.state import Part
+from raftlog.wal.state import WalSegment
 
-OPEN_PARTS = threshold(4, tiny=(1,))
-"""The newest parts stay open, and so do those with rounds that are not durable."""
+OPEN_SEGMENTS = threshold(4, tiny=(1,))
+"""The newest segments stay open, and so do those with rounds that are not durable."""
 
 
 class ClosedFile:
@@ -47,7 +47,7 @@ class ClosedFile:
         """Does nothing."""
 
 
-def close_part(fs: FileSystem, directory: str, part: Part) -> None:
-    """Release the descriptor of a part that this process has no unsynced writes in."""
-    file, part.file = part.file, ClosedFile(fs, f"{directory}/{part.name}")
+def close_segment(fs: FileSystem, directory: str, segment: WalSegment) -> None:
+    """Release the descriptor of a segment that this process has no unsynced writes in."""
+    file, segment.file = segment.file, ClosedFile(fs, f"{directory}/{segment.name}")
     file.close()

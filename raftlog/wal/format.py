@@ -1,20 +1,22 @@
 """The bytes of the write-ahead log. All integers are little-endian.
 
-A *part* is a file: a header of one sector, then rounds one after another.
+A *segment* of the log is a file: a header of one sector, then rounds one after another.
 
-    part header   magic, version, sequence, epoch, epoch of the part before, first round,
-                  durable round, low round, supersedes, size, CRC
-    round header  magic, flags, epoch, round, durable round, low round, records, body bytes,
-                  CRC of the body, CRC of this header                              (64 bytes)
-    round body    `records` rows of 48 bytes (the table), then the payloads in the same order
+    segment header   magic, version, sequence, epoch, epoch of the segment before, first number,
+                     durable number, low number, supersedes, size, CRC
+    commit header    magic, flags, epoch, number, durable number, low number, records, body bytes,
+                     CRC of the body, CRC of this header                              (64 bytes)
+    commit body      `records` rows of 48 bytes (the table), then the payloads in the same order
 
-Every CRC is CRC-32C that starts from a salt of the part's epoch, a number drawn anew each time a
-file becomes a part, so the old contents of a reused file are never valid.
+The numbers are those of rounds, which are counted from 1 over all segments.
 
-Version 1 had no size in the part header; it is read as size 0 (unknown).
+Every CRC is CRC-32C that starts from a salt of the segment's epoch, a number drawn anew each time a
+file becomes a segment, so the old contents of a reused file are never valid.
 
-A part with sequence 0 is a spare. A part that `supersedes` sequence s replaces all parts from
-s up to its own: recovery writes its header last, so that the replacement is one sector write.
+Version 1 had no size in the segment header; it is read as size 0 (unknown).
+
+A segment with sequence 0 is a spare. A segment that `supersedes` sequence s replaces all segments
+from s up to its own: recovery writes its header last, so that the replacement is one sector write.
 """
 
 from __future__ import annotations
@@ -31,7 +33,7 @@ from raftlog.types import Buffer
 
 VERSION: Final = 2
 SECTOR_BYTES: Final = 512
-PART_HEADER_BYTES: Final = SECTOR_BYTES
+SEGMENT_HEADER_BYTES: Final = SECTOR_BYTES
 ROUND_HEADER_BYTES: Final = 64
 ROW_BYTES: Final = 48
 RECORDS_MAX: Final = 65_536
@@ -39,15 +41,15 @@ RECORDS_MAX: Final = 65_536
 PAYLOAD_BYTES_MAX: Final = 2**31 - 1
 """The largest payload; a larger one is refused when it is staged."""
 
-PART_MAGIC: Final = b"QRWALPRT"
+SEGMENT_MAGIC: Final = b"QRWALPRT"
 ROUND_MAGIC: Final = b"QRND"
 FLAG_CLEAN: Final = 1
 """Round flag: the last round of a clean shutdown."""
 _FLAGS_KNOWN: Final = FLAG_CLEAN
 
-_PART: Final = Struct("<8sI4xQQQQQQQQ")
-_PART_1: Final = Struct("<8sI4xQQQQQQQ")
-_VERSIONS: Final = {1: _PART_1, VERSION: _PART}
+_SEGMENT: Final = Struct("<8sI4xQQQQQQQQ")
+_SEGMENT_1: Final = Struct("<8sI4xQQQQQQQ")
+_VERSIONS: Final = {1: _SEGMENT_1, VERSION: _SEGMENT}
 _ROUND: Final = Struct("<4sIQQQQIIQI")
 _CRC: Final = Struct("<I")
 _SPREAD: Final = 0x9E3779B97F4A7C15
@@ -113,24 +115,24 @@ def decode_reference(data: bytes) -> Reference:
     return Reference(position, length, crc, data[_REFERENCE.size :].decode())
 
 
-class PartHeader(NamedTuple):
-    """The first sector of a part."""
+class WalSegmentHeader(NamedTuple):
+    """The first sector of a segment."""
 
     sequence: int
-    """Position of the part in the log; 0 for a spare."""
+    """Position of the segment in the log; 0 for a spare."""
     epoch: int
     previous: int
-    """Epoch of the previous part, which reveals a missing part in between."""
+    """Epoch of the previous segment, which reveals a missing segment in between."""
     first_round: int
     durable: int
     """Last round known to be durable when the header was written."""
     low: int
     """First round that was still needed when the header was written."""
     supersedes: int
-    """First sequence that this part replaces; its own when it replaces none."""
+    """First sequence that this segment replaces; its own when it replaces none."""
     size: int = 0
     """Bytes of the file that were durable before this header was written. A shorter file was
-    truncated. 0 if unknown: the part grows with its rounds, or has version 1."""
+    truncated. 0 if unknown: the segment grows with its rounds, or has version 1."""
 
 
 class RoundHeader(NamedTuple):
@@ -152,35 +154,35 @@ class RoundHeader(NamedTuple):
         return bool(self.flags & FLAG_CLEAN)
 
 
-SPARE: Final = PartHeader(0, 0, 0, 0, 0, 0, 0)
+SPARE: Final = WalSegmentHeader(0, 0, 0, 0, 0, 0, 0)
 
 
 def new_epoch(random: Random, sequence: int) -> int:
-    """Draw an epoch for part `sequence`, unique even if a restart repeats the random numbers."""
+    """Draw an epoch for segment `sequence`, unique even if a restart repeats the random numbers."""
     return random.getrandbits(64) ^ (sequence * _SPREAD & _U64)
 
 
 def salt_of(epoch: int) -> int:
-    """The initial value of all CRCs in a part."""
+    """The initial value of all CRCs in a segment."""
     return (epoch ^ (epoch >> 32)) & 0xFFFFFFFF
 
 
-def encode_part_header(header: PartHeader) -> bytes:
-    """Encode a part header as one sector."""
-    fixed = _PART.pack(PART_MAGIC, VERSION, *header)
+def encode_segment_header(header: WalSegmentHeader) -> bytes:
+    """Encode a segment header as one sector."""
+    fixed = _SEGMENT.pack(SEGMENT_MAGIC, VERSION, *header)
     sealed = fixed + _CRC.pack(crc32c(fixed))
-    return sealed + bytes(PART_HEADER_BYTES - len(sealed))
+    return sealed + bytes(SEGMENT_HEADER_BYTES - len(sealed))
 
 
-def decode_part_header(sector: bytes) -> PartHeader | None:
-    """Decode a part header; None if the file never became a part (empty, zeros, cut short).
+def decode_segment_header(sector: bytes) -> WalSegmentHeader | None:
+    """Decode a segment header; None if the file never became a segment (empty, zeros, cut short).
 
     Raises ValueError, with the reason, if the sector holds anything else.
     """
-    if len(sector) < PART_HEADER_BYTES or not any(sector):
+    if len(sector) < SEGMENT_HEADER_BYTES or not any(sector):
         return None
-    magic, version = _PART.unpack_from(sector)[:2]
-    if magic != PART_MAGIC:
+    magic, version = _SEGMENT.unpack_from(sector)[:2]
+    if magic != SEGMENT_MAGIC:
         raise ValueError("it does not begin like a write-ahead log file")
     layout = _VERSIONS.get(version)
     if layout is None:
@@ -188,7 +190,7 @@ def decode_part_header(sector: bytes) -> PartHeader | None:
         raise ValueError(f"its format version is {version}, this release reads {known}")
     if _CRC.unpack_from(sector, layout.size)[0] != crc32c(sector[: layout.size]):
         raise ValueError("the checksum of its header is wrong")
-    return PartHeader(*layout.unpack_from(sector)[2:])
+    return WalSegmentHeader(*layout.unpack_from(sector)[2:])
 
 
 def encode_round_header(epoch: int, header: RoundHeader, salt: int | None = None) -> bytes:

@@ -1,7 +1,7 @@
-"""The entries of offline groups, which leave the write-ahead log before their part is recycled.
+"""The entries of offline groups, which leave the write-ahead log before their segment is recycled.
 
 An offline group gets no checkpoint, so the log may have the only durable copy of its last entries.
-They move to `offline/<group>-<digest>-<round>` in the log's directory, a file for each part. The
+They move to `offline/<group>-<digest>-<round>` in the log's directory, a file for each segment. The
 digest of the group's creation and vote tells the files of an earlier replica of the group apart.
 Earlier releases ignore the folder.
 
@@ -25,16 +25,16 @@ from raftlog.seams import FileSystem
 from raftlog.types import NO_HARD_STATE, Entry, EntryKind, HardState
 from raftlog.wal.format import (
     FLAG_TORN,
-    PART_HEADER_BYTES,
     ROW,
     ROW_BYTES,
+    SEGMENT_HEADER_BYTES,
     RecordKind,
     decode_reference,
 )
 from raftlog.wal.references import as_entry, read_payload
 from raftlog.wal.replay import RecoveredGroup, describe_loss
 from raftlog.wal.scan import Row, read_round
-from raftlog.wal.state import GroupState, Part
+from raftlog.wal.state import GroupState, WalSegment
 
 FOLDER: Final = "offline"
 _MAGIC: Final = b"QKept\x00\x00\x01"
@@ -47,7 +47,7 @@ _Wanted = dict[int, tuple[str, range]]
 
 
 class _File(NamedTuple):
-    """The entries of one group in one part, and the files that they make needless."""
+    """The entries of one group in one segment, and the files that they make needless."""
 
     name: str
     records: list[_Record]
@@ -80,8 +80,8 @@ class KeptEntries:
         self._folder = f"{directory}/{FOLDER}"
         self._listed: dict[str, list[str]] | None = None
         """The names by their stem are listed once, because thousands of groups may ask."""
-        self._unsaved: list[tuple[Part, dict[int, list[Row]]]] | None = None
-        """The rows that `preview` has found in the parts, by group."""
+        self._unsaved: list[tuple[WalSegment, dict[int, list[Row]]]] | None = None
+        """The rows that `preview` has found in the segments, by group."""
         self.is_saved = False
         """Was a `tail` read since the last group went offline? Then all jobs have run."""
 
@@ -89,16 +89,18 @@ class KeptEntries:
         """Another group has gone offline, or the start is over."""
         self._listed, self._unsaved, self.is_saved = None, None, False
 
-    def job(self, part: Part, states: Iterable[GroupState]) -> Callable[[], None]:
-        """A job that durably copies these groups' entries from a complete part. OSError."""
-        return partial(self._copy, part, _wanted(part, states))
+    def job(self, segment: WalSegment, states: Iterable[GroupState]) -> Callable[[], None]:
+        """A job that durably copies these groups' entries from a complete segment. OSError."""
+        return partial(self._copy, segment, _wanted(segment, states))
 
-    def _rows(self, part: Part, wanted: _Wanted) -> dict[int, list[Row]]:
+    def _rows(self, segment: WalSegment, wanted: _Wanted) -> dict[int, list[Row]]:
         rows: dict[int, list[Row]] = {group: [] for group in wanted}
-        with closing(self._fs.open(f"{self._directory}/{part.name}")) as file:
-            own = Part(part.name, file, part.sequence, part.epoch, part.first_round)
-            position = PART_HEADER_BYTES
-            while position < part.end and (found := read_round(own, position, part.end)):
+        with closing(self._fs.open(f"{self._directory}/{segment.name}")) as file:
+            own = WalSegment(
+                segment.name, file, segment.sequence, segment.epoch, segment.first_round
+            )
+            position = SEGMENT_HEADER_BYTES
+            while position < segment.end and (found := read_round(own, position, segment.end)):
                 position = found.end
                 for row in found.rows():
                     is_entry = row.kind in (RecordKind.ENTRY, RecordKind.REFERENCE)
@@ -106,22 +108,24 @@ class KeptEntries:
                         rows[row.group].append(row)
         return rows
 
-    def _file_of(self, part: Part, rows: list[Row], stem: str, names: Iterable[str]) -> _File:
-        with closing(self._fs.open(f"{self._directory}/{part.name}")) as file:
+    def _file_of(
+        self, segment: WalSegment, rows: list[Row], stem: str, names: Iterable[str]
+    ) -> _File:
+        with closing(self._fs.open(f"{self._directory}/{segment.name}")) as file:
             records = [(row, file.pread(row.length, row.position)) for row in rows]
-        # A recovery joins parts, so an earlier process may have made several files of this one.
-        first, last = f"{stem}{part.first_round:020d}", f"{stem}{part.last_round:020d}"
+        # A recovery joins segments, so an earlier process may have made several files of this one.
+        first, last = f"{stem}{segment.first_round:020d}", f"{stem}{segment.last_round:020d}"
         earlier = [name for name in names if first <= name <= last]
         replaced = [name for name in earlier if name != first]
         return _File(first, self._with_payloads(records, earlier), replaced)
 
-    def _copy(self, part: Part, wanted: _Wanted) -> None:
-        rows, self._listed = self._rows(part, wanted), None
+    def _copy(self, segment: WalSegment, wanted: _Wanted) -> None:
+        rows, self._listed = self._rows(segment, wanted), None
         self._fs.mkdir(self._folder)
         self._fs.sync_directory(self._directory)
         listed, replaced = self._by_stem(), []
         for group, (stem, _) in wanted.items():
-            file = self._file_of(part, rows.pop(group), stem, listed.get(stem, ()))
+            file = self._file_of(segment, rows.pop(group), stem, listed.get(stem, ()))
             self._write(file.name, file.records)
             replaced += file.replaced
         self._fs.sync_directory(self._folder)
@@ -129,7 +133,7 @@ class KeptEntries:
             self._fs.unlink(f"{self._folder}/{name}")
         if replaced:
             self._fs.sync_directory(self._folder)
-        part.kept.update(wanted)
+        segment.kept.update(wanted)
 
     def _with_payloads(self, records: list[_Record], earlier: list[str]) -> list[_Record]:
         saved = {
@@ -183,22 +187,22 @@ class KeptEntries:
         self,
         group: int,
         known: RecoveredGroup,
-        parts: Iterable[Part],
-        unkept: Callable[[Part], list[GroupState]],
+        segments: Iterable[WalSegment],
+        unkept: Callable[[WalSegment], list[GroupState]],
     ) -> Tail:
         """What `tail` will return after the jobs for the `unkept` groups. It only reads."""
         if self._unsaved is None:
             self._unsaved = [
-                (part, self._rows(part, _wanted(part, states)))
-                for part in parts
-                if (states := unkept(part))
+                (segment, self._rows(segment, _wanted(segment, states)))
+                for segment in segments
+                if (states := unkept(segment))
             ]
         stem = _stem(group, known.creation, known.hard_state)
         names = self._listing().get(stem, [])
         files = {name: [self._resolved(each) for each in self._read(name)] for name in names}
-        for part, rows in self._unsaved:
+        for segment, rows in self._unsaved:
             if group in rows:
-                file = self._file_of(part, rows[group], stem, names)
+                file = self._file_of(segment, rows[group], stem, names)
                 files |= {name: [] for name in file.replaced} | {file.name: file.records}
         return self._joined(known, [files[name] for name in sorted(files)])
 
@@ -255,11 +259,11 @@ class KeptEntries:
         return listed
 
 
-def _wanted(part: Part, states: Iterable[GroupState]) -> _Wanted:
+def _wanted(segment: WalSegment, states: Iterable[GroupState]) -> _Wanted:
     return {
         state.group: (
             _stem(state.group, state.creation, state.hard_state or NO_HARD_STATE),
-            range(state.safe_trusted + 1, part.entries[state.group] + 1),
+            range(state.safe_trusted + 1, segment.entries[state.group] + 1),
         )
         for state in states
     }

@@ -1,4 +1,4 @@
-"""The steps of `Wal.open`: list and verify the files, copy the unproven tail, remove old parts."""
+"""The steps of `Wal.open`: verify the files, copy the unproven tail, remove old segments."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from random import Random
 from raftlog.errors import CorruptLog, DiskFailed
 from raftlog.seams import FileSystem
 from raftlog.volumes import usable_bytes
-from raftlog.wal.format import PartHeader, new_epoch
+from raftlog.wal.format import WalSegmentHeader, new_epoch
 from raftlog.wal.recovered_groups import ScannedGroups
 from raftlog.wal.recovery import SUFFIX, Listing, Scan, file_name, list_files, scan
 from raftlog.wal.references import Payloads
 from raftlog.wal.replay import Recovered, RecoveredGroup, recovered_groups
 from raftlog.wal.spare_files import Spares
-from raftlog.wal.state import Part
+from raftlog.wal.state import WalSegment
 from raftlog.wal.synced_rounds import MARK_SUFFIX, NAME, SyncedRounds, last_synced
 from raftlog.wal.tail_copy import copy_tail
 
@@ -29,7 +29,7 @@ Check = Callable[[Mapping[int, RecoveredGroup], int], None]
 class OpenedLog:
     """A recovered log that is durable as a whole."""
 
-    parts: list[Part]
+    segments: list[WalSegment]
     synced_rounds: SyncedRounds
     scanned_groups: ScannedGroups
     next_sequence: int
@@ -47,7 +47,7 @@ def recover(
             synced = last_synced(fs, directory)
             listing = list_files(fs, directory) if fs.exists(directory) else Listing()
             for item in listing.found:
-                on_refusal.callback(item.part.file.close)
+                on_refusal.callback(item.segment.file.close)
             result = scan(listing, directory)
             _refuse_lost(fs, directory, synced, result)
         if check is not None:
@@ -70,13 +70,13 @@ def _repair(
 ) -> OpenedLog:
     _make_directory(fs, directory)
     synced_rounds = SyncedRounds(fs, directory)
-    parts = result.parts
+    segments = result.segments
     payloads = Payloads(fs, result.scanned_groups, max(result.durable, synced_rounds.round))
-    if not result.clean or any(map(payloads.needed_in, parts)):
+    if not result.clean or any(map(payloads.needed_in, segments)):
         spares.confirm(listing.spares)
         _make_space(fs, directory, listing, result)
-        parts = _replace_tail(fs, directory, listing, result, payloads, random)
-    _remove_dead(fs, directory, listing, {part.name for part in parts})
+        segments = _replace_tail(fs, directory, listing, result, payloads, random)
+    _remove_dead(fs, directory, listing, {segment.name for segment in segments})
     for name, size in listing.spares:
         spares.adopt(name, size)
     if result.last_round:
@@ -87,7 +87,7 @@ def _repair(
     spares.next_number = listing.next_number
     last = result.last
     return OpenedLog(
-        parts=parts,
+        segments=segments,
         synced_rounds=synced_rounds,
         scanned_groups=result.scanned_groups,
         next_sequence=listing.next_sequence,
@@ -96,7 +96,7 @@ def _repair(
         recovered=Recovered(
             recovered_groups(result.scanned_groups),
             result.scanned_groups,
-            list(parts),
+            list(segments),
             clean=result.clean,
             cut=result.cut,
             last_round=result.last_round,
@@ -105,12 +105,12 @@ def _repair(
 
 
 def _remove_dead(fs: FileSystem, directory: str, listing: Listing, live: set[str]) -> None:
-    """Remove parts strictly from the oldest on, each removal durable before the next, so that a
-    crash never leaves a gap. Names do not show the order of parts, because files are reused."""
+    """Remove segments strictly from the oldest on, each removal durable before the next, so that a
+    crash never leaves a gap. Names do not show the order of segments, because files are reused."""
     for item in listing.found:
-        if item.part.name not in live:
-            item.part.file.close()
-            fs.unlink(f"{directory}/{item.part.name}")
+        if item.segment.name not in live:
+            item.segment.file.close()
+            fs.unlink(f"{directory}/{item.segment.name}")
             fs.sync_directory(directory)
     kept = live | {name for name, _ in listing.spares}
     for name in fs.listdir(directory):
@@ -148,13 +148,13 @@ def _make_directory(fs: FileSystem, directory: str) -> None:
 
 
 def _make_space(fs: FileSystem, directory: str, listing: Listing, result: Scan) -> None:
-    """Remove unfinished copies, and the spares if this one may not fit otherwise. The parts that it
-    replaces are removed afterwards, so there is space for new ones."""
+    """Remove unfinished copies, and the spares if this one may not fit otherwise. The segments that
+    it replaces are removed afterwards, so there is space for new ones."""
     for name in listing.unfinished:
         fs.unlink(f"{directory}/{name}")
     if (
         listing.spares
-        and usable_bytes(fs, directory) < (len(result.parts) + 1) * listing.spares[0][1]
+        and usable_bytes(fs, directory) < (len(result.segments) + 1) * listing.spares[0][1]
     ):
         while listing.spares:
             fs.unlink(f"{directory}/{listing.spares.pop()[0]}")
@@ -167,22 +167,22 @@ def _replace_tail(
     result: Scan,
     payloads: Payloads,
     random: Random,
-) -> list[Part]:
-    """Copy the parts from the first one with unproven rounds or needed references on."""
+) -> list[WalSegment]:
+    """Copy the segments from the first one with unproven rounds or needed references on."""
 
-    def stays(part: Part) -> bool:
-        return part.last_round <= result.durable and not payloads.needed_in(part)
+    def stays(segment: WalSegment) -> bool:
+        return segment.last_round <= result.durable and not payloads.needed_in(segment)
 
-    kept = list(takewhile(stays, result.parts))
-    tail = result.parts[len(kept) :]
-    header = PartHeader(
+    kept = list(takewhile(stays, result.segments))
+    tail = result.segments[len(kept) :]
+    header = WalSegmentHeader(
         sequence=listing.next_sequence,
         epoch=new_epoch(random, listing.next_sequence),
         previous=kept[-1].epoch if kept else 0,
         first_round=tail[0].first_round,
         durable=0,
         low=1,
-        # Includes parts superseded by an earlier copy that is now superseded itself.
+        # Includes segments superseded by an earlier copy that is now superseded itself.
         supersedes=kept[-1].sequence + 1 if kept else 1,
     )
     name = file_name(listing.next_number)

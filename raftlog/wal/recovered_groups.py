@@ -13,7 +13,7 @@ from raftlog.types import HardState, LogPosition, ReplicaId
 from raftlog.wal.format import FLAG_HAS_CHECKPOINT, FLAG_HAS_END, RecordKind
 from raftlog.wal.marks import read_mark
 from raftlog.wal.scan import Round, Row
-from raftlog.wal.state import Fact, GroupState, Part
+from raftlog.wal.state import Fact, GroupState, WalSegment
 
 Cuts = list[tuple[int, int]]
 """(ordinal of the truncating record, first index removed), both rising."""
@@ -47,41 +47,41 @@ class ScannedGroups:
         self.missing: dict[int, dict[int, bytes | None]] = {}
         """The references whose payload was not found, by group and index; None for a torn one."""
 
-    def apply(self, part: Part, found: Round) -> None:
+    def apply(self, segment: WalSegment, found: Round) -> None:
         """Apply the records of a round."""
         number = found.header.round
         for row in found.rows():
             self.ordinal += 1
             if row.kind == RecordKind.NOTE:
-                value = part.file.pread(row.length, row.position) if row.length else b""
+                value = segment.file.pread(row.length, row.position) if row.length else b""
                 self.notes[row.index] = bytes(value)
                 continue
             scanned = self.groups.get(row.group)
             if scanned is None:
                 scanned = self.groups[row.group] = ScannedGroup(row.group)
             if row.kind == RecordKind.ENTRY:
-                self._entry(part, scanned, row)
+                self._entry(segment, scanned, row)
             elif row.kind == RecordKind.REFERENCE:
-                self._entry(part, scanned, row)
+                self._entry(segment, scanned, row)
                 scanned.references.append((row.index, number, row.position))
             else:
-                self._fact(part, number, scanned, row)
+                self._fact(segment, number, scanned, row)
 
-    def _entry(self, part: Part, scanned: ScannedGroup, row: Row) -> None:
+    def _entry(self, segment: WalSegment, scanned: ScannedGroup, row: Row) -> None:
         state = scanned.state
         if state.last < 0 or row.index != state.last + 1:
             if state.last >= 0:
                 raise CorruptLog(
-                    f"{part.name}: group {row.group} has entry {row.index} after {state.last}; "
+                    f"{segment.name}: group {row.group} has entry {row.index} after {state.last}; "
                     "the checksums are right, so this is a bug: report it with the file"
                 )
             scanned.run_start = row.index
         state.last = row.index
-        part.entries[row.group] = row.index
+        segment.entries[row.group] = row.index
 
-    def _fact(self, part: Part, number: int, scanned: ScannedGroup, row: Row) -> None:
+    def _fact(self, segment: WalSegment, number: int, scanned: ScannedGroup, row: Row) -> None:
         state = scanned.state
-        payload = part.file.pread(row.length, row.position) if row.length else b""
+        payload = segment.file.pread(row.length, row.position) if row.length else b""
         kind = row.kind
         if kind == RecordKind.CREATE:
             state.creation = payload
@@ -92,7 +92,7 @@ class ScannedGroups:
             state.hard_state = HardState(row.term, vote)
             state.held[Fact.HARD_STATE] = number
         elif kind == RecordKind.TRUNCATE:
-            self._truncate(part, scanned, row.index)
+            self._truncate(segment, scanned, row.index)
         elif kind == RecordKind.CHECKPOINT:
             position = LogPosition(row.index, row.term, row.base)
             present = row.flags & FLAG_HAS_CHECKPOINT
@@ -102,10 +102,10 @@ class ScannedGroups:
             scanned.lowest_cut = row.extra + 1 if present and row.extra < row.index else 0
         elif kind == RecordKind.DROP:
             self._cut(row.group, 0)
-            part.entries.pop(row.group, None)
+            segment.entries.pop(row.group, None)
             del self.groups[row.group]
         elif kind == RecordKind.RESET:
-            self._reset(part, number, scanned, row)
+            self._reset(segment, number, scanned, row)
         elif kind == RecordKind.OFFLINE:
             state.offline = read_mark(row.term, payload.decode(errors="replace"))
             state.held[Fact.OFFLINE] = number
@@ -114,11 +114,11 @@ class ScannedGroups:
                 state.last = row.index
         else:
             raise CorruptLog(
-                f"{part.name}: record kind {kind} is unknown to this release; "
+                f"{segment.name}: record kind {kind} is unknown to this release; "
                 "start the release that wrote it"
             )
 
-    def _truncate(self, part: Part, scanned: ScannedGroup, first: int) -> None:
+    def _truncate(self, segment: WalSegment, scanned: ScannedGroup, first: int) -> None:
         state = scanned.state
         self._cut(state.group, first)
         state.trusted = min(state.trusted, first - 1)
@@ -126,9 +126,9 @@ class ScannedGroups:
         if state.last < 0 or state.last >= first:
             state.last = first - 1
             scanned.run_start = min(scanned.run_start or first, first)
-        part.entries[state.group] = first - 1
+        segment.entries[state.group] = first - 1
 
-    def _reset(self, part: Part, number: int, scanned: ScannedGroup, row: Row) -> None:
+    def _reset(self, segment: WalSegment, number: int, scanned: ScannedGroup, row: Row) -> None:
         state = scanned.state
         self._cut(row.group, 0)
         state.checkpoint = None
@@ -136,7 +136,7 @@ class ScannedGroups:
         state.held[Fact.CHECKPOINT] = number
         scanned.run_start = row.index + 1
         scanned.lowest_cut = 0
-        part.entries.pop(row.group, None)
+        segment.entries.pop(row.group, None)
 
     def _cut(self, group: int, first: int) -> None:
         cuts = self.cuts.setdefault(group, [])
@@ -156,7 +156,7 @@ class ScannedGroups:
                     needed.setdefault(number, set()).add(position)
         return needed
 
-    def finish(self, parts: list[Part]) -> None:
+    def finish(self, segments: list[WalSegment]) -> None:
         """At the end of the log, check that no entry is missing, and set the final indexes."""
         for group, scanned in sorted(self.groups.items()):
             state = scanned.state
@@ -174,9 +174,9 @@ class ScannedGroups:
             state.last = max(state.last, state.trusted)
             state.safe_trusted = state.trusted
         last = {group: scanned.state.last for group, scanned in self.groups.items()}
-        for part in parts:
-            part.entries = {
+        for segment in segments:
+            segment.entries = {
                 group: min(index, last[group])
-                for group, index in part.entries.items()
+                for group, index in segment.entries.items()
                 if group in last
             }

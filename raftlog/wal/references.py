@@ -39,7 +39,7 @@ from raftlog.wal.format import (
 )
 from raftlog.wal.recovered_groups import ScannedGroups
 from raftlog.wal.scan import Round, Row
-from raftlog.wal.state import Part
+from raftlog.wal.state import WalSegment
 
 Job = Callable[[], None]
 RunAll = Callable[[Sequence[Job]], None]
@@ -117,18 +117,18 @@ class Payloads:
         self._proven = proven
         self._needed = groups.needed_references()
 
-    def needed_in(self, part: Part) -> bool:
-        """Whether `part` has such references."""
-        return any(part.first_round <= number <= part.last_round for number in self._needed)
+    def needed_in(self, segment: WalSegment) -> bool:
+        """Whether `segment` has such references."""
+        return any(segment.first_round <= number <= segment.last_round for number in self._needed)
 
-    def restore(self, part: Part, found: Round) -> tuple[bytes, list[bytes]] | None:
+    def restore(self, segment: WalSegment, found: Round) -> tuple[bytes, list[bytes]] | None:
         """The new table and payloads of a round; None if it stays as it is."""
         needed = self._needed.get(found.header.round)
         if needed is None:
             return None
         rows, payloads = [], []
         for row in found.rows():
-            record = row, part.file.pread(row.length, row.position)
+            record = row, segment.file.pread(row.length, row.position)
             if row.kind == RecordKind.REFERENCE and row.position in needed:
                 record = self._entry(found.header.round, *record)
             rows.append(ROW.pack(*record[0][:-1]))

@@ -15,7 +15,7 @@ from raftlog.types import NO_HARD_STATE, Entry, EntryKind, HardState, LogPositio
 from raftlog.wal.format import RecordKind, decode_reference
 from raftlog.wal.recovered_groups import Cuts, ScannedGroups
 from raftlog.wal.scan import Row, rounds_of
-from raftlog.wal.state import Part
+from raftlog.wal.state import WalSegment
 
 BATCH_BYTES = threshold(1 << 20, tiny=(500,))
 BATCH_ENTRIES = threshold(1024, tiny=(1, 3))
@@ -72,13 +72,13 @@ class _Cursor:
 
 
 class Recovered:
-    """The recovered state. `replay` must be called, if at all, before a part is recycled."""
+    """The recovered state. `replay` must be called, if at all, before a segment is recycled."""
 
     def __init__(
         self,
         groups: dict[int, RecoveredGroup],
         scanned_groups: ScannedGroups | None = None,
-        parts: Sequence[Part] = (),
+        parts: Sequence[WalSegment] = (),
         *,
         clean: bool,
         cut: str,
@@ -98,7 +98,7 @@ class Recovered:
         self.truncate: Callable[[int, int], None]
         """`Wal.stage_truncate`, set by `Wal.open`."""
         self._cuts = scanned.cuts
-        self._parts = list(parts)
+        self._segments = list(parts)
 
     def replay(
         self, opened: Mapping[int, LogPosition], deliver: Deliver, lost: Lost | None = None
@@ -124,9 +124,9 @@ class Recovered:
         """
         cursors = {g: self._cursor(g, position) for g, position in sorted(opened.items())}
         ordinal = 0
-        for part in self._parts:
-            for found in rounds_of(part):
-                batches = _Batches(part, deliver)
+        for segment in self._segments:
+            for found in rounds_of(segment):
+                batches = _Batches(segment, deliver)
                 for row in found.rows():
                     ordinal += 1
                     cursor = cursors.get(row.group)
@@ -208,8 +208,8 @@ def _offer(cursor: _Cursor, ordinal: int, row: Row, batches: _Batches) -> None:
 class _Batches:
     """Collects the entries of a round into bounded runs per group."""
 
-    def __init__(self, part: Part, deliver: Deliver) -> None:
-        self._part = part
+    def __init__(self, segment: WalSegment, deliver: Deliver) -> None:
+        self._segment = segment
         self._deliver = deliver
         self._group = 0
         self._entries: list[Entry] = []
@@ -224,7 +224,7 @@ class _Batches:
             self.flush()
         self._group = row.group
         self._bytes += row.length
-        payload = self._part.file.pread(row.length, row.position) if row.length else b""
+        payload = self._segment.file.pread(row.length, row.position) if row.length else b""
         kind = EntryKind(row.entry_kind)
         self._entries.append(Entry(row.index, row.term, kind, row.base, row.extra, payload))
 

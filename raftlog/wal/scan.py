@@ -1,4 +1,4 @@
-"""Reads rounds from parts: to verify them during recovery, and again for the replay."""
+"""Reads rounds from segments: to verify them during recovery, and again for the replay."""
 
 from __future__ import annotations
 
@@ -9,15 +9,15 @@ from crc32c import crc32c
 
 from raftlog.seams import File
 from raftlog.wal.format import (
-    PART_HEADER_BYTES,
     ROUND_HEADER_BYTES,
     ROW,
     ROW_BYTES,
+    SEGMENT_HEADER_BYTES,
     RoundHeader,
     decode_round_header,
     round_headers,
 )
-from raftlog.wal.state import Part
+from raftlog.wal.state import WalSegment
 
 CHUNK_BYTES: Final = 1 << 20
 """The largest read, which bounds recovery's memory, except for a record's payload."""
@@ -39,7 +39,7 @@ class Row(NamedTuple):
 
 
 class Round(NamedTuple):
-    """A round found in a part."""
+    """A round found in a segment."""
 
     header: RoundHeader
     position: int
@@ -58,26 +58,28 @@ class Round(NamedTuple):
             at += fields[3]
 
 
-def read_round(part: Part, position: int, size: int, *, verify: bool = True) -> Round | None:
+def read_round(
+    segment: WalSegment, position: int, size: int, *, verify: bool = True
+) -> Round | None:
     """Read the round at `position` of a file of `size` bytes; None if it is not valid."""
-    header = decode_round_header(part.epoch, part.file.pread(ROUND_HEADER_BYTES, position))
+    header = decode_round_header(segment.epoch, segment.file.pread(ROUND_HEADER_BYTES, position))
     if header is None or header.body_bytes > size - position - ROUND_HEADER_BYTES:
         return None
-    table = part.file.pread(header.records * ROW_BYTES, position + ROUND_HEADER_BYTES)
+    table = segment.file.pread(header.records * ROW_BYTES, position + ROUND_HEADER_BYTES)
     if len(table) != header.records * ROW_BYTES:
         return None
     found = Round(header, position, table)
-    if verify and not _body_is_valid(part, found):
+    if verify and not _body_is_valid(segment, found):
         return None
     return found
 
 
-def _body_is_valid(part: Part, found: Round) -> bool:
+def _body_is_valid(segment: WalSegment, found: Round) -> bool:
     payload_bytes = found.header.body_bytes - len(found.table)
     if sum(fields[3] for fields in ROW.iter_unpack(found.table)) != payload_bytes:
         return False
-    crc = crc32c(found.table, part.salt)
-    for chunk in chunks(part.file, found.end - payload_bytes, found.end):
+    crc = crc32c(found.table, segment.salt)
+    for chunk in chunks(segment.file, found.end - payload_bytes, found.end):
         crc = crc32c(chunk, crc)
     return crc == found.header.body_crc
 
@@ -92,27 +94,27 @@ def chunks(file: File, start: int, end: int) -> Iterator[bytes]:
         start += len(data)
 
 
-def rounds_of(part: Part) -> Iterator[Round]:
-    """All rounds of a part that recovery has verified."""
-    position = PART_HEADER_BYTES
-    while position < part.end:
-        found = read_round(part, position, part.end, verify=False)
+def rounds_of(segment: WalSegment) -> Iterator[Round]:
+    """All rounds of a segment that recovery has verified."""
+    position = SEGMENT_HEADER_BYTES
+    while position < segment.end:
+        found = read_round(segment, position, segment.end, verify=False)
         if found is None:
-            raise OSError(f"{part.name} changed at byte {position} since it was verified")
+            raise OSError(f"{segment.name} changed at byte {position} since it was verified")
         yield found
         position = found.end
 
 
-def proves_durable(part: Part, position: int, size: int, number: int) -> int | None:
+def proves_durable(segment: WalSegment, position: int, size: int, number: int) -> int | None:
     """Position of a round header after `position` which states that round `number` was durable.
 
     The header alone is sufficient proof, because it was written after that sync had returned.
     """
     tail = b""
     at = position
-    for chunk in chunks(part.file, position, size):
+    for chunk in chunks(segment.file, position, size):
         data = tail + chunk
-        for found, header in round_headers(part.epoch, data):
+        for found, header in round_headers(segment.epoch, data):
             if header.durable >= number:
                 return at - len(tail) + found
         at += len(chunk)

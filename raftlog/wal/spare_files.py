@@ -1,8 +1,8 @@
-"""Spare files, which are allocated ahead or made from parts that are no longer needed.
+"""Spare files, which are allocated ahead or made from segments that are no longer needed.
 
 Overwriting allocated pages costs a fraction of extending a file, so a spare is filled with zeros
-and synced. This work runs in background jobs. Old parts are recycled strictly in order, each step
-durable before the next, so that a crash never leaves a gap in the log.
+and synced. This work runs in background jobs. Old segments are recycled strictly in order, each
+step durable before the next, so that a crash never leaves a gap in the log.
 
 A spare's header states its size and is written after the content and the size were synced. So a
 file with such a header is fully allocated, even if the process was interrupted.
@@ -18,25 +18,25 @@ from typing import Final
 
 from raftlog.seams import File, FileSystem
 from raftlog.volumes import usable_bytes
-from raftlog.wal.closed_file import close_part
-from raftlog.wal.format import SPARE, encode_part_header
+from raftlog.wal.closed_file import close_segment
+from raftlog.wal.format import SPARE, encode_segment_header
 from raftlog.wal.recovery import file_name
-from raftlog.wal.state import Part
+from raftlog.wal.state import WalSegment
 
 ZEROS: Final = bytes(1 << 20)
 NO_SPACE: Final = (errno.ENOSPC, errno.EDQUOT)
 
 
 class Spares:
-    """The spare files of one log, and the retired parts waiting to become spares."""
+    """The spare files of one log, and the retired segments waiting to become spares."""
 
     def __init__(self, fs: FileSystem, directory: str, part_bytes: int, wanted: int) -> None:
         self._fs = fs
         self._directory = directory
-        self._part_bytes = part_bytes
+        self._segment_bytes = part_bytes
         self._wanted = wanted
         self._ready: deque[tuple[str, File]] = deque()
-        self._retired: deque[tuple[int, Part]] = deque()
+        self._retired: deque[tuple[int, WalSegment]] = deque()
         self._surplus: list[tuple[str, File]] = []
         self._busy = False
         self.next_number = 1
@@ -48,28 +48,28 @@ class Spares:
 
     @property
     def retired(self) -> int:
-        """Number of retired parts that `job` has not processed yet."""
+        """Number of retired segments that `job` has not processed yet."""
         return len(self._retired)
 
     @property
     def retired_bytes(self) -> int:
         """The size of their files, and of the spares that are being removed."""
-        retired = sum(part.capacity for _, part in self._retired.copy())
-        return retired + len(self._surplus) * self._part_bytes
+        retired = sum(segment.capacity for _, segment in self._retired.copy())
+        return retired + len(self._surplus) * self._segment_bytes
 
     def confirm(self, spares: Iterable[tuple[str, int]]) -> None:
         """Finish the release that a killed process was at. Otherwise a loss of power could bring
-        that part back after later ones are gone. The spares come with their sizes."""
+        that segment back after later ones are gone. The spares come with their sizes."""
         for name, size in spares:
             with closing(self._fs.open(f"{self._directory}/{name}")) as file:
-                file.pwrite([encode_part_header(SPARE._replace(size=size))], 0)
+                file.pwrite([encode_segment_header(SPARE._replace(size=size))], 0)
                 file.sync()
         self._fs.sync_directory(self._directory)
 
     def adopt(self, name: str, size: int) -> None:
-        """Reuse a spare of an earlier process if `size`, from its header, is the size of a part."""
+        """Reuse a spare of an earlier process if the `size` in its header is that of a segment."""
         file = self._fs.open(f"{self._directory}/{name}")
-        if len(self._ready) < self._wanted and file.size() == size == self._part_bytes:
+        if len(self._ready) < self._wanted and file.size() == size == self._segment_bytes:
             self._ready.append((name, file))
             return
         file.close()
@@ -77,7 +77,7 @@ class Spares:
 
     def take(self, bytes_needed: int) -> tuple[str, File] | None:
         """Take a spare with space for `bytes_needed`, or None."""
-        if self._ready and bytes_needed <= self._part_bytes:
+        if self._ready and bytes_needed <= self._segment_bytes:
             return self._ready.popleft()
         return None
 
@@ -86,10 +86,11 @@ class Spares:
         self.next_number += 1
         return file_name(self.next_number - 1)
 
-    def retire(self, part: Part, release_round: int) -> None:
-        """Recycle `part` once round `release_round` is durable, the first that does not need it."""
-        close_part(self._fs, self._directory, part)
-        self._retired.append((release_round, part))
+    def retire(self, segment: WalSegment, release_round: int) -> None:
+        """Recycle `segment` once round `release_round` is durable, the first that does not need
+        it."""
+        close_segment(self._fs, self._directory, segment)
+        self._retired.append((release_round, segment))
 
     def job(
         self, durable: int, keep: int = 0, *, allocate: bool = True
@@ -98,10 +99,10 @@ class Spares:
         if self._busy:
             return None
         keep = max(keep, self._wanted)
-        released = [part for number, part in self._retired if number <= durable]
+        released = [segment for number, segment in self._retired if number <= durable]
         surplus = self._surplus = [self._ready.pop() for _ in range(len(self._ready) - keep)]
         lacking = self._wanted - len(self._ready) if allocate else 0
-        if self.failed and usable_bytes(self._fs, self._directory) < 2 * self._part_bytes:
+        if self.failed and usable_bytes(self._fs, self._directory) < 2 * self._segment_bytes:
             lacking = 0
         if not released and not surplus and lacking <= 0:
             return None
@@ -114,8 +115,8 @@ class Spares:
                     name, file = surplus.pop()
                     file.close()
                     self._fs.unlink(f"{self._directory}/{name}")
-                for part in released:
-                    self._release(part, keep)
+                for segment in released:
+                    self._release(segment, keep)
                     self._retired.popleft()
                 for name in names[: max(0, self._wanted - len(self._ready))]:
                     self._allocate(name)
@@ -124,21 +125,21 @@ class Spares:
 
         return work
 
-    def _release(self, part: Part, keep: int) -> None:
-        if len(self._ready) < keep and part.capacity <= self._part_bytes:
-            part.file = self._fs.open(f"{self._directory}/{part.name}")
+    def _release(self, segment: WalSegment, keep: int) -> None:
+        if len(self._ready) < keep and segment.capacity <= self._segment_bytes:
+            segment.file = self._fs.open(f"{self._directory}/{segment.name}")
             try:
-                self._fill(part.file, part.file.size())
+                self._fill(segment.file, segment.file.size())
             except OSError as error:
                 if error.errno not in NO_SPACE:
                     raise
                 self.failed = str(error)
             else:
-                self._seal(part.file)
-                self._ready.append((part.name, part.file))
+                self._seal(segment.file)
+                self._ready.append((segment.name, segment.file))
                 return
-        part.file.close()
-        self._fs.unlink(f"{self._directory}/{part.name}")
+        segment.file.close()
+        self._fs.unlink(f"{self._directory}/{segment.name}")
         self._fs.sync_directory(self._directory)
 
     def _allocate(self, name: str) -> None:
@@ -153,7 +154,7 @@ class Spares:
                 file.close()
             if error.errno not in NO_SPACE:
                 raise
-            self.failed = f"no space for another {self._part_bytes} bytes: {error}"
+            self.failed = f"no space for another {self._segment_bytes} bytes: {error}"
             if file is not None:
                 self._fs.unlink(path)
             return
@@ -164,24 +165,24 @@ class Spares:
     def _seal(self, file: File) -> None:
         """Make the content and the size durable, then the header that states the size."""
         file.sync()
-        file.pwrite([encode_part_header(SPARE._replace(size=self._part_bytes))], 0)
+        file.pwrite([encode_segment_header(SPARE._replace(size=self._segment_bytes))], 0)
         file.sync()
 
     def _fill(self, file: File, start: int) -> None:
-        """A spare leaves space for one part: a start needs that for its copy of the last one."""
+        """A spare leaves space for one segment: a start needs that for its copy of the last one."""
         if (
-            start < self._part_bytes
-            and usable_bytes(self._fs, self._directory) < 2 * self._part_bytes - start
+            start < self._segment_bytes
+            and usable_bytes(self._fs, self._directory) < 2 * self._segment_bytes - start
         ):
             raise OSError(errno.ENOSPC, "the rest of the disk is needed for a start")
-        for at in range(start, self._part_bytes, len(ZEROS)):
-            file.pwrite([memoryview(ZEROS)[: self._part_bytes - at]], at)
+        for at in range(start, self._segment_bytes, len(ZEROS)):
+            file.pwrite([memoryview(ZEROS)[: self._segment_bytes - at]], at)
 
     def close(self) -> None:
-        """Close the files. The next start finds retired parts again."""
+        """Close the files. The next start finds retired segments again."""
         for _, file in (*self._ready, *self._surplus):
             file.close()
-        for _, part in self._retired:
-            part.file.close()
+        for _, segment in self._retired:
+            segment.file.close()
         self._ready.clear()
         self._retired.clear()

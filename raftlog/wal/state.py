@@ -1,4 +1,4 @@
-"""The state that the write-ahead log keeps for each part and each group."""
+"""The state that the write-ahead log keeps for each segment and each group."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from raftlog.seams import File, FileSystem
 from raftlog.storage import Checkpoint
 from raftlog.types import HardState
-from raftlog.wal.format import PART_HEADER_BYTES, salt_of
+from raftlog.wal.format import SEGMENT_HEADER_BYTES, salt_of
 
 NOT_RECORDED: Final = 2**64
 """A number above all rounds, for a fact that was never recorded."""
@@ -18,17 +18,17 @@ _ZEROS: Final = memoryview(bytes(PAGE_BYTES))
 
 
 class Fact(IntEnum):
-    """Facts of a group that outlive a recycled part; an index into `GroupState.held`."""
+    """Facts of a group that outlive a recycled segment; an index into `GroupState.held`."""
 
     CREATION = 0
     HARD_STATE = 1
     CHECKPOINT = 2
     """The checkpoint, with the trusted index."""
     OFFLINE = 3
-    """The group is offline. Once that is durable, its entries no longer keep a part alive."""
+    """The group is offline. Once that is durable, its entries no longer keep a segment alive."""
 
 
-class Part:
+class WalSegment:
     """One file of the log, with rounds first_round..last_round before byte `end`."""
 
     __slots__ = (
@@ -56,24 +56,24 @@ class Part:
         self.salt = salt_of(epoch)
         self.first_round = first_round
         self.last_round = first_round - 1
-        self.end = PART_HEADER_BYTES
+        self.end = SEGMENT_HEADER_BYTES
         self.referenced_bytes = 0
-        """Payload that its records refer to. It counts when the part is filled, because a start
+        """Payload that its records refer to. It counts when the segment is filled, because a start
         replays it."""
         self.capacity = 0
-        """Bytes that are allocated on disk. A part made from a spare starts with the spare's size,
-        which is durable and stated in the header; any other starts with 0 and grows."""
+        """Bytes that are allocated on disk. A segment made from a spare starts with the spare's
+        size, which is durable and stated in the header; any other starts with 0 and grows."""
         self.directory_synced = True
         self.claimed = False
-        """True if `witness` durably records a round of this part, or an earlier run wrote it."""
+        """True if `witness` durably records a round of this segment, or an earlier run wrote it."""
         self.entries: dict[int, int] = {}
-        """Group -> its last index in this part that is not truncated."""
+        """Group -> its last index in this segment that is not truncated."""
         self.kept: set[int] = set()
-        """Offline groups whose entries of this part are in `kept_entries`; added to by threads."""
+        """Offline groups whose entries of this segment are in `kept_entries`; threads add to it."""
 
     @property
     def weight(self) -> int:
-        """What a complete part counts towards the log's bound."""
+        """What a complete segment counts towards the log's bound."""
         return max(self.capacity, self.end + self.referenced_bytes)
 
     def padding(self, start: int, end: int) -> list[memoryview]:
@@ -133,9 +133,9 @@ class GroupState:
         self.safe_trusted = min(self.safe_trusted, last)
         self.referenced = min(self.referenced, last)
 
-    def held_in(self, part: Part) -> bool:
-        """True if a fact has no durable record after `part`."""
-        return min(self.held) <= part.last_round
+    def held_in(self, segment: WalSegment) -> bool:
+        """True if a fact has no durable record after `segment`."""
+        return min(self.held) <= segment.last_round
 
 
 class PendingChange:
@@ -154,17 +154,17 @@ class PendingChange:
 DROPPED: Final = -1
 
 
-def make_durable(fs: FileSystem, directory: str, parts: Sequence[Part]) -> None:
-    """Sync `parts`, and the directory if it does not durably hold their names yet. OSError."""
-    for part in parts:
-        part.file.sync()
-        if not part.directory_synced:
+def make_durable(fs: FileSystem, directory: str, segments: Sequence[WalSegment]) -> None:
+    """Sync `segments`, and the directory if it does not durably hold their names yet. OSError."""
+    for segment in segments:
+        segment.file.sync()
+        if not segment.directory_synced:
             fs.sync_directory(directory)
-            part.directory_synced = True
+            segment.directory_synced = True
 
 
 class RetirablePart(NamedTuple):
-    """A complete, durable part that is not being written to."""
+    """A complete, durable segment that is not being written to."""
 
     sequence: int
     """The argument for `carry_forward` and `recycle`."""
@@ -172,7 +172,7 @@ class RetirablePart(NamedTuple):
     dirty: tuple[int, ...]
     """Groups with entries here beyond their durable checkpoint: sync and checkpoint them."""
     held: tuple[int, ...]
-    """Groups whose creation, hard state or checkpoint only this part (or an older) holds."""
+    """Groups whose creation, hard state or checkpoint only this segment (or an older) holds."""
 
 
 class WalStatistics(NamedTuple):
@@ -187,8 +187,9 @@ class WalStatistics(NamedTuple):
     """With the payload that references refer to."""
     staged_bytes: int
     parts: int
+    """The number of live segments."""
     part_bytes_used: int
-    """Bytes written to all live parts."""
+    """Bytes written to all live segments."""
     spares: int
     rolls: int
     rolls_without_spare: int
@@ -199,6 +200,6 @@ class WalStatistics(NamedTuple):
     referenced_bytes: int = 0
     """Payload that was written only to the groups' files."""
     files: int = 0
-    """Parts, those that wait for their release, and spares."""
+    """Segments, those that wait for their release, and spares."""
     file_bytes: int = 0
     """The size of these files."""

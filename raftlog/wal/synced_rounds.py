@@ -4,8 +4,8 @@ A round's header states that the rounds before it were durable. So if the end of
 (the newest file removed, cut or zeroed), the rest of the log does not show it, but this file does:
 after each sync job, the last round that the job made durable is written here. That write is not
 synced. It survives the end of the process, and also a power loss if the kernel had written it back.
-The file is synced where that is rare: with the first round of each part, at a clean shutdown, and
-after recovery from an unclean stop.
+The file is synced where that is rare: with the first round of each segment, at a clean shutdown,
+and after recovery from an unclean stop.
 
 The recorded round may be too old, but is never too new. Records alternate between two pages, so
 that a torn write leaves the previous record readable. A missing or unfinished file claims nothing.
@@ -26,7 +26,7 @@ from crc32c import crc32c
 
 from raftlog.errors import CorruptLog
 from raftlog.seams import FileSystem
-from raftlog.wal.state import Part
+from raftlog.wal.state import WalSegment
 
 NAME: Final = "witness"
 MARK_SUFFIX: Final = ".used"
@@ -83,8 +83,9 @@ class SyncedRounds:
         self._fs.sync_directory("/".join(self._mark.split("/")[:-1]))
         self.used = True
 
-    def record_sync(self, number: int, parts: Sequence[Part]) -> None:
-        """Record a sync of `parts` up to round `number`, durably if one of them has no record yet.
+    def record_sync(self, number: int, segments: Sequence[WalSegment]) -> None:
+        """Record a sync of `segments` up to round `number`, durably if one of them has no record
+        yet.
 
         Runs on a storage thread. Concurrent jobs may record in any order: each record is true, and
         the next one corrects one that is too old.
@@ -92,11 +93,11 @@ class SyncedRounds:
         if number:
             self.mark_used()
         self.record(number)
-        fresh = [part for part in parts if not part.claimed]
+        fresh = [segment for segment in segments if not segment.claimed]
         if fresh:
             self.sync()
-            for part in fresh:
-                part.claimed = True
+            for segment in fresh:
+                segment.claimed = True
 
     def sync(self) -> None:
         """Make the record durable."""

@@ -9,33 +9,34 @@ from crc32c import crc32c
 from raftlog.seams import FileSystem
 from raftlog.wal.format import (
     ROUND_HEADER_BYTES,
-    PartHeader,
-    encode_part_header,
+    WalSegmentHeader,
     encode_round_header,
+    encode_segment_header,
 )
 from raftlog.wal.references import Payloads
 from raftlog.wal.scan import Round, chunks, rounds_of
 from raftlog.wal.spare_files import NO_SPACE
-from raftlog.wal.state import Part
+from raftlog.wal.state import WalSegment
 
 
 def copy_tail(
     fs: FileSystem,
     directory: str,
     name: str,
-    tail: list[Part],
-    header: PartHeader,
+    tail: list[WalSegment],
+    header: WalSegmentHeader,
     payloads: Payloads,
-) -> Part:
-    """Copy all rounds of the parts `tail` to one new part, which is durable when this returns.
+) -> WalSegment:
+    """Copy all rounds of the segments `tail` to one new segment, which is durable when this
+    returns.
 
     The header is written last, after the content and the file's name are durable: until
-    that sector is on disk the old parts are the log, from then on the new one is.
+    that sector is on disk the old segments are the log, from then on the new one is.
     """
     file = fs.open(f"{directory}/{name}", create=True)
-    copy = Part(name, file, header.sequence, header.epoch, header.first_round)
+    copy = WalSegment(name, file, header.sequence, header.epoch, header.first_round)
     try:
-        _copy_parts(tail, payloads, copy)
+        _copy_segments(tail, payloads, copy)
     except OSError as error:
         if error.errno in NO_SPACE:
             file.close()
@@ -43,24 +44,24 @@ def copy_tail(
         raise
     file.sync()
     fs.sync_directory(directory)
-    file.pwrite([encode_part_header(header._replace(size=copy.end))], 0)
+    file.pwrite([encode_segment_header(header._replace(size=copy.end))], 0)
     file.sync()
     copy.capacity = copy.end
     return copy
 
 
-def _copy_parts(tail: list[Part], payloads: Payloads, copy: Part) -> None:
-    for part in tail:
-        for found in rounds_of(part):
-            restored = payloads.restore(part, found)
+def _copy_segments(tail: list[WalSegment], payloads: Payloads, copy: WalSegment) -> None:
+    for segment in tail:
+        for found in rounds_of(segment):
+            restored = payloads.restore(segment, found)
             begin = found.position + ROUND_HEADER_BYTES + len(found.table)
-            table, body = restored or (found.table, chunks(part.file, begin, found.end))
+            table, body = restored or (found.table, chunks(segment.file, begin, found.end))
             _copy_round(found, table, body, copy)
-        copy.entries.update(part.entries)
-        copy.last_round = part.last_round
+        copy.entries.update(segment.entries)
+        copy.last_round = segment.last_round
 
 
-def _copy_round(found: Round, table: bytes, payloads: Iterable[bytes], copy: Part) -> None:
+def _copy_round(found: Round, table: bytes, payloads: Iterable[bytes], copy: WalSegment) -> None:
     crc = crc32c(table, copy.salt)
     begin = copy.end + ROUND_HEADER_BYTES
     copy.file.pwrite([table], begin)

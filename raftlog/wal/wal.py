@@ -13,7 +13,7 @@ What is staged in one round is written in the order of staging. A crash keeps a 
 rounds, whole ones only. A failed write or sync is final (DiskFailed): the kernel may have
 dropped the pages, so nothing after it can be trusted; every later call raises it again.
 
-Recycling: `retirable()` names the parts that are complete and durable. For each, oldest
+Recycling: `retirable()` names the segments that are complete and durable. For each, oldest
 first: sync the GroupLogs of its `dirty` groups and stage their checkpoints, call
 `carry_forward`, write a round, and when that is durable run `keep_job` and call `recycle`.
 `prepare_spare_job` then turns the file into a spare (or deletes it) in the background.
@@ -37,48 +37,55 @@ from raftlog.storage import Checkpoint, PinnedFile
 from raftlog.types import NO_HARD_STATE, Buffer, Entry, HardState, SnapshotMeta
 from raftlog.volumes import usable_bytes
 from raftlog.wal import opening
-from raftlog.wal.closed_file import OPEN_PARTS, close_part
+from raftlog.wal.closed_file import OPEN_SEGMENTS, close_segment
 from raftlog.wal.format import (
     FLAG_CLEAN,
     FLAG_HAS_CHECKPOINT,
     FLAG_HAS_END,
-    PART_HEADER_BYTES,
     PAYLOAD_BYTES_MAX,
     RECORDS_MAX,
     ROUND_HEADER_BYTES,
     ROW,
     ROW_BYTES,
-    PartHeader,
+    SEGMENT_HEADER_BYTES,
     RecordKind,
     RoundHeader,
-    encode_part_header,
+    WalSegmentHeader,
     encode_reference,
     encode_round_header,
+    encode_segment_header,
     new_epoch,
 )
 from raftlog.wal.kept_entries import KeptEntries, Tail
-from raftlog.wal.part_contents import PartContents
 from raftlog.wal.references import ReferencedFiles, RunAll, in_order
 from raftlog.wal.replay import Recovered, RecoveredGroup
+from raftlog.wal.segment_contents import SegmentContents
 from raftlog.wal.spare_files import Spares
 from raftlog.wal.state import (
     DROPPED,
     NOT_RECORDED,
     Fact,
     GroupState,
-    Part,
     PendingChange,
     RetirablePart,
+    WalSegment,
     WalStatistics,
     make_durable,
 )
 
-__all__ = ["PART_BYTES", "Recovered", "RecoveredGroup", "RetirablePart", "Wal", "WalStatistics"]
+__all__ = [
+    "WAL_SEGMENT_BYTES",
+    "Recovered",
+    "RecoveredGroup",
+    "RetirablePart",
+    "Wal",
+    "WalStatistics",
+]
 
-PART_BYTES: Final = 64 * 1024 * 1024
+WAL_SEGMENT_BYTES: Final = 64 * 1024 * 1024
 MAX_BYTES: Final = 1024 * 1024 * 1024
-PARTS_MIN: Final = 4
-"""The bound allows a part that is recycled, two that fill meanwhile, and the reserve."""
+SEGMENTS_MIN: Final = 4
+"""The bound allows a segment that is recycled, two that fill meanwhile, and the reserve."""
 OFFLINE_REASON_MAX: Final = 1000
 """Length limit, in characters, of the recorded reason for going offline."""
 _ENTRY: Final = int(RecordKind.ENTRY)
@@ -86,7 +93,7 @@ _pack_row: Final = ROW.pack
 GROUP_BYTES: Final = 1024
 """About twice the most that `carry_forward` writes for a partition."""
 FEW_GROUPS: Final = 256
-"""The records of fewer groups fit easily into the smallest part that a broker allows."""
+"""The records of fewer groups fit easily into the smallest segment that a broker allows."""
 
 
 class Wal:
@@ -104,7 +111,7 @@ class Wal:
         run_all: RunAll = in_order,
     ) -> None:
         groups = {group: scanned.state for group, scanned in opening.scanned_groups.groups.items()}
-        self._contents = PartContents(opening.parts, groups, opening.low)
+        self._contents = SegmentContents(opening.segments, groups, opening.low)
         self._cuts_staged = 0
         self._open: dict[int, GroupState] = dict(groups)
         """Groups that accept records. `_contents` keeps dropped ones until that is durable."""
@@ -124,16 +131,17 @@ class Wal:
         self._directory = directory
         self._spares = spares
         self._synced_rounds = opening.synced_rounds
-        self._part_bytes = part_bytes
+        self._segment_bytes = part_bytes
         self.max_bytes = MAX_BYTES
         """See `bound_bytes`."""
         self._random = random
         self._failed: Exception | None = None
         self._sealed = True
-        """True if the next round starts a new part. Parts of an earlier run are never written."""
+        """True if the next round starts a new segment. Segments of an earlier run are never
+        written."""
         self._next_sequence = opening.next_sequence
-        self._previous_epoch = opening.parts[-1].epoch if opening.parts else 0
-        """Epoch of the newest part, even if that is retired."""
+        self._previous_epoch = opening.segments[-1].epoch if opening.segments else 0
+        """Epoch of the newest segment, even if that is retired."""
         self._owed = False
         """True if a round must be written although nothing is staged, because `low` rose."""
         self._last_round = self._durable = opening.last_round
@@ -151,7 +159,7 @@ class Wal:
         fs: FileSystem,
         directory: str,
         *,
-        part_bytes: int = PART_BYTES,
+        part_bytes: int = WAL_SEGMENT_BYTES,
         spare_parts: int = 1,
         random: Random,
         run_all: RunAll = in_order,
@@ -300,7 +308,7 @@ class Wal:
         self, group: int, checkpoint: Checkpoint, first: int, entries: Sequence[Entry]
     ) -> None:
         """Like `stage_checkpoint`, for files that still lack a truncation at `first` and the
-        `entries` after it. These are staged again, so that no older part is needed for them.
+        `entries` after it. These are staged again, so that no older segment is needed for them.
 
         Nothing is staged unless it fits into one round: a crash must not keep only the truncation.
         """
@@ -347,15 +355,15 @@ class Wal:
     def tail(self, group: int, known: RecoveredGroup) -> Tail:
         """Before the loop: the entries of a durably offline group. Blocks; OSError."""
         if not self.kept.is_saved:
-            for part in list(self._contents.parts):
-                job = self.keep_job(part.sequence)
+            for segment in list(self._contents.segments):
+                job = self.keep_job(segment.sequence)
                 if job is not None:
                     job()
         return self.kept.tail(group, known)
 
     def preview_tail(self, group: int, known: RecoveredGroup) -> Tail:
         """Like `tail`, but it writes nothing, so the entries may still need the group's files."""
-        return self.kept.preview(group, known, self._contents.parts, self._unkept)
+        return self.kept.preview(group, known, self._contents.segments, self._unkept)
 
     def stage_return(self, group: int, checkpoint: Checkpoint, hard_state: HardState) -> None:
         """Put a durably offline group in service, whose whole log is durable in its own files.
@@ -372,9 +380,9 @@ class Wal:
         self._stage_creation(state)
         self._stage_hard_state(state)
         self._stage_checkpoint(state)
-        for part in self._contents.parts:
-            part.entries.pop(group, None)
-            part.kept.discard(group)
+        for segment in self._contents.segments:
+            segment.entries.pop(group, None)
+            segment.kept.discard(group)
 
     def stage_restart(self, group: int, creation: bytes) -> HardState:
         """Put a durably offline group in service with an empty log, and return its vote, which it
@@ -385,9 +393,9 @@ class Wal:
         self._row(RecordKind.DROP, group)
         self._stage_creation(state)
         self._stage_hard_state(state)
-        for part in self._contents.parts:
-            part.entries.pop(group, None)
-            part.kept.discard(group)
+        for segment in self._contents.segments:
+            segment.entries.pop(group, None)
+            segment.kept.discard(group)
         return hard_state
 
     def sync_now(self) -> None:
@@ -513,9 +521,9 @@ class Wal:
         self._changes.append(PendingChange(state, Fact.CHECKPOINT, state.trusted))
 
     def carry_forward(self, sequence: int, groups: Sequence[int] | None = None) -> None:
-        """Stage again all records except entries that only part `sequence` or older parts hold:
-        those of `groups`, or of all."""
-        for state in self._contents.held(self._contents.part(sequence), groups):
+        """Stage again all records except entries that only segment `sequence` or older segments
+        hold: those of `groups`, or of all."""
+        for state in self._contents.held(self._contents.segment(sequence), groups):
             if state.group in self._open:
                 self._stage_creation(state)
                 self._stage_hard_state(state)
@@ -548,34 +556,34 @@ class Wal:
         count = -(-len(rows) // RECORDS_MAX) or 1
         size = count * ROUND_HEADER_BYTES + len(rows) * ROW_BYTES + self._payload_bytes
         vectors: list[Buffer] = []
-        part = self._part_for(size, vectors)
-        at = part.end if not vectors else 0
+        segment = self._segment_for(size, vectors)
+        at = segment.end if not vectors else 0
         for start in range(0, count * RECORDS_MAX, RECORDS_MAX):
             if count == 1:
-                self._add_round(vectors, part, flags, rows, payloads)
+                self._add_round(vectors, segment, flags, rows, payloads)
             else:
                 end = start + RECORDS_MAX
-                self._add_round(vectors, part, flags, rows[start:end], payloads[start:end])
-        vectors += part.padding(at, part.end + size)
+                self._add_round(vectors, segment, flags, rows[start:end], payloads[start:end])
+        vectors += segment.padding(at, segment.end + size)
         try:
-            part.file.pwrite(vectors, at)
+            segment.file.pwrite(vectors, at)
         except OSError as error:
             raise self._refuse(error) from error
-        part.end += size
-        part.capacity = max(part.capacity, part.end)
-        self._account(part, size)
+        segment.end += size
+        segment.capacity = max(segment.capacity, segment.end)
+        self._account(segment, size)
         return self._last_round
 
     def _add_round(
         self,
         vectors: list[Buffer],
-        part: Part,
+        segment: WalSegment,
         flags: int,
         rows: list[bytes],
         payloads: list[Buffer],
     ) -> None:
         table = b"".join(rows)
-        crc = crc32c(table, part.salt)
+        crc = crc32c(table, segment.salt)
         body_bytes = len(table)
         for payload in payloads:
             crc = crc32c(payload, crc)
@@ -584,12 +592,12 @@ class Wal:
         header = RoundHeader(
             flags, self._last_round, self._durable, self._contents.low, len(rows), body_bytes, crc
         )
-        vectors.append(encode_round_header(part.epoch, header, part.salt) + table)
+        vectors.append(encode_round_header(segment.epoch, header, segment.salt) + table)
         vectors.extend(payloads)
 
-    def _account(self, part: Part, size: int) -> None:
-        number = part.last_round = self._last_round
-        part.entries.update(self._staged_last)
+    def _account(self, segment: WalSegment, size: int) -> None:
+        number = segment.last_round = self._last_round
+        segment.entries.update(self._staged_last)
         for change in self._changes:
             change.round = number
         self._contents.pending.extend(self._changes)
@@ -599,48 +607,54 @@ class Wal:
         self._owed = False
         referenced = self.references.staged_bytes
         self.references.written(number)
-        part.referenced_bytes += referenced
+        segment.referenced_bytes += referenced
         self._unsynced.append((number, size + referenced))
         self._rounds += 1
         self._written_bytes += size
 
-    def _part_for(self, size: int, vectors: list[Buffer]) -> Part:
-        """The part for a round of `size`; a new part's header goes in front of `vectors`."""
+    def _segment_for(self, size: int, vectors: list[Buffer]) -> WalSegment:
+        """The segment for a round of `size`; a new segment's header goes in front of `vectors`."""
         if not self._sealed:
-            part = self._contents.parts[-1]
-            used = part.end + part.referenced_bytes
-            if used + size + self.references.staged_bytes <= self._part_bytes:
-                return part
-        spare = self._spares.take(PART_HEADER_BYTES + size)
+            segment = self._contents.segments[-1]
+            used = segment.end + segment.referenced_bytes
+            if used + size + self.references.staged_bytes <= self._segment_bytes:
+                return segment
+        spare = self._spares.take(SEGMENT_HEADER_BYTES + size)
         try:
-            part = self._new_part(spare)
+            segment = self._new_segment(spare)
         except OSError as error:
             raise self._refuse(error) from error
-        previous, self._previous_epoch = self._previous_epoch, part.epoch
-        self._contents.parts.append(part)
-        for old in self._contents.parts[:-OPEN_PARTS]:
+        previous, self._previous_epoch = self._previous_epoch, segment.epoch
+        self._contents.segments.append(segment)
+        for old in self._contents.segments[:-OPEN_SEGMENTS]:
             if old.last_round <= self._durable:
-                close_part(self._fs, self._directory, old)
+                close_segment(self._fs, self._directory, old)
         self._sealed = False
         self._rolls += 1
         self._next_sequence += 1
-        rest = (part.first_round, self._durable, self._contents.low, part.sequence, part.capacity)
-        header = PartHeader(part.sequence, part.epoch, previous, *rest)
-        vectors.append(encode_part_header(header))
-        return part
+        rest = (
+            segment.first_round,
+            self._durable,
+            self._contents.low,
+            segment.sequence,
+            segment.capacity,
+        )
+        header = WalSegmentHeader(segment.sequence, segment.epoch, previous, *rest)
+        vectors.append(encode_segment_header(header))
+        return segment
 
-    def _new_part(self, spare: tuple[str, File] | None) -> Part:
+    def _new_segment(self, spare: tuple[str, File] | None) -> WalSegment:
         epoch = new_epoch(self._random, self._next_sequence)
         if spare is not None:
-            part = Part(*spare, self._next_sequence, epoch, self._last_round + 1)
-            part.capacity = self._part_bytes
-            return part
+            segment = WalSegment(*spare, self._next_sequence, epoch, self._last_round + 1)
+            segment.capacity = self._segment_bytes
+            return segment
         self._cold_rolls += 1
         name = self._spares.new_name()
         file = self._fs.open(f"{self._directory}/{name}", create=True)
-        part = Part(name, file, self._next_sequence, epoch, self._last_round + 1)
-        part.directory_synced = False
-        return part
+        segment = WalSegment(name, file, self._next_sequence, epoch, self._last_round + 1)
+        segment.directory_synced = False
+        return segment
 
     def _check(self) -> None:
         if self._failed is not None:
@@ -675,23 +689,27 @@ class Wal:
         return self._sync_job(self._last_round)
 
     def _sync_job(self, claim: int) -> Callable[[], None]:
-        parts = []
-        for part in self._contents.parts:
-            if part.last_round > self._durable:
-                parts.append(part)
-        return partial(self._sync, claim, self._last_round, parts, self.references.jobs())
+        segments = []
+        for segment in self._contents.segments:
+            if segment.last_round > self._durable:
+                segments.append(segment)
+        return partial(self._sync, claim, self._last_round, segments, self.references.jobs())
 
     def _sync(
-        self, claim: int, target: int, parts: list[Part], files: Sequence[Callable[[], None]]
+        self,
+        claim: int,
+        target: int,
+        segments: list[WalSegment],
+        files: Sequence[Callable[[], None]],
     ) -> None:
         if self._failed is not None:
             raise self._failed
         try:
             if files:
-                self._run_all([partial(make_durable, self._fs, self._directory, parts), *files])
+                self._run_all([partial(make_durable, self._fs, self._directory, segments), *files])
             else:
-                make_durable(self._fs, self._directory, parts)
-            self._synced_rounds.record_sync(claim, parts)
+                make_durable(self._fs, self._directory, segments)
+            self._synced_rounds.record_sync(claim, segments)
         except OSError as error:
             raise self._refuse(error) from error
         self._completed.append(target)
@@ -720,35 +738,35 @@ class Wal:
 
     @property
     def parts_for_groups(self) -> int:
-        """The complete parts that should stay. With fewer, the records that are carried forward
-        could fill each new part, and the recycling would never end."""
+        """The complete segments that should stay. With fewer, the records that are carried forward
+        could fill each new segment, and the recycling would never end."""
         groups = len(self._open)
-        return 0 if groups < FEW_GROUPS else groups * GROUP_BYTES // self._part_bytes
+        return 0 if groups < FEW_GROUPS else groups * GROUP_BYTES // self._segment_bytes
 
     @property
     def bound_bytes(self) -> int:
         """The size that the log's files stay within, if writers heed `bytes_for_entries`. The log
         itself refuses no record."""
-        return max(self.max_bytes, (self.parts_for_groups + PARTS_MIN) * self._part_bytes)
+        return max(self.max_bytes, (self.parts_for_groups + SEGMENTS_MIN) * self._segment_bytes)
 
     def _ceiling(self) -> int:
         """The rest of the bound is the reserve: for votes, metadata, trims, checkpoints, and writes
         that are under way."""
-        parts = self.bound_bytes // self._part_bytes
-        return (parts - max(1, (parts - self.parts_for_groups) // 8)) * self._part_bytes
+        segments = self.bound_bytes // self._segment_bytes
+        return (segments - max(1, (segments - self.parts_for_groups) // 8)) * self._segment_bytes
 
     @property
     def bytes_for_entries(self) -> int:
         """The space before the reserve; negative within it."""
-        used = self._spares.retired_bytes + min(self.part_used_bytes, self._part_bytes)
-        for part in self._complete_parts():
-            used += part.weight
+        used = self._spares.retired_bytes + min(self.part_used_bytes, self._segment_bytes)
+        for segment in self._complete_segments():
+            used += segment.weight
         return self._ceiling() - used - self._payload_bytes
 
     @property
     def is_long(self) -> bool:
-        """Is a third of the space used, apart from the parts that always stay?"""
-        free_bytes = self._ceiling() - self.parts_for_groups * self._part_bytes
+        """Is a third of the space used, apart from the segments that always stay?"""
+        free_bytes = self._ceiling() - self.parts_for_groups * self._segment_bytes
         return 3 * self.bytes_for_entries < 2 * free_bytes
 
     @property
@@ -763,14 +781,14 @@ class Wal:
         is killed leaves a copy, which the next one copies. It only limits writers while recycling
         will shorten the copy; the rest has to fit into the application's reserve.
         """
-        parts = self._contents.parts
-        referring = [part.sequence for part in parts if part.referenced_bytes]
+        segments = self._contents.segments
+        referring = [segment.sequence for segment in segments if segment.referenced_bytes]
         if not referring or referring[0] not in self.surplus_parts():
             return self.bound_bytes
-        copied = [part for part in parts if part.sequence >= referring[0]]
-        size = sum([part.end + part.referenced_bytes for part in copied])
+        copied = [segment for segment in segments if segment.sequence >= referring[0]]
+        size = sum([segment.end + segment.referenced_bytes for segment in copied])
         try:
-            return (usable_bytes(self._fs, self._directory) - self._part_bytes - 2 * size) // 4
+            return (usable_bytes(self._fs, self._directory) - self._segment_bytes - 2 * size) // 4
         except OSError:
             return self.bound_bytes
 
@@ -781,65 +799,65 @@ class Wal:
         except OSError:
             return False
 
-    def _complete_parts(self) -> list[Part]:
-        return self._contents.parts[: None if self._sealed else -1]
+    def _complete_segments(self) -> list[WalSegment]:
+        return self._contents.segments[: None if self._sealed else -1]
 
     def surplus_parts(self) -> list[int]:
-        """The sequences of the `retirable` parts, without the newest `parts_for_groups`."""
-        parts, stay = self._complete_parts(), self.parts_for_groups * self._part_bytes
-        while parts and (stay := stay - max(self._part_bytes, parts[-1].weight)) >= 0:
-            parts.pop()
-        return [part.sequence for part in parts if part.last_round <= self._durable]
+        """The sequences of the `retirable` segments, without the newest `parts_for_groups`."""
+        segments, stay = self._complete_segments(), self.parts_for_groups * self._segment_bytes
+        while segments and (stay := stay - max(self._segment_bytes, segments[-1].weight)) >= 0:
+            segments.pop()
+        return [segment.sequence for segment in segments if segment.last_round <= self._durable]
 
     def dirty_through(self, sequence: int) -> list[tuple[int, int]]:
-        """The `dirty` groups of a part and all older ones, each with its last index in them."""
+        """The `dirty` groups of a segment and all older ones, each with its last index in them."""
         return self._contents.dirty_through(sequence)
 
     def held_through(self, sequence: int) -> list[int]:
         """The groups that `carry_forward` would stage."""
-        return [state.group for state in self._contents.held(self._contents.part(sequence))]
+        return [state.group for state in self._contents.held(self._contents.segment(sequence))]
 
     def retirable(self) -> Iterator[RetirablePart]:
-        """Parts that are complete and durable, oldest first. Each costs time per group."""
+        """Segments that are complete and durable, oldest first. Each costs time per group."""
         contents = self._contents
-        for part in self._complete_parts():
-            if part.last_round <= self._durable:
-                held = tuple(self.held_through(part.sequence))
-                yield RetirablePart(part.sequence, part.end, contents.dirty(part), held)
+        for segment in self._complete_segments():
+            if segment.last_round <= self._durable:
+                held = tuple(self.held_through(segment.sequence))
+                yield RetirablePart(segment.sequence, segment.end, contents.dirty(segment), held)
 
     def keep_job(self, sequence: int) -> Callable[[], None] | None:
-        """A blocking job that saves the entries of offline groups which a complete part has, or
+        """A blocking job that saves the entries of offline groups which a complete segment has, or
         None if there are no more. It raises OSError."""
-        part = self._contents.part(sequence)
-        states = self._unkept(part)
-        return self.kept.job(part, states) if states else None
+        segment = self._contents.segment(sequence)
+        states = self._unkept(segment)
+        return self.kept.job(segment, states) if states else None
 
-    def _unkept(self, part: Part) -> list[GroupState]:
+    def _unkept(self, segment: WalSegment) -> list[GroupState]:
         return [
             state
             for group, state in self._open.items()
             if state.offline
-            and part.entries.get(group, 0) > state.safe_trusted
-            and group not in part.kept
+            and segment.entries.get(group, 0) > state.safe_trusted
+            and group not in segment.kept
         ]
 
     def recycle(self, sequence: int) -> bool:
-        """Recycle the oldest part. Returns False, and does nothing, if it is still needed.
+        """Recycle the oldest segment. Returns False, and does nothing, if it is still needed.
 
         It is still needed if a group's checkpoint could not be staged because its log was truncated
         in the meantime; `retirable` then names the group again. `prepare_spare_job` reuses or
         removes the file once one more round is durable, which is written even if nothing is staged.
-        Raises ValueError for a part that is not the oldest complete one.
+        Raises ValueError for a segment that is not the oldest complete one.
         """
         self._check()
-        if self._contents.part(sequence).last_round > self._durable:
-            raise ValueError(f"part {sequence} has rounds that are not durable")
+        if self._contents.segment(sequence).last_round > self._durable:
+            raise ValueError(f"segment {sequence} has rounds that are not durable")
         if sequence == self.active_sequence:
-            raise ValueError(f"part {sequence} is being written to")
-        part = self._contents.retire(sequence, self._last_round + 1)
-        if part is None:
+            raise ValueError(f"segment {sequence} is being written to")
+        segment = self._contents.retire(sequence, self._last_round + 1)
+        if segment is None:
             return False
-        self._spares.retire(part, self._last_round + 1)
+        self._spares.retire(segment, self._last_round + 1)
         self._due_notes.update(self.notes)
         self._owed = True
         return True
@@ -849,13 +867,15 @@ class Wal:
     ) -> Callable[[], None] | None:
         """A blocking job for the background thread, or None if there is nothing to do.
 
-        Releases recycled parts and allocates spares (zeros written and synced). A full disk
+        Releases recycled segments and allocates spares (zeros written and synced). A full disk
         is not an error: see `statistics().spare_failed` and `room_bytes`. Up to `keep` files stay
         as spares although fewer are wanted.
         """
         self._check()
-        live = sum([max(part.capacity, self._part_bytes) for part in self._contents.parts])
-        fitting = (self._ceiling() - live) // self._part_bytes
+        live = sum(
+            [max(segment.capacity, self._segment_bytes) for segment in self._contents.segments]
+        )
+        fitting = (self._ceiling() - live) // self._segment_bytes
         work = self._spares.job(self._durable, min(keep, fitting), allocate=allocate)
         if work is None:
             return None
@@ -871,16 +891,16 @@ class Wal:
 
     def room_bytes(self) -> int:
         """Bytes that can be written without allocating disk space."""
-        free_bytes = len(self._spares) * (self._part_bytes - PART_HEADER_BYTES)
+        free_bytes = len(self._spares) * (self._segment_bytes - SEGMENT_HEADER_BYTES)
         if not self._sealed:
-            part = self._contents.parts[-1]
-            free_bytes += max(0, part.capacity - part.end)
+            segment = self._contents.segments[-1]
+            free_bytes += max(0, segment.capacity - segment.end)
         return free_bytes
 
     @property
     def active_sequence(self) -> int:
-        """Sequence of the part being written to; it changes when the log rolls. 0: none yet."""
-        return 0 if self._sealed else self._contents.parts[-1].sequence
+        """Sequence of the segment being written to; it changes when the log rolls. 0: none yet."""
+        return 0 if self._sealed else self._contents.segments[-1].sequence
 
     @property
     def spares(self) -> int:
@@ -892,8 +912,8 @@ class Wal:
         """Bytes written since the last roll, with the payload that references refer to."""
         if self._sealed:
             return 0
-        part = self._contents.parts[-1]
-        return part.end + part.referenced_bytes
+        segment = self._contents.segments[-1]
+        return segment.end + segment.referenced_bytes
 
     def statistics(self) -> WalStatistics:
         """Current counters and sizes."""
@@ -905,18 +925,18 @@ class Wal:
             durable_round=self._durable,
             unsynced_bytes=sum(size for _, size in self._unsynced),
             staged_bytes=self._payload_bytes + len(self._rows) * ROW_BYTES,
-            parts=len(self._contents.parts),
-            part_bytes_used=sum(part.end for part in self._contents.parts),
+            parts=len(self._contents.segments),
+            part_bytes_used=sum(segment.end for segment in self._contents.segments),
             spares=len(self._spares),
             rolls=self._rolls,
             rolls_without_spare=self._cold_rolls,
             room_bytes=self.room_bytes(),
             spare_failed=self._spares.failed,
             referenced_bytes=self.references.written_bytes,
-            files=len(self._contents.parts) + self._spares.retired + len(self._spares),
-            file_bytes=sum([part.capacity for part in self._contents.parts])
+            files=len(self._contents.segments) + self._spares.retired + len(self._spares),
+            file_bytes=sum([segment.capacity for segment in self._contents.segments])
             + self._spares.retired_bytes
-            + len(self._spares) * self._part_bytes,
+            + len(self._spares) * self._segment_bytes,
         )
 
     def close(self, *, clean: bool = True) -> None:
@@ -937,7 +957,7 @@ class Wal:
                 self._sync_job(last)()
         finally:
             self._failed = self._failed or ValueError("the write-ahead log is closed")
-            for part in self._contents.parts:
-                part.file.close()
+            for segment in self._contents.segments:
+                segment.file.close()
             self._spares.close()
             self._synced_rounds.close()

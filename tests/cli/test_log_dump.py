@@ -240,13 +240,13 @@ def test_without_a_broker_s_directory_all_that_is_wrong_is_damage(
 
 
 def test_a_damaged_round_and_the_refusal_of_the_whole_log(quorate: Runner, data: Path) -> None:
-    (part,) = (data / "wal").glob("*1.wal")
+    (wal_segment,) = (data / "wal").glob("*1.wal")
     _, lines = dump(quorate, str(data), "--only", "wal")
     second = [each["at"] for each in lines if each["what"] == "round"][1]
-    flip(part, second + 70)
+    flip(wal_segment, second + 70)
     code, lines = dump(quorate, str(data), "--only", "wal")
     assert code == ExitCode.PRECONDITION
-    assert damaged(lines) == [("wal", None), (part.name, second)]
+    assert damaged(lines) == [("wal", None), (wal_segment.name, second)]
     assert "refuses to start" in lines[0]["damage"]
 
 

@@ -237,8 +237,8 @@ def test_a_survivor_follows(quorate: Runner, tmp_path: Path) -> None:
 def test_a_write_ahead_log_that_cannot_be_trusted_is_not_built_on(
     quorate: Runner, data: Path
 ) -> None:
-    for part in (data / "wal").glob("*"):
-        part.unlink()
+    for wal_segment in (data / "wal").glob("*"):
+        wal_segment.unlink()
     result = recover(quorate, data, "--metadata", FORCE)
     assert result.code == ExitCode.PRECONDITION
     assert "cannot be trusted" in result.err

@@ -25,15 +25,15 @@ MAJORITY = (1, 2)
 ZEROED_FROM = 4096
 
 
-def _cut_in_half(part: Path) -> None:
-    os.truncate(part, part.stat().st_size // 2)
+def _cut_in_half(segment: Path) -> None:
+    os.truncate(segment, segment.stat().st_size // 2)
 
 
-def _zero(part: Path) -> None:
+def _zero(segment: Path) -> None:
     """All but the beginning, as a `truncate` to it and back does."""
-    size = part.stat().st_size
-    os.truncate(part, ZEROED_FROM)
-    os.truncate(part, size)
+    size = segment.stat().st_size
+    os.truncate(segment, ZEROED_FROM)
+    os.truncate(segment, size)
 
 
 @pytest.mark.parametrize(
@@ -54,7 +54,7 @@ def test_a_majority_whose_logs_were_damaged_refuses_to_start(
         cluster.kill_all()
         for broker in MAJORITY:
             shutil.copytree(_wal(cluster, broker), tmp_path / f"saved-{broker}")
-            damage(_newest_part(_wal(cluster, broker)))
+            damage(_newest_segment(_wal(cluster, broker)))
         cluster.start(3)
         for broker in MAJORITY:
             _refused(cluster.brokers[broker], sentence)
@@ -73,7 +73,7 @@ def _wal(cluster: Cluster, broker: int) -> Path:
     return cluster.root / "data" / f"broker-{broker}" / "data" / "wal"
 
 
-def _newest_part(directory: Path) -> Path:
+def _newest_segment(directory: Path) -> Path:
     """The one written to last; spares have not been written to since they were made."""
     return max(directory.glob("*.wal"), key=lambda path: path.stat().st_mtime_ns)
 

@@ -58,7 +58,7 @@ def believes_the_page_cache(patch: MonkeyPatch) -> None:
     patch.setattr(
         opening,
         "_replace_tail",
-        lambda fs, directory, listing, result, payloads, random: result.parts,
+        lambda fs, directory, listing, result, payloads, random: result.segments,
     )
 
 

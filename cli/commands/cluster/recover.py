@@ -31,7 +31,7 @@ Add --force-unclean-recovery to apply it. docs/operate/recovery.md is the runboo
 
 @dataclass(frozen=True, slots=True)
 class DataDirectory:
-    """A data directory, and the size of its write-ahead log's parts."""
+    """A data directory, and the size of its write-ahead log's segments."""
 
     data: Path
     part_bytes: int
@@ -199,13 +199,13 @@ def _check_usage(choice: GroupSelection, reports: tuple[Path, ...], leader: Path
 def place_of(config: Path | None, data_dir: Path | None) -> DataDirectory:
     """The directory that one of the two options names."""
     from cli.broker_settings import load
-    from raftlog.wal.wal import PART_BYTES
+    from raftlog.wal.wal import WAL_SEGMENT_BYTES
 
     if (config is None) == (data_dir is None):
         raise Invalid("give either --config or --data-dir")
     if data_dir is not None:
         _refuse_dev_folder(data_dir)
-        return DataDirectory(data_dir, PART_BYTES)
+        return DataDirectory(data_dir, WAL_SEGMENT_BYTES)
     settings = load(config, ())
     data = Path(settings.text("log.dirs"))
     if not data.is_dir():

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from cli.offline.dump import compacted, metadata_log, segments, wal_parts
+from cli.offline.dump import compacted, metadata_log, segments, wal_segments
 from cli.offline.dump.lines import Line, plain
 from cli.offline.dump.readonly import ReadOnlyFile, ReadOnlyFileSystem
 from cli.offline.dump.records import SCHEMAS
@@ -33,7 +33,7 @@ from raftlog.disk.properties import FILE_NAME, read_properties
 from raftlog.disk.segments import SUFFIX as ENTRIES
 from raftlog.errors import CorruptLog, Misconfigured
 from raftlog.types import METADATA_GROUP
-from raftlog.wal.recovery import SUFFIX as PART
+from raftlog.wal.recovery import SUFFIX as WAL_SUFFIX
 from raftlog.wal.synced_rounds import NAME as WITNESS
 from raftlog.wal.synced_rounds import SyncedRounds
 
@@ -144,8 +144,8 @@ def _content(
     elif stem.isdigit() and dot + suffix == ENTRIES:
         group = _state_group(directory)
         yield from metadata_log.entries(name, file, int(stem), trust.index(group), group, records)
-    elif stem.isdigit() and dot + suffix == PART:
-        yield from wal_parts.part(name, file, records=records)
+    elif stem.isdigit() and dot + suffix == WAL_SUFFIX:
+        yield from wal_segments.segment(name, file, records=records)
     elif last == CATALOG_NAME:
         yield from segments.catalog_lines(name, file.pread(min(file.size(), SIDECAR_BYTES_MAX), 0))
     elif last == "snapshot":

@@ -18,7 +18,7 @@ from raftlog.disk.overlay import OverlayFileSystem
 from raftlog.disk.properties import FILE_NAME
 from raftlog.errors import CorruptLog, DiskFailed
 from raftlog.types import LogPosition
-from raftlog.wal.wal import PART_BYTES, Recovered, RecoveredGroup, Wal
+from raftlog.wal.wal import WAL_SEGMENT_BYTES, Recovered, RecoveredGroup, Wal
 
 WAL = "wal"
 EVERYTHING = 2**63
@@ -116,7 +116,7 @@ def examine(fs: ReadOnlyFileSystem) -> RecoveredState:
     """Recover the write-ahead log as a start does, in memory."""
     try:
         wal, recovered = Wal.open(
-            OverlayFileSystem(fs), WAL, part_bytes=PART_BYTES, random=Random(0)
+            OverlayFileSystem(fs), WAL, part_bytes=WAL_SEGMENT_BYTES, random=Random(0)
         )
     except (CorruptLog, DiskFailed, OSError) as error:
         return RecoveredState(None, f"a broker refuses to start with it: {error}")

@@ -33,8 +33,8 @@ HANG_US: Final = 15 * US
 """A disk that hangs takes this much longer to be noticed."""
 RESERVE_BYTES: Final = 512 * 1024
 LARGE_BYTES: Final = 20_000
-FLOOD_PARTS: Final = 40
-"""A flood has enough bytes for so many parts of the write-ahead log, if these are small."""
+FLOOD_WAL_SEGMENTS: Final = 40
+"""A flood has enough bytes for so many segments of the write-ahead log, if these are small."""
 FLOOD_BYTES_MAX: Final = 3 * 1024 * 1024
 FLOOD_SETTINGS: Final = {
     "wal.max.bytes": "0",
@@ -42,7 +42,7 @@ FLOOD_SETTINGS: Final = {
     "raft.max.inflight.bytes": "65536",
     "raft.max.append.bytes": "32768",
 }
-"""All that is in flight may end up in one round, so it has to shrink with the parts."""
+"""All that is in flight may end up in one round, so it has to shrink with the WAL segments."""
 RETURN_US: Final = 3 * US // 2
 """Brokers look at their disks, and dial their peers, once a second."""
 
@@ -160,13 +160,13 @@ class LoneFault:
         before = sum(sizes())
 
         def look() -> None:
-            # Parts are so small here that the round which reaches the bound may not fit into the
-            # reserve. It is written whole, to one more file.
+            # WAL segments are so small here that the round which reaches the bound may not fit into
+            # the reserve. It is written whole, to one more file.
             if sum(found := sizes()) > max(before, wal.bound_bytes + max(found)):
                 detail = f"broker {victim.node} has files of {found} bytes for {wal.bound_bytes}"
                 raise Violation("unbounded-wal", detail)
 
-        await self._pour(min(FLOOD_PARTS * part_bytes, FLOOD_BYTES_MAX), look)
+        await self._pour(min(FLOOD_WAL_SEGMENTS * part_bytes, FLOOD_BYTES_MAX), look)
 
     async def _pour(self, size: int, look: Callable[[], None] = lambda: None) -> None:
         """Write so many bytes as fast as they are taken."""

@@ -20,11 +20,11 @@ from partitions.testing.network import US
 PARTITIONS: Final = 24
 BATCH_BYTES: Final = 50_000
 BATCHES: Final = 3
-PART_BYTES: Final = 64 * 1024
-"""The minimum of free space is two parts of the write-ahead log at least."""
+WAL_SEGMENT_BYTES: Final = 64 * 1024
+"""The minimum of free space is two segments of the write-ahead log at least."""
 OWN_SETTINGS: Final = {
     "auto.replica.rebalance.disk.percent.max": "90",
-    "log.dirs.free.bytes.min": str(2 * PART_BYTES),
+    "log.dirs.free.bytes.min": str(2 * WAL_SEGMENT_BYTES),
     "log.scrub.interval.ms": "3600000",
     "wal.max.bytes": "0",
 }
@@ -41,7 +41,7 @@ class TightRepair:
             seed, 4, voters=(1, 2, 3), settings=SETTINGS | OWN_SETTINGS, whole_trace=False
         )
         for broker in self._cluster.brokers.values():
-            broker.unchecked_settings["wal.part.bytes"] = PART_BYTES
+            broker.unchecked_settings["wal.part.bytes"] = WAL_SEGMENT_BYTES
         self._lost = random.choice(sorted(self._cluster.brokers))
 
     def run(self, findings: Findings) -> None:

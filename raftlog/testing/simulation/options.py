@@ -95,7 +95,7 @@ class Options:
     sync_max_us: int = 400
     inline_sync_below_us: int = 0
     part_bytes: int = 16_384
-    """Part size of the write-ahead log; small, so that parts are recycled all the time."""
+    """Segment size of the write-ahead log; small, so that segments are recycled all the time."""
     coalesce_after_us: int = -1
     """Node n calls `Engine.coalesce_commits` n times this long after each start, so that old and
     new behaviour meet as in an upgrade; -1: never."""

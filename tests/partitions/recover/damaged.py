@@ -16,7 +16,7 @@ from partitions.testing.logs import quiet_logs
 from raftlog.disk.overlay import OverlayFileSystem
 from raftlog.disk.properties import read_properties
 from tests.partitions.kit import batch_of
-from tests.partitions.recover.kit import DIGITS, PART_BYTES, content, named
+from tests.partitions.recover.kit import DIGITS, WAL_SEGMENT_BYTES, content, named
 
 SMALL = {"segment.bytes": "2000", "retention.ms": "-1"}
 TOPICS = {
@@ -133,21 +133,25 @@ class Damaged:
         file.sync()
 
     def plan(self):
-        here = recover.examine(self.disk, PART_BYTES, [self.group])
+        here = recover.examine(self.disk, WAL_SEGMENT_BYTES, [self.group])
         copies = named(here, f"{self.topic}:0")
-        salvages = recover.plan_salvages(self.disk, copies, self.bucket, PART_BYTES)
+        salvages = recover.plan_salvages(self.disk, copies, self.bucket, WAL_SEGMENT_BYTES)
         return recover.plan(
             here.properties, copies, (), accept_worse=False, digits=DIGITS, salvages=salvages
         )
 
     def salvage(self):
         plan, random = self.plan(), Random(self.disk.calls)
-        recover.force(self.disk, plan, 0, part_bytes=PART_BYTES, random=random, bucket=self.bucket)
+        recover.force(
+            self.disk, plan, 0, part_bytes=WAL_SEGMENT_BYTES, random=random, bucket=self.bucket
+        )
         return plan.salvages[0]
 
     def log(self):
         overlay = OverlayFileSystem(self.disk)
-        found = recover.opened(overlay, read_properties(overlay), PART_BYTES, None, Random(0))
+        found = recover.opened(
+            overlay, read_properties(overlay), WAL_SEGMENT_BYTES, None, Random(0)
+        )
         assert not found.copies[self.group].offline
         log = found.logs[self.group]
         log.committed(log.last().index, log.end)

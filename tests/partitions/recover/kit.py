@@ -16,7 +16,7 @@ from tests.partitions.kit import batch_of
 
 TOPIC = "words"
 DIGITS = bytes(range(8))
-PART_BYTES = 1024 * 1024
+WAL_SEGMENT_BYTES = 1024 * 1024
 BEHIND, AHEAD, OTHER = 3, 2, 1
 """Brokers: 3 was cut off before the last records, which 1 and 2 have."""
 
@@ -56,7 +56,7 @@ def disks(nodes: int = 3, voters: tuple[int, ...] = ()) -> dict[int, VirtualDisk
 
 
 def look(disk: FileSystem) -> Directory:
-    return recover.examine(disk, PART_BYTES)
+    return recover.examine(disk, WAL_SEGMENT_BYTES)
 
 
 def report_of(disk: FileSystem) -> Report:
@@ -73,7 +73,7 @@ def named(here: Directory, *names: str) -> list[Copy]:
 
 
 def force(disk: FileSystem, plan: Forced) -> None:
-    recover.force(disk, plan, 0, part_bytes=PART_BYTES, random=Random(1))
+    recover.force(disk, plan, 0, part_bytes=WAL_SEGMENT_BYTES, random=Random(1))
 
 
 def content(fs: VirtualDisk, at: str = "") -> dict[str, bytes]:

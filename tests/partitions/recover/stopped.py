@@ -9,7 +9,7 @@ from partitions.records import iter_records, split_batches
 from partitions.testing import SimCluster
 from tests.interruptions import cloned
 from tests.partitions.kit import batch_of
-from tests.partitions.recover.kit import PART_BYTES
+from tests.partitions.recover.kit import WAL_SEGMENT_BYTES
 
 COUNT, SIZE = 10, 3000
 PATH = "partitions/1-t-0"
@@ -34,8 +34,8 @@ def write(references, recycled, offline, nodes):
     async def recycle():
         newest = wal.active_sequence
         await client.create_topic("filler", 1, nodes)
-        while wal._contents.parts[0].sequence <= newest:
-            await client.produce("filler", 0, batch_of(bytes(PART_BYTES // 2 - 2000)))
+        while wal._contents.segments[0].sequence <= newest:
+            await client.produce("filler", 0, batch_of(bytes(WAL_SEGMENT_BYTES // 2 - 2000)))
             await cluster.sleep(200_000)
         await client.delete_topic("filler")
         await cluster.sleep(1_000_000)

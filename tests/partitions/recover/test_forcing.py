@@ -23,8 +23,8 @@ from tests.partitions.recover.kit import (
     AHEAD,
     BEHIND,
     DIGITS,
-    PART_BYTES,
     TOPIC,
+    WAL_SEGMENT_BYTES,
     content,
     disks,
     force,
@@ -61,7 +61,7 @@ def test_the_entry_and_the_hard_state_are_recovered() -> None:
     force(disk, plan)
     disk.crash()
     me = here.properties.replica
-    _, recovered = Wal.open(disk, "wal", part_bytes=PART_BYTES, random=Random(2))
+    _, recovered = Wal.open(disk, "wal", part_bytes=WAL_SEGMENT_BYTES, random=Random(2))
     entries: dict[int, Entry] = {}
     positions = {
         group: LogPosition(max(known.trusted, 0), 0, 0) for group, known in recovered.groups.items()

@@ -20,7 +20,15 @@ from raftlog.disk.properties import FILE_NAME, replace_properties
 from raftlog.errors import Cause, Misconfigured, cause_of
 from raftlog.testing.disk import VirtualDisk
 from tests.interruptions import Recovery, interrupt_everywhere
-from tests.partitions.recover.kit import DIGITS, PART_BYTES, force, look, named, plan_of, read_from
+from tests.partitions.recover.kit import (
+    DIGITS,
+    WAL_SEGMENT_BYTES,
+    force,
+    look,
+    named,
+    plan_of,
+    read_from,
+)
 from tests.partitions.recover.stopped import COUNT, PATH, served, start, stopped, write
 from tests.partitions.replicas.test_returning import earlier_release
 from tests.releases import RELEASES, unpack
@@ -50,9 +58,9 @@ def a_migration(references, recycled):
 
 def a_salvage(**log):
     def run(disk):
-        here = recover.examine(disk, PART_BYTES, [1])
+        here = recover.examine(disk, WAL_SEGMENT_BYTES, [1])
         copies = named(here, "t:0")
-        if salvages := recover.plan_salvages(disk, copies, NO_BUCKET, PART_BYTES):
+        if salvages := recover.plan_salvages(disk, copies, NO_BUCKET, WAL_SEGMENT_BYTES):
             plan = partial(recover.plan, accept_worse=False, digits=DIGITS, salvages=salvages)
             force(disk, plan(here.properties, copies, ()))
 
@@ -76,7 +84,9 @@ def a_following(**log):
 
     def run(disk):
         plan = recover.plan_follow(look(disk), report)
-        recover.follow(disk, plan, report, 0, part_bytes=PART_BYTES, random=Random(disk.calls))
+        recover.follow(
+            disk, plan, report, 0, part_bytes=WAL_SEGMENT_BYTES, random=Random(disk.calls)
+        )
 
     def records(disk):
         here = look(disk)

@@ -20,7 +20,7 @@ from raftlog.engine.returning import bring_back
 from raftlog.errors import Misconfigured, RaftError
 from raftlog.types import HardState
 from raftlog.wal import Wal
-from tests.partitions.recover.kit import PART_BYTES, content, force, plan_of, read_from
+from tests.partitions.recover.kit import WAL_SEGMENT_BYTES, content, force, plan_of, read_from
 from tests.partitions.recover.stopped import COUNT, PATH, served, start, stopped
 from tests.releases import released_code
 
@@ -131,7 +131,7 @@ def test_a_return_that_is_refused_has_written_nothing(fault, path, recycled):
     disk = stopped(offline=True, recycled=recycled)
     disk.mkdir("partitions/9-another-0")
     with fault(disk, path):
-        wal, found = Wal.open(disk, "wal", part_bytes=PART_BYTES, random=Random(1))
+        wal, found = Wal.open(disk, "wal", part_bytes=WAL_SEGMENT_BYTES, random=Random(1))
         known = {1: found.groups[1]}
         reopener = PartitionReopener(disk, known, lambda topic: LogConfig())
         with unchanged(disk):

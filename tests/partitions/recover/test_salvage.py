@@ -17,7 +17,7 @@ from raftlog.errors import Misconfigured
 from raftlog.testing.disk import PowerCut
 from raftlog.wal import Wal
 from tests.partitions.recover.damaged import BATCHES, SPAN, STEPS, Damaged, write
-from tests.partitions.recover.kit import PART_BYTES, content, look, named
+from tests.partitions.recover.kit import WAL_SEGMENT_BYTES, content, look, named
 from tests.partitions.replicas.test_returning import denied, earlier_release
 from tests.soak import first
 
@@ -293,7 +293,7 @@ def test_a_retired_replica_and_a_full_disk_are_refused():
     with pytest.raises(Misconfigured, match="make space"):
         damaged.plan()
     damaged.disk.capacity_bytes = None
-    wal, _ = Wal.open(damaged.disk, "wal", part_bytes=PART_BYTES, random=Random(0))
+    wal, _ = Wal.open(damaged.disk, "wal", part_bytes=WAL_SEGMENT_BYTES, random=Random(0))
     wal.stage_offline(damaged.group, retired_by("node 2"))
     wal.close()
     with pytest.raises(Misconfigured, match="must not lead"):
@@ -385,7 +385,7 @@ def test_any_flipped_bit_costs_one_batch_at_most(seed):
     near_a_header = random.randrange(min(64, len(files[path])))
     position = random.choice([near_a_header, random.randrange(len(files[path]))])
     damaged.disk.flip_bit(path, position, random.randrange(8))
-    (copy,) = named(examine(damaged.disk, PART_BYTES, [damaged.group]), f"{damaged.topic}:0")
+    (copy,) = named(examine(damaged.disk, WAL_SEGMENT_BYTES, [damaged.group]), f"{damaged.topic}:0")
     gaps = lost(damaged.salvage()) if copy.offline else []
     assert sum(end - base for base, end in gaps) <= SPAN * (damaged.topic != "tiered")
     assert damaged.offsets() == [each for each in before if each in all_but(*gaps)]

@@ -13,11 +13,14 @@ from raftlog.wal.recovery import list_files
 from raftlog.wal.wal import Wal
 from tests.interruptions import cloned
 from tests.partitions.kit import batch_of
-from tests.partitions.recover.kit import PART_BYTES
+from tests.partitions.recover.kit import WAL_SEGMENT_BYTES
 from tests.partitions.recover.stopped import COUNT, SIZE, served, start, stopped
 from tests.partitions.sim.stories import TOPIC, wait, with_partition, within
 
-SETTINGS = {"wal.reference.min.bytes": "1024", "log.dirs.free.bytes.min": str(4 * PART_BYTES)}
+SETTINGS = {
+    "wal.reference.min.bytes": "1024",
+    "log.dirs.free.bytes.min": str(4 * WAL_SEGMENT_BYTES),
+}
 
 
 def killed_while_recycling_lags():
@@ -25,7 +28,7 @@ def killed_while_recycling_lags():
     cluster = SimCluster(1, 1, settings=SETTINGS, whole_trace=False)
     cluster.start()
     client, node = cluster.client(), cluster.brokers[1]
-    node.disk.capacity_bytes = 20 * PART_BYTES
+    node.disk.capacity_bytes = 20 * WAL_SEGMENT_BYTES
     write_back, guard = node.broker.engine.write_back, node.broker.manager.disk
 
     async def fill():
@@ -53,7 +56,7 @@ def killed_while_recycling_lags():
 
 def test_writers_leave_space_for_a_start_and_its_repetition():
     disk, count = killed_while_recycling_lags()
-    Wal.open(disk, "wal", part_bytes=PART_BYTES, random=Random(1))
+    Wal.open(disk, "wal", part_bytes=WAL_SEGMENT_BYTES, random=Random(1))
     disk.kill()
     assert len(served(disk)) == count > 40
 
@@ -69,7 +72,7 @@ def test_a_follower_leaves_space_for_its_start_and_catches_up_after_it():
     cluster, client = with_partition(3, [1, 2, 3], SETTINGS)
     cluster.run(client.produce(TOPIC, 0, batch_of(b"x")))
     node = cluster.brokers[cluster.leader(TOPIC, 0).node % 3 + 1]
-    node.disk.capacity_bytes = 20 * PART_BYTES
+    node.disk.capacity_bytes = 20 * WAL_SEGMENT_BYTES
     node.broker.engine.wal.recycle = lambda sequence: False
     node.broker.engine.wal.dirty_through = lambda sequence: []
 
@@ -81,7 +84,7 @@ def test_a_follower_leaves_space_for_its_start_and_catches_up_after_it():
         wait(cluster, 0.03)
     stopped_at = end()
     node.crash()
-    Wal.open(node.disk, "wal", part_bytes=PART_BYTES, random=Random(1))
+    Wal.open(node.disk, "wal", part_bytes=WAL_SEGMENT_BYTES, random=Random(1))
     node.disk.kill()
     node.start()
     assert 20 < stopped_at < last

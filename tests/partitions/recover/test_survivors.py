@@ -18,8 +18,8 @@ from tests.partitions.recover.kit import (
     BEHIND,
     DIGITS,
     OTHER,
-    PART_BYTES,
     TOPIC,
+    WAL_SEGMENT_BYTES,
     content,
     disks,
     force,
@@ -105,7 +105,7 @@ def forced_on(disk: VirtualDisk, *survivors: VirtualDisk) -> tuple[Forced, Repor
 
 def follow(disk: VirtualDisk, report: Report) -> None:
     plan = recover.plan_follow(look(disk), report)
-    recover.follow(disk, plan, report, 0, part_bytes=PART_BYTES, random=Random(3))
+    recover.follow(disk, plan, report, 0, part_bytes=WAL_SEGMENT_BYTES, random=Random(3))
 
 
 def test_a_survivor_goes_along() -> None:

@@ -39,7 +39,7 @@ def test_a_power_loss_just_after_the_mark_does_not_strand_it():
         node.run(0)
         node.one.group.take_offline("test")
         node.wal.write_round()
-        node.wal._contents.parts[-1].file.sync()  # the kernel writes back what it likes
+        node.wal._contents.segments[-1].file.sync()  # the kernel writes back what it likes
         node.restart()
         require_whole(node)
 
@@ -103,7 +103,7 @@ def test_the_page_cache_is_not_trusted_after_a_failed_sync():
 
 
 @pytest.mark.guard
-def test_entries_of_several_parts_survive_the_recovery_that_joins_these():
+def test_entries_of_several_segments_survive_the_recovery_that_joins_these():
     node = Node(part_bytes=4000, segment_bytes=THREE_BATCHES).warm_up()
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(type(node.wal), "surplus_parts", lambda wal: [])
@@ -113,7 +113,7 @@ def test_entries_of_several_parts_survive_the_recovery_that_joins_these():
         node.write(LARGE * 3)
         node.one.group.take_offline("test")
         node.run()
-    jobs = [node.wal.keep_job(part.sequence) for part in node.wal._contents.parts]
+    jobs = [node.wal.keep_job(segment.sequence) for segment in node.wal._contents.segments]
     for job in [job for job in jobs if job][:2]:
         job()
     assert len(node.disk.listdir("wal/offline")) == 2

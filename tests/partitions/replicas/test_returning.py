@@ -85,7 +85,7 @@ class Node(Follower):
 
     def recycle(self):
         newest = self.wal.active_sequence
-        while self.wal._contents.parts[0].sequence <= newest:
+        while self.wal._contents.segments[0].sequence <= newest:
             self.partitions[2].append(*[SMALL] * 30)
             self.run()
         self.partitions[2].append(SMALL)

@@ -125,7 +125,7 @@ def test_under_a_running_leader(damage: Callable[[VirtualDisk, str], None], sync
 
 
 def test_a_sync_job_that_found_its_directory_gone_lets_the_others_retire_the_part() -> None:
-    """The write-ahead log goes on to recycle its parts, and files are not left open."""
+    """The write-ahead log goes on to recycle its segments, and files are not left open."""
     cluster, client = started(22)
     victim = leader_of(cluster)
     replica = cluster.replicas(TOPIC, 0)[victim.node]

@@ -22,7 +22,7 @@ def test_all_partitions_are_written_and_read_across_a_restart(end: str) -> None:
         client = cluster.client()
         await client.create_topic(TOPIC, PARTITIONS, 1)
         for turn in range(2):
-            for number in range(PARTITIONS):  # together more than a part of the write-ahead log
+            for number in range(PARTITIONS):  # together more than a segment of the write-ahead log
                 assert await client.produce(TOPIC, number, batch_of(bytes(12_000))) == turn
         assert broker.disk.descriptors_max < PARTITIONS
         if end == "stop":

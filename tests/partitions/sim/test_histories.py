@@ -34,7 +34,7 @@ from raftlog.types import ReplicaId
 from tests.partitions.sim.stories import assert_catches, wait, within
 from tests.soak import first
 
-PART_BYTES = 1 << 20
+WAL_SEGMENT_BYTES = 1 << 20
 PROCEDURE = "quorate cluster recover --restored-as"
 
 
@@ -72,8 +72,8 @@ def put_back(cluster, snapshots):
 def prepare(cluster, name="drill", nodes=(1, 2, 3)):
     for node in nodes:
         disk = cluster.brokers[node].disk
-        plan = plan_restore(examine(disk, PART_BYTES), name)
-        restore(disk, plan, 0, part_bytes=PART_BYTES, random=Random(node))
+        plan = plan_restore(examine(disk, WAL_SEGMENT_BYTES), name)
+        restore(disk, plan, 0, part_bytes=WAL_SEGMENT_BYTES, random=Random(node))
         disk.kill()
     return plan
 
@@ -200,13 +200,15 @@ def test_the_step_can_be_interrupted_at_any_call_and_no_broker_starts_halfway():
             break
         except PowerCut:
             broker.disk.crash()
-        here = examine(broker.disk, PART_BYTES)
+        here = examine(broker.disk, WAL_SEGMENT_BYTES)
         if here.properties.recovery and not plan_restore(here, "drill").is_done:
             with pytest.raises(Exception, match=r"old-copy|repeat the same"):
                 broker.start()
             broker.kill()
         recoveries.add(prepare(cluster, nodes=[1]).properties.recovery)
-        terms = [copy.hard_state.term >> 22 for copy in examine(broker.disk, PART_BYTES).copies]
+        terms = [
+            copy.hard_state.term >> 22 for copy in examine(broker.disk, WAL_SEGMENT_BYTES).copies
+        ]
         assert terms == [1, 1] and not broker.disk.exists(stale_directory.FILE_NAME)
     assert 10 < call < 999 and len(recoveries) == 1
 

@@ -390,7 +390,7 @@ def test_with_all_copies_damaged_one_is_salvaged_and_the_others_never_return() -
         flip(broker)
     here = kit.look(forced.disk)
     copies = kit.named(here, f"{TOPIC}:0")
-    salvages = recover.plan_salvages(forced.disk, copies, recover.Bucket(), kit.PART_BYTES)
+    salvages = recover.plan_salvages(forced.disk, copies, recover.Bucket(), kit.WAL_SEGMENT_BYTES)
     survivors = [kit.look(broker.disk).properties.replica for broker in others]
     plan = recover.plan(
         here.properties, copies, survivors, accept_worse=False, digits=kit.DIGITS, salvages=salvages
@@ -399,7 +399,9 @@ def test_with_all_copies_damaged_one_is_salvaged_and_the_others_never_return() -
     report = recover.Report(plan.properties, here.copies, (copies[0].group,))
     for broker in others:
         wanted = recover.plan_follow(kit.look(broker.disk), report)
-        recover.follow(broker.disk, wanted, report, 0, part_bytes=kit.PART_BYTES, random=Random(1))
+        recover.follow(
+            broker.disk, wanted, report, 0, part_bytes=kit.WAL_SEGMENT_BYTES, random=Random(1)
+        )
         flip(broker)  # whole again, and a majority of the former voters
     for broker in (forced, *others):
         broker.start()

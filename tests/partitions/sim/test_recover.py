@@ -25,7 +25,7 @@ TOPIC = "words"
 PARTITIONS = 2
 SETTLED = 20
 DIGITS = bytes(range(8))
-PART_BYTES = 1024 * 1024
+WAL_SEGMENT_BYTES = 1024 * 1024
 
 
 def numbered(number: int) -> bytes:
@@ -99,9 +99,9 @@ class Disaster:
 
 
 def force_all(disk: VirtualDisk) -> Report:
-    here = recover.examine(disk, PART_BYTES)
+    here = recover.examine(disk, WAL_SEGMENT_BYTES)
     plan = recover.plan(here.properties, here.copies, (), accept_worse=False, digits=DIGITS)
-    recover.force(disk, plan, 0, part_bytes=PART_BYTES, random=Random(1))
+    recover.force(disk, plan, 0, part_bytes=WAL_SEGMENT_BYTES, random=Random(1))
     disk.crash()
     return Report(plan.properties, here.copies, tuple([copy.group for copy in here.copies]))
 
@@ -245,7 +245,7 @@ def test_a_mutant_is_caught(
 
 
 def test_a_founder_that_has_moved_is_recovered_at_its_new_address() -> None:
-    here = recover.examine(Disaster(1).survivor.disk, PART_BYTES)
+    here = recover.examine(Disaster(1).survivor.disk, WAL_SEGMENT_BYTES)
     plan = recover.plan(
         here.properties, here.copies, (), accept_worse=False, digits=DIGITS, address="moved:7"
     )

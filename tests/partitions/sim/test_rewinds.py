@@ -27,7 +27,7 @@ from tests.partitions.sim.stories import wait, within
 
 pytestmark = pytest.mark.sim
 PLACE = TopicPartition("t", 0)
-PART_BYTES = 1024 * 1024
+WAL_SEGMENT_BYTES = 1024 * 1024
 SETTINGS = {
     "offsets.topic.num.partitions": "1",
     "transaction.state.log.num.partitions": "1",
@@ -72,18 +72,18 @@ class Scene:
         for broker in self.cluster.running():
             broker.crash()
         *others, survivor = self.cluster.brokers.values()
-        here = recover.examine(survivor.disk, PART_BYTES)
+        here = recover.examine(survivor.disk, WAL_SEGMENT_BYTES)
         copies = [copy for copy in here.copies if copy.topic in topics]
         kept = [each.replica for each in others]
         with pytest.MonkeyPatch.context() as patch:  # A restore also rewinds an only voter.
             patch.setattr(recover.Copy, "can_start_alone", lambda self, properties: False)
             plan = recover.plan(here.properties, copies, kept, accept_worse=False, digits=bytes(8))
-        recover.force(survivor.disk, plan, 0, part_bytes=PART_BYTES, random=Random(1))
+        recover.force(survivor.disk, plan, 0, part_bytes=WAL_SEGMENT_BYTES, random=Random(1))
         report = recover.Report(plan.properties, here.copies, tuple(each.group for each in copies))
         for broker in others:
-            following = recover.plan_follow(recover.examine(broker.disk, PART_BYTES), report)
+            following = recover.plan_follow(recover.examine(broker.disk, WAL_SEGMENT_BYTES), report)
             recover.follow(
-                broker.disk, following, report, 0, part_bytes=PART_BYTES, random=Random(1)
+                broker.disk, following, report, 0, part_bytes=WAL_SEGMENT_BYTES, random=Random(1)
             )
         for node in starts:
             self.cluster.brokers[node].start()

@@ -20,7 +20,7 @@ from raftlog.disk.forced_recovery import TERM_JUMP
 from raftlog.disk.properties import read_properties
 from raftlog.types import HardState
 from tests.partitions.sim.test_operations import told
-from tests.partitions.sim.test_recover import PART_BYTES, force_all
+from tests.partitions.sim.test_recover import WAL_SEGMENT_BYTES, force_all
 
 SETTINGS = {"store.listener": "127.0.0.1:7"}
 
@@ -75,7 +75,7 @@ def test_what_was_written_survives_a_power_cut_and_a_forced_recovery() -> None:
 
 def raise_terms(disk) -> None:
     """Do to the store's group what a restore from volume snapshots does."""
-    found = recover.opened(disk, read_properties(disk), PART_BYTES, (), Random(1))
+    found = recover.opened(disk, read_properties(disk), WAL_SEGMENT_BYTES, (), Random(1))
     term = found.known[STORE_GROUP].hard_state.term + TERM_JUMP
     found.wal.stage_hard_state(STORE_GROUP, HardState(term, None))
     found.write()

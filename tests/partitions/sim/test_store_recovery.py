@@ -14,7 +14,7 @@ from partitions.recover.store import copy_of_store, saved_parts
 from partitions.testing import SimCluster
 from raftlog.disk.forced_recovery import TERM_JUMP
 from tests.interruptions import Recovery, interrupt_everywhere
-from tests.partitions.recover.kit import DIGITS, PART_BYTES, look
+from tests.partitions.recover.kit import DIGITS, WAL_SEGMENT_BYTES, look
 from tests.partitions.sim.test_store import value, write
 from tests.partitions.sim.test_store_voters import (  # noqa: F401
     earlier_release,
@@ -29,7 +29,7 @@ def force(disk) -> recover.Forced:
     plan = recover.plan(
         here.properties, [copy_of_store(here)], (), accept_worse=True, digits=DIGITS
     )
-    recover.force(disk, plan, 0, part_bytes=PART_BYTES, random=Random(1))
+    recover.force(disk, plan, 0, part_bytes=WAL_SEGMENT_BYTES, random=Random(1))
     disk.crash()
     return plan
 
@@ -81,11 +81,11 @@ def test_learners_that_were_ahead_get_the_recovered_state() -> None:
     here = look(disk)
     survivors = [cluster.brokers[4].replica]
     plan = recover.plan(here.properties, here.copies, survivors, accept_worse=False, digits=DIGITS)
-    recover.force(disk, plan, 0, part_bytes=PART_BYTES, random=Random(1))
+    recover.force(disk, plan, 0, part_bytes=WAL_SEGMENT_BYTES, random=Random(1))
     report = recover.Report(plan.properties, here.copies, tuple([c.group for c in here.copies]))
     other = cluster.brokers[4].disk
     following = recover.plan_follow(look(other), report)
-    recover.follow(other, following, report, 0, part_bytes=PART_BYTES, random=Random(2))
+    recover.follow(other, following, report, 0, part_bytes=WAL_SEGMENT_BYTES, random=Random(2))
     for node in (3, 4):
         cluster.brokers[node].start()
     assert cluster.run(value(cluster, 4, b"a")) == b"1"

@@ -28,7 +28,7 @@ from raftlog.types import (
 )
 from raftlog.wal.wal import Wal
 
-PART_BYTES = 6 * 1024
+WAL_SEGMENT_BYTES = 6 * 1024
 CONFIGURATION = Configuration((ReplicaId(1, b"a" * 16), ReplicaId(2, b"b" * 16)))
 FOUNDING = SnapshotMeta(ZERO_POSITION, CONFIGURATION)
 
@@ -77,7 +77,7 @@ class Driver:
     def start(self) -> None:
         """Open, check against the model, and become the recovered state."""
         self.wal, recovered = Wal.open(
-            self.disk, "d/wal", part_bytes=PART_BYTES, spare_parts=2, random=self.random
+            self.disk, "d/wal", part_bytes=WAL_SEGMENT_BYTES, spare_parts=2, random=self.random
         )
         last = recovered.last_round
         assert self.reported <= last <= max(self.history)
@@ -300,23 +300,23 @@ class Driver:
         self.captured = [item for item in self.captured if item[0] != group]
 
     def recycle(self) -> None:
-        """Retire the oldest part, leaving out steps at random."""
-        parts = list(self.wal.retirable())
-        if not parts:
+        """Retire the oldest segment, leaving out steps at random."""
+        segments = list(self.wal.retirable())
+        if not segments:
             return
-        part = parts[0]
-        for group in part.dirty:
+        segment = segments[0]
+        for group in segment.dirty:
             if group in self.logs and self.random.random() < 0.95:
                 log = self.logs[group]
                 checkpoint = log.checkpoint()
                 log.sync_job()()
                 self.wal.stage_checkpoint(group, checkpoint)
-        self.wal.carry_forward(part.sequence)
+        self.wal.carry_forward(segment.sequence)
         self.write()
         if self.random.random() < 0.9:
             self.sync()
-        if self.wal.durable_round >= self.wal.last_round or len(parts) > 1:
-            self.recycled += self.wal.recycle(part.sequence)
+        if self.wal.durable_round >= self.wal.last_round or len(segments) > 1:
+            self.recycled += self.wal.recycle(segment.sequence)
         self.spare()
 
     def spare(self) -> None:

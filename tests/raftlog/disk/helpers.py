@@ -8,14 +8,16 @@ from raftlog.testing.disk import VirtualDisk
 from raftlog.types import Entry, EntryKind, LogPosition
 from raftlog.wal.wal import Recovered, Wal
 
-PART_BYTES = 16 * 1024
+WAL_SEGMENT_BYTES = 16 * 1024
 
 
 def disk(seed: int = 1) -> VirtualDisk:
     return VirtualDisk(Random(seed))
 
 
-def open_wal(fs: VirtualDisk, seed: int = 2, part_bytes: int = PART_BYTES) -> tuple[Wal, Recovered]:
+def open_wal(
+    fs: VirtualDisk, seed: int = 2, part_bytes: int = WAL_SEGMENT_BYTES
+) -> tuple[Wal, Recovered]:
     return Wal.open(fs, "wal", part_bytes=part_bytes, random=Random(seed))
 
 

@@ -12,8 +12,8 @@ from raftlog.engine.network.heartbeats import OFFLINE_MAX, decode_offline, encod
 from raftlog.engine.offline import OfflineGroups
 from raftlog.errors import CorruptLog, GroupOffline, PeerFault
 from raftlog.types import EntryKind, HardState
-from raftlog.wal.part_contents import PartContents
-from raftlog.wal.state import Part
+from raftlog.wal.segment_contents import SegmentContents
+from raftlog.wal.state import WalSegment
 from raftlog.wal.wal import Wal
 from tests.raftlog.engine.rig import Node, Rig
 from tests.raftlog.engine.test_engine import Writer
@@ -177,7 +177,7 @@ def test_it_stays_offline_after_a_restart(how: str) -> None:
 
 
 def roll(rig: Rig, writer: Writer, node: Node, rolls: int) -> None:
-    """Write until the node's write-ahead log has moved on by so many parts."""
+    """Write until the node's write-ahead log has moved on by so many segments."""
     goal = node.engine.wal.statistics().rolls + rolls
     while node.engine.wal.statistics().rolls < goal:
         writer.write(20)
@@ -185,7 +185,7 @@ def roll(rig: Rig, writer: Writer, node: Node, rolls: int) -> None:
 
 
 def recycling(rig: Rig) -> tuple[Node, HardState, int]:
-    """A node with an offline group, its parts recycled since; the facts as they were then."""
+    """A node with an offline group, its segments recycled since; the facts as they were then."""
     writers = filled(rig)
     victim = others(rig, rig.wait_leader(1))[0]
     victim.engine.checkpoint(victim.group(1))
@@ -199,7 +199,7 @@ def recycling(rig: Rig) -> tuple[Node, HardState, int]:
     return victim, hard_state, checkpoint
 
 
-def test_its_parts_are_recycled_and_its_facts_carried_forward() -> None:
+def test_its_segments_are_recycled_and_its_facts_carried_forward() -> None:
     rig = Rig(7, groups=2)
     victim, hard_state, checkpoint = recycling(rig)
     assert victim.engine.wal.statistics().parts <= 3
@@ -207,7 +207,7 @@ def test_its_parts_are_recycled_and_its_facts_carried_forward() -> None:
     assert recovered_facts(victim, 1) == (hard_state, checkpoint, "the reason")
 
 
-def test_its_files_hold_what_the_recycled_parts_held() -> None:
+def test_its_files_hold_what_the_recycled_segments_held() -> None:
     rig = Rig(8, groups=2)
     victim, _, _ = recycling(rig)
     victim.crash()
@@ -253,18 +253,18 @@ def go_on(patch: PATCH) -> None:
     patch.setattr(OfflineGroups, "take", lambda self, group, reason: group.app.offline(reason))
 
 
-def hold_the_parts(patch: PATCH) -> None:
+def hold_the_segments(patch: PATCH) -> None:
     """The entries of an offline group are waited for, for ever."""
 
-    def dirty(self: PartContents, part: Part) -> tuple[int, ...]:
+    def dirty(self: SegmentContents, segment: WalSegment) -> tuple[int, ...]:
         groups = self.groups
         return tuple(
             group
-            for group, index in sorted(part.entries.items())
+            for group, index in sorted(segment.entries.items())
             if group in groups and index > groups[group].safe_trusted
         )
 
-    patch.setattr(PartContents, "dirty", dirty)
+    patch.setattr(SegmentContents, "dirty", dirty)
 
 
 def forget_the_reason(patch: PATCH) -> None:
@@ -273,7 +273,7 @@ def forget_the_reason(patch: PATCH) -> None:
 
 
 def leave_the_files(patch: PATCH) -> None:
-    """Nothing is synced before the parts go."""
+    """Nothing is synced before the segments go."""
     patch.setattr(OfflineGroups, "_keep", lambda self, group: None)
 
 
@@ -284,9 +284,9 @@ def leave_the_files(patch: PATCH) -> None:
             go_on,
             test_entries_that_were_written_when_it_went_offline_are_not_acknowledged,
         ),
-        (hold_the_parts, test_its_parts_are_recycled_and_its_facts_carried_forward),
-        (forget_the_reason, test_its_parts_are_recycled_and_its_facts_carried_forward),
-        (leave_the_files, test_its_files_hold_what_the_recycled_parts_held),
+        (hold_the_segments, test_its_segments_are_recycled_and_its_facts_carried_forward),
+        (forget_the_reason, test_its_segments_are_recycled_and_its_facts_carried_forward),
+        (leave_the_files, test_its_files_hold_what_the_recycled_segments_held),
         (forget_the_reason, partial(test_it_stays_offline_after_a_restart, "crash")),
     ],
 )

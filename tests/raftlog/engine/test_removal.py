@@ -43,7 +43,7 @@ def test_a_group_removed_while_its_files_are_being_synced_takes_nothing_along(
     everywhere(rig, writers[1])
 
 
-def test_a_group_removed_while_its_write_ahead_part_is_retired_takes_nothing_along() -> None:
+def test_a_group_removed_while_its_write_ahead_segment_is_retired_takes_nothing_along() -> None:
     rig = Rig(2, groups=2)
     writers = [Writer(rig, group) for group in (1, 2)]
     writers[0].write(20)
@@ -53,7 +53,7 @@ def test_a_group_removed_while_its_write_ahead_part_is_retired_takes_nothing_alo
         node.engine.wal.statistics().rolls < before + 1
         for node, before in zip(rig.nodes, rolls, strict=True)
     ):
-        writers[1].write(10)  # until the part that holds both groups' entries is full
+        writers[1].write(10)  # until the segment that holds both groups' entries is full
         rig.run(0.0004)
     for node in rig.nodes:
         node.engine.remove_group(1)

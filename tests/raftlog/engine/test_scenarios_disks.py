@@ -122,12 +122,12 @@ class Test15MinorityLosesItsStorage:
 
 
 def flip(node: Node) -> None:
-    """One bit in the first round of the oldest part, long since known to be durable."""
-    part = min(name for name in node.disk.listdir("wal") if name.endswith(".wal"))
-    file = node.disk.open(f"wal/{part}")
+    """One bit in the first round of the oldest segment, long since known to be durable."""
+    segment = min(name for name in node.disk.listdir("wal") if name.endswith(".wal"))
+    file = node.disk.open(f"wal/{segment}")
     place = file.pread(4096, 0).find(b"QRND")
     assert place > 0
-    node.disk.flip_bit(f"wal/{part}", place + 100)
+    node.disk.flip_bit(f"wal/{segment}", place + 100)
 
 
 class Test16SingleVoter:

@@ -24,7 +24,7 @@ COMMANDS = {
     wal_format.SECTOR_BYTES,
     wal_sync.INLINE_BYTES_MAX,
     progress.SMALL_PROBE_BYTES,
-    service.WAL_PART_BYTES,
+    service.WAL_SEGMENT_BYTES,
     stepwise.READ_BYTES,
     Timing().max_append_bytes,
     replay.BATCH_BYTES,

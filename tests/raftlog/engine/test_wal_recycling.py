@@ -1,4 +1,4 @@
-"""Parts of the write-ahead log for which there is no space."""
+"""Segments of the write-ahead log for which there is no space."""
 
 from __future__ import annotations
 
@@ -16,17 +16,19 @@ from tests.raftlog.engine.rig import Rig
 from tests.raftlog.engine.test_engine import Writer
 from tests.raftlog.engine.test_offline import roll
 
-PART_BYTES = 1 << 16
+WAL_SEGMENT_BYTES = 1 << 16
 
 
-def test_a_spare_that_a_quota_forbids_is_tried_once_a_part(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_spare_that_a_quota_forbids_is_tried_once_a_segment(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """The file system says that there is space, and there is none for this user."""
     tries = 0
     really = VirtualFile.pwrite
 
     def pwrite(self: VirtualFile, buffers: Sequence[Buffer], offset: int) -> None:
         nonlocal tries
-        if sum(map(len, buffers)) == PART_BYTES:
+        if sum(map(len, buffers)) == WAL_SEGMENT_BYTES:
             tries += 1
             raise OSError(errno.EDQUOT, "Disk quota exceeded")
         really(self, buffers, offset)
@@ -56,25 +58,25 @@ def restart(rig: Rig) -> None:
     rig.run(1.0)
 
 
-@pytest.mark.parametrize(("logs_min", "parts"), [(4, 2), (5, 1)])
-def test_a_start_with_many_logs_syncs_them_later(monkeypatch, logs_min: int, parts: int) -> None:
+@pytest.mark.parametrize(("logs_min", "segments"), [(4, 2), (5, 1)])
+def test_a_start_with_many_logs_syncs_them_later(monkeypatch, logs_min: int, segments: int) -> None:
     rig, node = restarted(monkeypatch, logs_min)
     assert all(map(rig.leader, rig.group_ids))
-    assert node.engine.wal.statistics().parts == parts
+    assert node.engine.wal.statistics().parts == segments
     rig.run(4.0)
     assert node.engine.wal.statistics().parts == 1
 
 
-def test_processes_that_end_while_they_wait_pile_up_no_parts(monkeypatch) -> None:
+def test_processes_that_end_while_they_wait_pile_up_no_segments(monkeypatch) -> None:
     rig, node = restarted(monkeypatch, 4)
     for _ in range(6):
         restart(rig)
-        assert node.engine.wal.statistics().parts <= wal_recycling.START_PARTS_MAX + 1
+        assert node.engine.wal.statistics().parts <= wal_recycling.START_SEGMENTS_MAX + 1
 
 
 def test_nothing_is_put_off_on_a_disk_with_little_space(monkeypatch) -> None:
     rig, node = restarted(monkeypatch, 4)
-    node.disk.capacity_bytes = 100 * PART_BYTES
+    node.disk.capacity_bytes = 100 * WAL_SEGMENT_BYTES
     restart(rig)
     assert node.engine.wal.statistics().parts == 1
 
@@ -84,14 +86,14 @@ def test_a_long_log_ends_the_wait(monkeypatch: pytest.MonkeyPatch) -> None:
     began_us = rig.reactor.now_us()
     node.engine.wal.max_bytes = 0
     while not node.engine.wal.statistics().rolls > 1:
-        node.group(1).propose(EntryKind.DATA, 1, bytes(PART_BYTES // 4))
+        node.group(1).propose(EntryKind.DATA, 1, bytes(WAL_SEGMENT_BYTES // 4))
         rig.run(0.05)
     rig.run(0.5)
     assert node.engine.wal.statistics().parts == 1
     assert rig.reactor.now_us() < began_us + 2_000_000
 
 
-def test_groups_whose_records_fill_several_parts_are_not_carried_forward_for_ever() -> None:
+def test_groups_whose_records_fill_several_segments_are_not_carried_forward_for_ever() -> None:
     rig = Rig(1, nodes=1, groups=300, part_bytes=1 << 14)
     node = rig.wait_leader()
     wal = node.engine.wal
@@ -104,7 +106,7 @@ def test_groups_whose_records_fill_several_parts_are_not_carried_forward_for_eve
     assert wal.statistics().parts <= wal.parts_for_groups + 1 < wal.statistics().rolls
 
 
-def test_a_part_is_retired_a_few_groups_at_a_time(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_segment_is_retired_a_few_groups_at_a_time(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(wal_recycling, "GROUPS_PER_STEP", 3)
     rig = Rig(1, nodes=1, groups=10)
     rig.run(1.0)

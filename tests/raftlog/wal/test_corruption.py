@@ -6,7 +6,7 @@ import pytest
 
 from raftlog.errors import CorruptLog
 from raftlog.testing.disk import VirtualDisk
-from raftlog.wal.format import PART_HEADER_BYTES
+from raftlog.wal.format import SEGMENT_HEADER_BYTES
 from raftlog.wal.recovery import list_files
 from tests.raftlog.disk.helpers import disk, entry, filled, open_wal, replayed
 
@@ -14,7 +14,7 @@ FIRST = "wal/0000000000000001.wal"
 
 
 def _size_of_rounds(fs: VirtualDisk) -> list[int]:
-    """Where each round of the first part begins; all of `filled`'s have the same size."""
+    """Where each round of the first segment begins; all of `filled`'s have the same size."""
     file = fs.open(FIRST)
     content = file.pread(file.size(), 0)
     starts = []
@@ -31,7 +31,7 @@ def test_every_durable_byte_is_guarded() -> None:
     filled(probe, 5, size=40).close(clean=False)
     starts = _size_of_rounds(probe)
     assert len(starts) == 5
-    for place in range(PART_HEADER_BYTES, starts[-1]):
+    for place in range(SEGMENT_HEADER_BYTES, starts[-1]):
         fs = disk()
         filled(fs, 5, size=40)
         fs.flip_bit(FIRST, place, bit=place % 8)
@@ -75,7 +75,7 @@ def test_a_clean_shutdown_vouches_for_the_last_round_too() -> None:
         open_wal(fs)
 
 
-def test_a_damaged_part_header() -> None:
+def test_a_damaged_segment_header() -> None:
     for place in range(64):
         fs = disk()
         filled(fs, 5, size=40)
@@ -86,10 +86,10 @@ def test_a_damaged_part_header() -> None:
 
 
 @pytest.mark.parametrize("victim", range(3))
-def test_a_missing_part(victim: int) -> None:
+def test_a_missing_segment(victim: int) -> None:
     fs = disk()
     filled(fs, 60)
-    names = [found.part.name for found in list_files(fs, "wal").found]
+    names = [found.segment.name for found in list_files(fs, "wal").found]
     assert len(names) > 3
     fs.unlink(f"wal/{names[victim]}")
     fs.kill()
@@ -98,10 +98,10 @@ def test_a_missing_part(victim: int) -> None:
 
 
 @pytest.mark.parametrize("victim", range(3))
-def test_a_part_whose_header_is_zeroed(victim: int) -> None:
+def test_a_segment_whose_header_is_zeroed(victim: int) -> None:
     fs = disk()
     filled(fs, 60)
-    names = [found.part.name for found in list_files(fs, "wal").found]
+    names = [found.segment.name for found in list_files(fs, "wal").found]
     fs.open(f"wal/{names[victim]}").pwrite([bytes(512)], 0)
     fs.kill()
     with pytest.raises(CorruptLog):

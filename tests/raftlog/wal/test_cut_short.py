@@ -11,16 +11,16 @@ from raftlog.errors import CorruptLog
 from raftlog.testing.disk import VirtualDisk
 from raftlog.types import HardState
 from raftlog.wal import recovery
-from raftlog.wal.format import PART_HEADER_BYTES, decode_part_header
+from raftlog.wal.format import SEGMENT_HEADER_BYTES, decode_segment_header
 from raftlog.wal.recovery import list_files
 from raftlog.wal.wal import Wal
-from tests.raftlog.disk.helpers import PART_BYTES, disk, durable, entry, open_wal, replayed
+from tests.raftlog.disk.helpers import WAL_SEGMENT_BYTES, disk, durable, entry, open_wal, replayed
 
 WITNESS = "wal/witness"
 
 
 def _on_a_spare(fs: VirtualDisk, count: int = 8) -> Wal:
-    """A log in one part that was a spare, with a durable round per entry."""
+    """A log in one segment that was a spare, with a durable round per entry."""
     wal, _ = open_wal(fs)
     _spare(wal)
     wal.stage_create(7, b"seven")
@@ -38,7 +38,7 @@ def _spare(wal: Wal) -> None:
 
 
 def _newest(fs: VirtualDisk) -> str:
-    return f"wal/{list_files(fs, 'wal').found[-1].part.name}"
+    return f"wal/{list_files(fs, 'wal').found[-1].segment.name}"
 
 
 def _zero(fs: VirtualDisk, path: str, start: int) -> None:
@@ -66,15 +66,19 @@ def _last_index_or_refused(fs: VirtualDisk) -> int | str:
 # What the header promises ---------------------------------------------------------------
 
 
-@pytest.mark.parametrize("size", [PART_BYTES // 2, PART_BYTES - 1, PART_HEADER_BYTES])
+@pytest.mark.parametrize(
+    "size", [WAL_SEGMENT_BYTES // 2, WAL_SEGMENT_BYTES - 1, SEGMENT_HEADER_BYTES]
+)
 @pytest.mark.parametrize("seed", range(8))
-def test_a_part_cut_short_is_refused(seed: int, size: int) -> None:
+def test_a_segment_cut_short_is_refused(seed: int, size: int) -> None:
     fs = disk(seed)
     _on_a_spare(fs)
     fs.crash()
     path = _newest(fs)
     _cut(fs, path, size)
-    with pytest.raises(CorruptLog, match=rf"{path} is {size} bytes long, but {PART_BYTES} .*or"):
+    with pytest.raises(
+        CorruptLog, match=rf"{path} is {size} bytes long, but {WAL_SEGMENT_BYTES} .*or"
+    ):
         open_wal(fs)
 
 
@@ -88,7 +92,7 @@ def test_without_the_size_check_a_cut_after_a_power_loss_would_go_unnoticed(
         fs = disk(seed)
         _on_a_spare(fs)
         fs.crash()
-        _cut(fs, _newest(fs), PART_BYTES // 4)
+        _cut(fs, _newest(fs), WAL_SEGMENT_BYTES // 4)
         unnoticed += _last_index_or_refused(fs) == 3
     assert unnoticed
 
@@ -101,14 +105,14 @@ def test_a_copy_of_a_torn_tail_promises_its_size() -> None:
     fs.kill()
     path = _newest(fs)
     size = fs.open(path).size()
-    assert size < PART_BYTES
+    assert size < WAL_SEGMENT_BYTES
     _cut(fs, path, size - 1)
     with pytest.raises(CorruptLog, match=f"{size - 1} bytes long, but {size} bytes"):
         open_wal(fs)
 
 
-def test_a_recycled_part_promises_the_size_that_it_was_filled_up_to() -> None:
-    """A part that had grown (no spare was there) is smaller than a spare: it is filled first."""
+def test_a_recycled_segment_promises_the_size_that_it_was_filled_up_to() -> None:
+    """A segment that had grown (no spare was there) is smaller than a spare: it is filled first."""
     fs = disk()
     wal, _ = open_wal(fs)
     wal.stage_create(7, b"seven")
@@ -125,13 +129,13 @@ def test_a_recycled_part_promises_the_size_that_it_was_filled_up_to() -> None:
     durable(wal)
     fs.crash()
     found = list_files(fs, "wal").found[-1]
-    assert found.part.name == "0000000000000001.wal"
-    assert found.header.size == found.size == PART_BYTES
+    assert found.segment.name == "0000000000000001.wal"
+    assert found.header.size == found.size == WAL_SEGMENT_BYTES
 
 
 @pytest.mark.parametrize("failing_sync", [1, 2])
 @pytest.mark.parametrize("seed", range(20))
-def test_no_part_promises_a_size_that_was_never_durable(seed: int, failing_sync: int) -> None:
+def test_no_segment_promises_a_size_that_was_never_durable(seed: int, failing_sync: int) -> None:
     """A spare whose making was interrupted looks finished in the page cache, mark or no mark."""
     fs = disk(seed)
     _on_a_spare(fs, 3).close()
@@ -168,13 +172,13 @@ _VERSION_1 = Struct("<8sI4xQQQQQQQ")
 
 
 def _as_version_1(fs: VirtualDisk) -> None:
-    """Write the header of the newest part, and no witness, as releases before did."""
+    """Write the header of the newest segment, and no witness, as releases before did."""
     path = _newest(fs)
     file = fs.open(path)
-    header = decode_part_header(file.pread(PART_HEADER_BYTES, 0))
+    header = decode_segment_header(file.pread(SEGMENT_HEADER_BYTES, 0))
     assert header is not None
     fixed = _VERSION_1.pack(b"QRWALPRT", 1, *header[:7])
-    sector = (fixed + crc32c(fixed).to_bytes(4, "little")).ljust(PART_HEADER_BYTES, b"\0")
+    sector = (fixed + crc32c(fixed).to_bytes(4, "little")).ljust(SEGMENT_HEADER_BYTES, b"\0")
     file.pwrite([sector], 0)
     file.sync()
     fs.unlink(WITNESS)
@@ -201,7 +205,7 @@ def test_a_header_of_version_1_promises_nothing() -> None:
     _on_a_spare(fs)
     fs.kill()
     _as_version_1(fs)
-    _cut(fs, _newest(fs), PART_BYTES // 4)
+    _cut(fs, _newest(fs), WAL_SEGMENT_BYTES // 4)
     assert _last_index_or_refused(fs) == 3
 
 
@@ -231,7 +235,7 @@ def _zeroed(fs: VirtualDisk, path: str) -> None:
 
 
 def _zeroed_from_the_middle(fs: VirtualDisk, path: str) -> None:
-    _zero(fs, path, PART_BYTES // 4)
+    _zero(fs, path, WAL_SEGMENT_BYTES // 4)
 
 
 TAMPERING = [_removed, _emptied, _zeroed, _zeroed_from_the_middle]
@@ -239,7 +243,7 @@ TAMPERING = [_removed, _emptied, _zeroed, _zeroed_from_the_middle]
 
 @pytest.mark.parametrize("tamper", TAMPERING)
 @pytest.mark.parametrize("clean", [True, False])
-def test_the_only_part_tampered_with_while_the_process_is_down(tamper, clean: bool) -> None:  # type: ignore[no-untyped-def]
+def test_the_only_segment_tampered_with_while_the_process_is_down(tamper, clean: bool) -> None:  # type: ignore[no-untyped-def]
     fs = disk()
     _on_a_spare(fs).close(clean=clean)
     fs.kill()
@@ -262,7 +266,7 @@ def test_a_log_closed_in_order_is_guarded_through_a_power_loss(tamper, seed: int
 
 
 @pytest.mark.parametrize("seed", range(12))
-def test_the_newest_part_removed_after_a_power_loss(seed: int) -> None:
+def test_the_newest_segment_removed_after_a_power_loss(seed: int) -> None:
     """That it was there is durable before its first round is reported to be."""
     fs = disk(seed)
     wal = _on_a_spare(fs, 14)
@@ -275,7 +279,7 @@ def test_the_newest_part_removed_after_a_power_loss(seed: int) -> None:
         open_wal(fs)
 
 
-def test_a_part_that_grows_is_guarded_by_the_witness_alone() -> None:
+def test_a_segment_that_grows_is_guarded_by_the_witness_alone() -> None:
     fs = disk()
     wal, _ = open_wal(fs)
     wal.stage_create(7, b"seven")

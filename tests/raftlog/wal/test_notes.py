@@ -1,4 +1,4 @@
-"""Notes of the write-ahead log travel with other rounds, and outlast its parts."""
+"""Notes of the write-ahead log travel with other rounds, and outlast its segments."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def test_a_note_causes_no_round_and_is_durable_with_the_next():
     assert reopened(disk).notes == {7: b"first"}
 
 
-def test_a_note_outlasts_the_part_that_it_was_written_to():
+def test_a_note_outlasts_the_segment_that_it_was_written_to():
     disk = VirtualDisk(Random(1))
     wal = reopened(disk)
     wal.set_note(7, b"kept")

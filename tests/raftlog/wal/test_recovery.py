@@ -24,8 +24,8 @@ from tests.raftlog.disk.helpers import (
 )
 
 
-def _several_unproven_parts(seed: int) -> VirtualDisk:
-    """Three parts whose rounds are all durable, and no header that says so of any."""
+def _several_unproven_segments(seed: int) -> VirtualDisk:
+    """Three segments whose rounds are all durable, and no header that says so of any."""
     fs = disk(seed)
     wal, _ = open_wal(fs)
     wal.stage_create(7, b"seven")
@@ -66,7 +66,7 @@ def test_recovery_interrupted_twice_at_every_call(crash: bool) -> None:
     while interrupted:
         first += 1
         for second in range(1, 24):
-            fs = _several_unproven_parts(random.randrange(1 << 30))
+            fs = _several_unproven_segments(random.randrange(1 << 30))
             interrupted = _interrupt(fs, first, crash=True)
             _interrupt(fs, second, crash=crash)
             _check(fs)
@@ -76,12 +76,12 @@ def test_recovery_interrupted_twice_at_every_call(crash: bool) -> None:
 def test_a_copy_counts_only_once_it_is_durable() -> None:
     for seed in range(60):
         for call in (10, 11, 12, 13, 14):
-            fs = _several_unproven_parts(seed)
+            fs = _several_unproven_segments(seed)
             _interrupt(fs, call, crash=True)
             _check(fs)
 
 
-def test_the_mark_of_a_clean_shutdown_does_not_stand_in_for_a_lost_part() -> None:
+def test_the_mark_of_a_clean_shutdown_does_not_stand_in_for_a_lost_segment() -> None:
     fs = disk()
     filled(fs, 3).close()
     wal, recovered = open_wal(fs)
@@ -89,10 +89,10 @@ def test_the_mark_of_a_clean_shutdown_does_not_stand_in_for_a_lost_part() -> Non
     assert recovered.last_round == 3
     wal.stage_entries(7, [entry(4, bytes(9000))])
     wal.write_round()
-    lost = list_files(fs, "wal").found[-1].part.name
+    lost = list_files(fs, "wal").found[-1].segment.name
     wal.stage_entries(7, [entry(5, bytes(9000))])
     wal.write_round()
-    # The name of the part in the middle was not durable yet, that of the next one was.
+    # The name of the segment in the middle was not durable yet, that of the next one was.
     fs.unlink(f"wal/{lost}")
     fs.kill()
     _, recovered = open_wal(fs)
@@ -133,7 +133,7 @@ def test_a_spare_whose_sync_failed_is_not_used() -> None:
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_the_only_part_may_be_recycled_after_a_restart(seed: int) -> None:
+def test_the_only_segment_may_be_recycled_after_a_restart(seed: int) -> None:
     fs = disk(seed)
     wal = filled(fs, 2)
     wal.stage_drop(7)
@@ -167,7 +167,7 @@ def test_the_only_part_may_be_recycled_after_a_restart(seed: int) -> None:
         wal.recycle(wal.active_sequence)
 
 
-def test_a_part_whose_recycling_was_undone_is_ignored() -> None:
+def test_a_segment_whose_recycling_was_undone_is_ignored() -> None:
     """Its header was to be overwritten: the crash brings the old one back."""
     fs = disk()
     wal = filled(fs, 30)
@@ -181,12 +181,12 @@ def test_a_part_whose_recycling_was_undone_is_ignored() -> None:
     fs.kill()
     wal, recovered = open_wal(fs)
     assert recovered.groups[7].trusted == 30
-    assert first.sequence not in [part.sequence for part in wal.retirable()]
+    assert first.sequence not in [segment.sequence for segment in wal.retirable()]
     assert replayed(recovered, 7, position(30)) == []
 
 
-def _recycled_parts(seed: int) -> VirtualDisk:
-    """Parts that are not needed any more and still there, the second of them in the oldest file."""
+def _recycled_segments(seed: int) -> VirtualDisk:
+    """Segments that are no longer needed but still there; the second is in the oldest file."""
     fs = disk(seed)
     wal = filled(fs, 30)
     for _ in range(2):
@@ -202,22 +202,22 @@ def _recycled_parts(seed: int) -> VirtualDisk:
     return fs
 
 
-def _recycle(wal: Wal, parts: int, trusted: int) -> None:
+def _recycle(wal: Wal, segments: int, trusted: int) -> None:
     wal.stage_checkpoint(7, Checkpoint(position(trusted), b""))
     durable(wal)
-    for part in list(wal.retirable())[:parts]:
-        wal.carry_forward(part.sequence)
+    for segment in list(wal.retirable())[:segments]:
+        wal.carry_forward(segment.sequence)
         durable(wal)
-        assert wal.recycle(part.sequence)
+        assert wal.recycle(segment.sequence)
     durable(wal)
 
 
-def test_power_lost_while_recovery_removes_old_parts_leaves_no_gap() -> None:
+def test_power_lost_while_recovery_removes_old_segments_leaves_no_gap() -> None:
     interrupted, call = True, 0
     while interrupted:
         call += 1
         for seed in range(8):
-            fs = _recycled_parts(seed)
+            fs = _recycled_segments(seed)
             interrupted = _interrupt(fs, call, crash=True)
             _, recovered = open_wal(fs)
             assert recovered.groups[7].trusted == 99

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from raftlog.wal.format import PartHeader
+from raftlog.wal.format import WalSegmentHeader
 from raftlog.wal.recovery import _in_force
 
 
-def names_in_force(*parts: tuple[int, int]) -> tuple[list[int], list[str]]:
+def names_in_force(*segments: tuple[int, int]) -> tuple[list[int], list[str]]:
     """(sequence, supersedes) of each file -> (sequences in force, names void)."""
     headers = [
         (
-            PartHeader(
+            WalSegmentHeader(
                 seq,
                 epoch=seq,
                 previous=seq - 1,
@@ -21,13 +21,13 @@ def names_in_force(*parts: tuple[int, int]) -> tuple[list[int], list[str]]:
             ),
             f"f{seq}",
         )
-        for seq, supersedes in parts
+        for seq, supersedes in segments
     ]
     void: list[str] = []
     return [header.sequence for header, _ in _in_force(headers, void)], sorted(void)
 
 
-def test_a_copy_replaces_the_parts_from_its_supersedes_on() -> None:
+def test_a_copy_replaces_the_segments_from_its_supersedes_on() -> None:
     assert names_in_force((1, 1), (2, 2), (3, 2)) == ([1, 3], ["f2"])
 
 
@@ -38,5 +38,5 @@ def test_what_a_void_copy_had_replaced_does_not_come_back() -> None:
     )
 
 
-def test_parts_after_a_copy_are_in_force() -> None:
+def test_segments_after_a_copy_are_in_force() -> None:
     assert names_in_force((1, 1), (2, 1), (3, 3), (4, 4)) == ([2, 3, 4], ["f1"])

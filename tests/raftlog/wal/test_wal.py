@@ -167,7 +167,7 @@ def test_rules_of_staging() -> None:
     assert wal.last_index(7) == 3
 
 
-def test_an_entry_larger_than_a_part() -> None:
+def test_an_entry_larger_than_a_segment() -> None:
     fs = disk()
     wal = filled(fs, 2)
     big = Random(5).randbytes(200_000)
@@ -185,12 +185,12 @@ def test_an_entry_larger_than_a_part() -> None:
 
 
 def _retire_all(wal: Wal) -> None:
-    for part in wal.retirable():
-        assert not part.dirty
-        wal.carry_forward(part.sequence)
+    for segment in wal.retirable():
+        assert not segment.dirty
+        wal.carry_forward(segment.sequence)
     durable(wal)
-    for part in wal.retirable():
-        assert wal.recycle(part.sequence)
+    for segment in wal.retirable():
+        assert wal.recycle(segment.sequence)
     durable(wal)
     job = wal.prepare_spare_job()
     assert job is not None
@@ -267,7 +267,7 @@ def test_stale_frames_of_a_recycled_file_do_not_replay() -> None:
 def _newest(fs: object) -> str:
     from raftlog.wal.recovery import list_files
 
-    return list_files(fs, "wal").found[-1].part.name  # type: ignore[arg-type]
+    return list_files(fs, "wal").found[-1].segment.name  # type: ignore[arg-type]
 
 
 def test_clean_close_needs_no_copy_and_keeps_spares() -> None:
@@ -339,7 +339,7 @@ def test_statistics() -> None:
     assert written.part_bytes_used == wal.part_used_bytes == 512 + written.bytes
 
 
-def test_parts_that_wait_for_recycling_need_no_descriptors() -> None:
+def test_segments_that_wait_for_recycling_need_no_descriptors() -> None:
     fs = disk()
     fs.descriptors_max = 12
     wal, _ = Wal.open(fs, "wal", part_bytes=4096, random=Random(1))

@@ -27,7 +27,7 @@ from partitions.tools.notices import note
 from partitions.tools.target import step_s
 
 _MEASURES = ("replicas", "bytes", "leaders", "traffic")
-_FREE_MIN, _WAL_PART = "log.dirs.free.bytes.min", "wal.part.bytes"
+_FREE_MIN, _WAL_SEGMENT = "log.dirs.free.bytes.min", "wal.part.bytes"
 
 
 class Situation(NamedTuple):
@@ -130,9 +130,9 @@ async def ask_all(client: Client) -> dict[int, Seen]:
     async def ask(single: Client, address: Address) -> Seen:
         answer = await log_dirs.ask(single, address)
         nodes = [node for node in addresses if addresses[node] == address]
-        own = await own_settings(single, address, nodes, (DRAINING, _FREE_MIN, _WAL_PART))
+        own = await own_settings(single, address, nodes, (DRAINING, _FREE_MIN, _WAL_SEGMENT))
         free = log_dirs.row(nodes[0], address, answer, set())["free_bytes"]
-        minimum = max(int(own.get(_FREE_MIN) or 0), 2 * int(own.get(_WAL_PART) or 0))
+        minimum = max(int(own.get(_FREE_MIN) or 0), 2 * int(own.get(_WAL_SEGMENT) or 0))
         # A disk that was full only takes writes again at an eighth above its minimum.
         available = None if free is None else free - minimum - minimum // 8
         return Seen(own.get(DRAINING) == "true", log_dirs.sizes(answer), available)

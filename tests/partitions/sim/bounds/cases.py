@@ -47,8 +47,8 @@ OBSTACLES = {
 """By setting: what keeps the others from doing its job."""
 PARTITIONS_MAX = 500
 """Tried in the place of larger numbers of partitions: 10,000 take minutes on simulated disks."""
-WAL_PART_BYTES_MAX = 128 * 1024 * 1024
-"""Tried in the place of larger parts: simulated disks are in memory."""
+WAL_SEGMENT_BYTES_MAX = 128 * 1024 * 1024
+"""Tried in the place of larger WAL segments: simulated disks are in memory."""
 AGES = ("by_duration:PT0S", "by_duration:P999999999DT999999999H999999999M999999999.999999999S")
 _ORDER = re.compile(r"(\S+) = (-?\d+) must be (less than|at most) (\S+) = (-?\d+)")
 
@@ -106,7 +106,7 @@ def every_case() -> Iterator[Case]:
 def _affordable(name: str, value: str) -> str:
     if name.endswith("num.partitions"):
         return str(min(int(value), PARTITIONS_MAX))
-    return str(min(int(value), WAL_PART_BYTES_MAX)) if name == "wal.part.bytes" else value
+    return str(min(int(value), WAL_SEGMENT_BYTES_MAX)) if name == "wal.part.bytes" else value
 
 
 def settings_of(case: Case) -> Settings:

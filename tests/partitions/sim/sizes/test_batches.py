@@ -42,14 +42,14 @@ pytestmark = pytest.mark.sim
 
 KIB, MIB = 1024, 1024 * 1024
 REFERENCE_BYTES = 32 * KIB
-WAL_PART_BYTES = int(simulated.SETTINGS["wal.part.bytes"])
+WAL_SEGMENT_BYTES = int(simulated.SETTINGS["wal.part.bytes"])
 THRESHOLDS = sorted(
     {
         wal_format.SECTOR_BYTES,
         wal_sync.INLINE_BYTES_MAX,
         references.ENTRY_BYTES_MIN,
         REFERENCE_BYTES,
-        WAL_PART_BYTES,
+        WAL_SEGMENT_BYTES,
         replay.BATCH_BYTES,
         scan.CHUNK_BYTES,
         progress.SMALL_PROBE_BYTES,

@@ -1,4 +1,4 @@
-"""What recycling costs, and crashes while it frees several parts or passes a paused group."""
+"""What recycling costs, and crashes while it frees several segments or passes a paused group."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def sweeps_wait(monkeypatch):
     monkeypatch.setattr(wal_recycling, "WAIT_US_EACH", 30_000)
 
 
-def test_one_sync_of_each_written_log_frees_many_parts(monkeypatch):
+def test_one_sync_of_each_written_log_frees_many_segments(monkeypatch):
     follower = Follower(groups=10, segment_bytes=1 << 20).warm_up()
     follower.run(10**6)
     follower.engine.references.min_bytes, syncs = 0, []
@@ -65,7 +65,7 @@ def crash_around_a_pause(patch, stride, ways=WAYS):
     follower.disk.cut, follower.disk.cut_at_call = cut, follower.disk.calls + 1
     follower.run(10**6)
     assert paused.group.pause.state is State.READING
-    assert follower.wal.statistics().parts == 1, "the paused group pins a part"
+    assert follower.wal.statistics().parts == 1, "the paused group pins a segment"
     reads[0](None)
     follower.run(2 * wal_recycling.SPARES_US)
     assert paused.promised == paused.last.index
@@ -88,7 +88,7 @@ def test_mutant_the_queued_entries_are_not_written_again(monkeypatch):
 
 
 def test_mutant_a_sweep_carries_nothing_forward(monkeypatch):
-    monkeypatch.setattr("raftlog.wal.part_contents.PartContents.held", lambda *_: [])
+    monkeypatch.setattr("raftlog.wal.segment_contents.SegmentContents.held", lambda *_: [])
     with pytest.raises(CorruptLog, match="not its creation"):
         crash_around_a_pause(monkeypatch, 7)
 

@@ -13,21 +13,21 @@ from raftlog.engine.snapshot_transfer import SnapshotTransfer
 from raftlog.engine.wal_recycling import WalRecycler
 from raftlog.testing.network import LinkQuality
 from raftlog.testing.simulation.options import SNAPSHOTS_OVER_BAD_LINKS
-from raftlog.wal.part_contents import PartContents
+from raftlog.wal.segment_contents import SegmentContents
 from raftlog.wal.wal import Wal
 from tests.raftlog.sim.mutants.table import COALESCED, MANY_GROUPS, mutant
 
 
 @mutant({"what was durable is recovered", "CorruptLog", "only damage takes a group offline"})
 def recycles_parts_too_early(patch: MonkeyPatch) -> None:
-    """A part of the write-ahead log is reused before the groups' own files are synced."""
+    """A segment of the write-ahead log is reused before the groups' own files are synced."""
 
     def retire(self: Any, sequence: int, next_round: int) -> Any:
-        part = self.parts.pop(0)
-        self.low = self.parts[0].first_round if self.parts else next_round
-        return part
+        segment = self.segments.pop(0)
+        self.low = self.segments[0].first_round if self.segments else next_round
+        return segment
 
-    patch.setattr(PartContents, "retire", retire)
+    patch.setattr(SegmentContents, "retire", retire)
     patch.setattr(WalRecycler, "_step", lambda self, sweep: self._recycle(sweep))
 
 

@@ -1,4 +1,4 @@
-"""The write-ahead log's parts: rounds, and the entries and state of groups in them."""
+"""The write-ahead log's segments: rounds, and the entries and state of groups in them."""
 
 from __future__ import annotations
 
@@ -18,25 +18,25 @@ from raftlog.types import METADATA_GROUP, EntryKind
 from raftlog.wal.format import (
     FLAG_LOST,
     FLAG_TORN,
-    PART_HEADER_BYTES,
-    PartHeader,
+    SEGMENT_HEADER_BYTES,
     RecordKind,
-    decode_part_header,
+    WalSegmentHeader,
     decode_reference,
+    decode_segment_header,
 )
 from raftlog.wal.scan import Round, Row, proves_durable, read_round
-from raftlog.wal.state import Part
+from raftlog.wal.state import WalSegment
 
 
-def part(name: str, file: ReadOnlyFile, *, records: bool) -> Iterator[Line]:
-    """Header and rounds of a part, to the first position where the next round is not valid.
+def segment(name: str, file: ReadOnlyFile, *, records: bool) -> Iterator[Line]:
+    """Header and rounds of a segment, to the first position where the next round is not valid.
 
     The bytes after it are from an earlier use of the recycled file, or a torn write, unless a later
     round header proves that the missing round had been durable.
     """
     size = file.size()
     try:
-        header = decode_part_header(file.pread(PART_HEADER_BYTES, 0))
+        header = decode_segment_header(file.pread(SEGMENT_HEADER_BYTES, 0))
     except ValueError as error:
         yield Line(name, 0, "part", {"bytes": size}, str(error))
         return
@@ -44,7 +44,7 @@ def part(name: str, file: ReadOnlyFile, *, records: bool) -> Iterator[Line]:
         yield Line(name, 0, "spare" if header else "empty", {"bytes": size})
         return
     short = f"{header.size} bytes had been durable: it was cut short"
-    yield Line(name, 0, "part", _part_facts(header, size), short if size < header.size else None)
+    yield Line(name, 0, "part", _segment_facts(header, size), short if size < header.size else None)
     yield from _rounds(name, file, header, size, records=records)
 
 
@@ -71,7 +71,7 @@ def _payload(name: str, file: ReadOnlyFile, row: Row) -> Iterator[Line]:
         yield Line(name, row.position, "batch", facts_of(header))
 
 
-def _part_facts(header: PartHeader, size: int) -> dict[str, Any]:
+def _segment_facts(header: WalSegmentHeader, size: int) -> dict[str, Any]:
     return {
         "sequence": header.sequence,
         "first_round": header.first_round,
@@ -83,18 +83,18 @@ def _part_facts(header: PartHeader, size: int) -> dict[str, Any]:
 
 
 def _rounds(
-    name: str, file: ReadOnlyFile, header: PartHeader, size: int, *, records: bool
+    name: str, file: ReadOnlyFile, header: WalSegmentHeader, size: int, *, records: bool
 ) -> Iterator[Line]:
-    part = Part(name, file, header.sequence, header.epoch, header.first_round)
-    position, number = PART_HEADER_BYTES, header.first_round
-    while (found := read_round(part, position, size)) and found.header.round == number:
+    segment = WalSegment(name, file, header.sequence, header.epoch, header.first_round)
+    position, number = SEGMENT_HEADER_BYTES, header.first_round
+    while (found := read_round(segment, position, size)) and found.header.round == number:
         yield Line(name, position, "round", _round_facts(found))
         if records:
             for row in found.rows():
                 yield Line(name, row.position, _kind(row.kind), _row_facts(row))
                 yield from _payload(name, file, row)
         position, number = found.end, number + 1
-    proof = proves_durable(part, position, size, number)
+    proof = proves_durable(segment, position, size, number)
     damage = None
     if proof is not None:
         damage = f"round {number} was durable (proven at byte {proof}), but is invalid"
