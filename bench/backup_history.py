@@ -30,18 +30,18 @@ from partitions.object_stores.folder import Folder
 from partitions.records import Record, build_batch
 from raftlog import launcher
 
-DAYS, ROUND_MS, DAY_MS = 30.0, 20_000, 86_400_000
+DAYS, CYCLE_MS, DAY_MS = 30.0, 20_000, 86_400_000
 TOPIC = "followed"
 _MEASURE = "from bench.backup_history import measure; measure()"
 
 
 def generate(root: Path, last: Point) -> None:
-    """Write a round for each record of a point's only partition, up to the point's time."""
+    """Write a cycle for each record of a point's only partition, up to the point's time."""
     ((topic, place, copy, span),) = last.partitions()
     folder = layout.folder_of(place, copy.generation)
     _write(root / layout.VERSION_KEY, layout.VERSION_DATA)
     for offset in range(span.end):
-        time_ms = last.survey.taken_ms - (span.end - offset) * ROUND_MS
+        time_ms = last.survey.taken_ms - (span.end - offset) * CYCLE_MS
         batch = build_batch([Record(value=bytes(100))], base_timestamp=time_ms, base_offset=offset)
         chunk = Chunk(offset, offset + 1, bytes(batch), times=(time_ms, time_ms))
         _write(root / layout.segment_key(folder, chunk), chunk.batches)
@@ -101,20 +101,20 @@ def _run(command: list[str], stdin: str = "") -> str:
 
 
 def _costs(days: float, folder: Path, bootstrap: str) -> dict[str, dict[str, float]]:
-    rounds, url = round(days * DAY_MS / ROUND_MS), folder / "history"
-    topic, cluster = f"{TOPIC}-{rounds}", ("-b", bootstrap)
+    cycles, url = round(days * DAY_MS / CYCLE_MS), folder / "history"
+    topic, cluster = f"{TOPIC}-{cycles}", ("-b", bootstrap)
     _run(
         launcher.quorate(
             "topic", "create", topic, "-p", "1", "-r", "1", "-c", "retention.ms=-1", *cluster
         )
     )
-    _run(launcher.quorate("produce", topic, *cluster), "record\n" * rounds)
+    _run(launcher.quorate("produce", topic, *cluster), "record\n" * cycles)
     _run(launcher.quorate("backup", "create", str(folder / "model"), "--topic", topic, *cluster))
     (model,) = folder.glob("model/points/v2/**/*.gz")
     generate(url, layout.decode_point(model.name, model.read_bytes()))
     _run(launcher.quorate("produce", topic, *cluster), "news\n")
     commands = {
-        "a round": ("create", "--topic", topic, *cluster),
+        "a cycle": ("create", "--topic", topic, *cluster),
         "list -n 1": ("list", "-n", "1"),
         "restore": ("restore", "--topic", f"{topic}={topic}-back", *cluster),
         "prune of half": ("prune", "--older-than", f"{round(days * DAY_MS / 2)}ms"),

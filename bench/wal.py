@@ -1,7 +1,7 @@
 """Figures of the write-ahead log on this machine's disk: `python -m bench.wal [DIRECTORY]`.
 
 Prints the time `write_round` takes apart from the write itself, and what a stream of synced
-rounds reaches on recycled files against files that grow. A few seconds, a few hundred MiB.
+group commits reaches on recycled files against files that grow. A few seconds, a few hundred MiB.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ def _stage(wal: Wal, index: int, payload: bytes) -> None:
 
 
 def cpu_per_round(rounds: int = 3000) -> float:
-    """Microseconds for staging ten entries of 5 KiB in ten groups and writing the round."""
+    """Microseconds for staging ten entries of 5 KiB in ten groups and writing the group commit."""
     wal, _ = Wal.open(_NoDisk(Random(1)), "wal", part_bytes=1 << 40, random=Random(2))
     payload = Random(3).randbytes(ENTRY_BYTES)
     for group in range(GROUPS):
@@ -59,7 +59,7 @@ def cpu_per_round(rounds: int = 3000) -> float:
 
 
 class Rates(NamedTuple):
-    """Of a stream of rounds, each synced before the next is written."""
+    """Of a stream of group commits, each synced before the next is written."""
 
     megabytes: float
     median_us: float
@@ -67,7 +67,7 @@ class Rates(NamedTuple):
 
 
 def durable_rates(root: Path, segments: int = 6) -> tuple[Rates, Rates]:
-    """Rounds of 50 KiB on files that grow, then on the same files recycled."""
+    """Group commits of 50 KiB on files that grow, then on the same files recycled."""
     wal, _ = Wal.open(
         OsFileSystem(root),
         "wal",
@@ -124,7 +124,7 @@ def main() -> None:
             results = durable_rates(Path(root))
         for name, rates in zip(("growing files", "recycled files"), results, strict=True):
             say(
-                f"{name}: {rates.megabytes:.0f} MB/s durable; a synced round of 50 KiB takes "
+                f"{name}: {rates.megabytes:.0f} MB/s durable; syncing 50 KiB takes "
                 f"{rates.median_us:.0f} us, 99th percentile {rates.p99_us:.0f} us\n"
             )
 

@@ -3,8 +3,8 @@
 A host loop is: feed events to a `Node`, take its `Ready`, and
   1. send `messages` (their promises are durable already);
   2. install `snapshot`, cut the log at `truncate_from`, append `entries`, write `hard_state`,
-     all in this order and in one sync round;
-  3. when that round is durable, call `node.stored(ready.number)`: the core then releases
+     all in this order and in one group commit of the write-ahead log;
+  3. when that group commit is durable, call `node.stored(ready.number)`: the core then releases
      the acks and votes that waited for it, in its next Ready;
   4. apply the entries up to `commit`, answer `reads`. Steps 1, 2 and 4 need not wait for each
      other, except that 4 never reads past `commit`;

@@ -125,7 +125,7 @@ def dump(
 ) -> None:
     """Dump a broker's data directory, or a single file, read-only and without the broker.
 
-    Shows every batch, transaction marker, sidecar record, round and metadata entry with its
+    Shows every batch, transaction marker, sidecar record, group commit and metadata entry with its
     position, and verifies its checksum. `aborted` is a transaction whose records consumers with
     read_committed skip. `unsettled` is not damage: it is after the last checkpoint, and recovery
     replaces it from the write-ahead log. Exits with 5 if anything is damaged. JSON is one object

@@ -153,7 +153,7 @@ def run(
             acting=acting,
             bytes_per_second=rate,
             metrics=metrics,
-            on_round=emit_json if output == "json" else partial(_show_changes, []),
+            on_cycle=emit_json if output == "json" else partial(_show_changes, []),
             on_notice=lambda text: note(f"quorate: {text}"),
         )
     )

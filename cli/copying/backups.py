@@ -33,7 +33,7 @@ from partitions.copy.backup.target import BackupTarget
 from partitions.copy.backup.writer import BackupWriter, cluster_id_of
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.comparison import Comparison
-from partitions.copy.copier import Round
+from partitions.copy.copier import CopyCycle
 from partitions.copy.model import CopyError, Damaged, Fault, Selection, Span, Topic
 from partitions.errors import KafkaError
 from partitions.tools.admin.connecting import security
@@ -93,10 +93,10 @@ class _Writer:
             bytes_per_second=backup.bytes_per_second,
         )
 
-    def document(self, done: Round, size: int) -> Document:
-        rounds, survey = self.target.rounds, done.survey
-        point = rounds.point if done.is_finished else None
-        damage, rounds.damage = rounds.damage, []
+    def document(self, done: CopyCycle, size: int) -> Document:
+        cycles, survey = self.target.cycles, done.survey
+        point = cycles.point if done.is_finished else None
+        damage, cycles.damage = cycles.damage, []
         comparison = self.copier.compare(done) if point else Comparison([])
         names = [*[topic.name for topic in survey.topics], *survey.left_out, *survey.unreadable]
         held_back = [f"{t.name}-{number}" for t in survey.topics for number in t.watermarks]
@@ -136,7 +136,7 @@ async def create(backup: Backup) -> Document:
     with running.client_of(backup.cluster) as client:
         writer = _Writer(backup, client)
         progress = running.tell_progress(lambda: running.progress_of(writer.copier))
-        done = await running.beside(writer.copier.round(), progress)
+        done = await running.beside(writer.copier.cycle(), progress)
         return writer.document(done, writer.copier.progress.bytes)
 
 
@@ -148,19 +148,19 @@ async def follow(
     on_point: Callable[[Document], None],
     on_trouble: Callable[[str], None],
 ) -> None:
-    """Make recovery points until the process is stopped. A round begins three times in `lag_s`, so
-    the backup is within that time while a round takes up to half of it."""
+    """Make recovery points until the process is stopped. A cycle begins three times in `lag_s`, so
+    the backup is within that time while a cycle takes up to half of it."""
     with running.client_of(backup.cluster) as client:
         await client.brokers()  # a wrong address or login is no outage to wait for
         writer = _Writer(backup, client)
         copier = writer.copier
 
-        def on_round(done: Round | ClientError | CopyError) -> None:
-            if isinstance(done, Round):
+        def on_cycle(done: CopyCycle | ClientError | CopyError) -> None:
+            if isinstance(done, CopyCycle):
                 on_point(writer.document(done, done.bytes))
             else:
                 on_trouble(f"no recovery point, trying again: {done}")
-            trim_heap()  # Otherwise the process stays as large as in its busiest round.
+            trim_heap()  # Otherwise the process stays as large as in its busiest cycle.
 
         def sentence() -> str | None:
             behind_s = copier.progress.lag_s(client.network.wall_ms())
@@ -171,7 +171,7 @@ async def follow(
         await running.beside(
             running.until_stopped(),
             running.serve_metrics(copier, metrics),
-            copier.follow(lag_s / 3, on_round),
+            copier.follow(lag_s / 3, on_cycle),
             running.tell_progress(sentence),
         )
 

@@ -15,7 +15,7 @@ from metadata.input.dates import iso
 from partitions.client import Address, Client, ClientError, imports
 from partitions.copy.cluster.target import RECHECK_S
 from partitions.copy.comparison import Verdict
-from partitions.copy.copier import Round
+from partitions.copy.copier import CopyCycle
 from partitions.copy.mirror.following import Mirror, NothingToMirror
 from partitions.copy.mirror.promotion import QUIET_S, Outcome, Promotion
 from partitions.copy.mirror.status import Status, status
@@ -73,7 +73,7 @@ async def follow(
     acting: Collection[str],
     bytes_per_second: int | None,
     metrics: Address | None,
-    on_round: Callable[[Document], None],
+    on_cycle: Callable[[Document], None],
     on_notice: Callable[[str], None],
 ) -> None:
     """Mirror until the process is stopped, or all topics are promoted."""
@@ -91,11 +91,11 @@ async def follow(
         )
         told: dict[str, float] = {}
 
-        def tell(done: Round | ClientError | CopyError) -> None:
+        def tell(done: CopyCycle | ClientError | CopyError) -> None:
             """What lasts is said once, also if only the checks of the target find it."""
             notices = [f"trying again: {done}"]
-            if isinstance(done, Round):
-                on_round(_document(done))
+            if isinstance(done, CopyCycle):
+                on_cycle(_document(done))
                 notices = [*_notices(done), *mirror.target.differences]
                 mirror.target.differences.clear()
             now_s = trio.current_time()
@@ -109,7 +109,7 @@ async def follow(
             try:
                 await mirror.follow(interval_s, tell)
             except NothingToMirror:
-                if not mirror.progress.rounds:
+                if not mirror.progress.cycles:
                     raise
                 on_notice("all topics are promoted, so the mirror ends")
 
@@ -126,7 +126,7 @@ async def follow(
             )
 
 
-def _notices(done: Round) -> list[str]:
+def _notices(done: CopyCycle) -> list[str]:
     notices, registry = [*done.survey.omitted, *map(str, done.faults)], done.survey.registry
     if not done.is_finished:
         notices.append(f"nothing is copied without its schemas; --exclude {registry} does that")
@@ -135,7 +135,7 @@ def _notices(done: Round) -> list[str]:
     return notices
 
 
-def _document(done: Round) -> Document:
+def _document(done: CopyCycle) -> Document:
     return {
         "time": iso(done.survey.taken_ms),
         "topics": len(done.survey.topics),

@@ -92,7 +92,7 @@ async def tell_progress(sentence: Callable[[], str | None]) -> None:
 
 
 def progress_of(copier: Copier) -> str | None:
-    """A sentence about a round that has records left to copy."""
+    """A sentence about a cycle that has records left to copy."""
     if not (left := sum(copier.progress.left.values())):
         return None
     return f"{copier.progress.bytes / 1e6:,.1f} MB are copied, and {left:,} offsets are left"

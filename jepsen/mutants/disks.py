@@ -41,7 +41,7 @@ def sync_only_the_reference(patch: Patch) -> None:
 
 @mutant(fault=16)
 def recover_without_checksums(patch: Patch) -> None:
-    """Recovery accepts a torn round of the write-ahead log."""
+    """Recovery accepts a torn group commit of the write-ahead log."""
     patch.setattr(scan, "_body_is_valid", lambda wal_segment, found: True)
 
 

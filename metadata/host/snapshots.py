@@ -42,7 +42,7 @@ from raftlog.host.service import WAL_SEGMENT_BYTES
 from raftlog.logs import get_logger
 from raftlog.seams import FileSystem
 from raftlog.types import Configuration, ReplicaId
-from raftlog.wal.synced_rounds import MARK_SUFFIX
+from raftlog.wal.witness import MARK_SUFFIX
 
 log = get_logger()
 

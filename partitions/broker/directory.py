@@ -123,7 +123,7 @@ def open_wal(
     random: Random,
     run_syncs: RunAll,
 ) -> tuple[Wal, Recovered]:
-    """Preallocates before the first round: a sync that also grows its file takes twice as long."""
+    """Preallocates before the first write: a sync that also grows its file takes twice as long."""
     refuse_stale_directory(fs)
     if not peers.known and not settings.bootstrap:
         raise Misconfigured(

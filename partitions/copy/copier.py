@@ -1,4 +1,4 @@
-"""The copier: moves chunks from a source to a target, round by round."""
+"""The copier: moves chunks from a source to a target, cycle by cycle."""
 
 from __future__ import annotations
 
@@ -37,20 +37,20 @@ READ_BYTES = threshold(8 * 1024 * 1024, tiny=(2000,))
 """What each half of the partitions reads at once. As much is being written meanwhile."""
 READ_PARTITIONS = threshold(256, tiny=(1, 3))
 STALL_S: Final = 30.0
-"""Partitions of which nothing can be read for this long are left to the next round."""
+"""Partitions of which nothing can be read for this long are left to the next cycle."""
 PAUSE_S: Final = 0.1
 ANEW_MAX: Final = 2
-"""How often a partition is copied anew in one round."""
+"""How often a partition is copied anew in one cycle."""
 DELETED_KEYS: Final = "its copy may have deleted keys"
 _CURED_BY_A_NEW_COPY: Final = (Kind.OVERTAKEN, Kind.TOMBSTONES, Kind.TRUNCATED)
 
 
-class Round(NamedTuple):
-    """What a round has done."""
+class CopyCycle(NamedTuple):
+    """What a cycle has done."""
 
     survey: Survey
     faults: list[Fault]
-    """Also those for which topics were stopped in earlier rounds."""
+    """Also those for which topics were stopped in earlier cycles."""
     bytes: int
     is_finished: bool
     """The target has the groups' offsets and all else. Not so after a fault of the schemas."""
@@ -69,24 +69,24 @@ class CopyProgress:
 
     begun_ms: int
     bytes: int = 0
-    rounds: int = 0
-    failed_rounds: int = 0
+    cycles: int = 0
+    failed_cycles: int = 0
     faults: int = 0
     stopped_topics: int = 0
     refused_changes: int = 0
     current_ms: int | None = None
     """The target has all that the source had at this time."""
     left: dict[tuple[str, int], int] = field(default_factory=dict)
-    """The offsets that the present round has not copied yet, by topic and partition."""
+    """The offsets that the present cycle has not copied yet, by topic and partition."""
 
     def lag_s(self, now_ms: int) -> float:
-        """What a loss of the source would cost now; before the first round, at least that."""
+        """What a loss of the source would cost now; before the first cycle, at least that."""
         return max(0, now_ms - (self.current_ms or self.begun_ms)) / 1000
 
 
 @dataclass
 class Task:
-    """What is left to copy of one partition in this round."""
+    """What is left to copy of one partition in this cycle."""
 
     topic: Topic
     start: int
@@ -137,28 +137,28 @@ class Copier:
         """The oldest survey of which open transactions may still hold back records."""
 
     async def follow(
-        self, interval_s: float, on_round: Callable[[Round | ClientError | CopyError], None]
+        self, interval_s: float, on_cycle: Callable[[CopyCycle | ClientError | CopyError], None]
     ) -> None:
-        """Begin a round every `interval_s`, for ever. Raises the errors that do not pass."""
+        """Begin a cycle every `interval_s`, for ever. Raises the errors that do not pass."""
         while True:
             began_s = self._network.now_s()
             try:
-                on_round(await self.round())
+                on_cycle(await self.cycle())
             except (ClientError, Unavailable) as error:
                 if isinstance(error, ClientError) and not (error.retriable or error.unknown):
                     raise
-                on_round(error)
+                on_cycle(error)
             await self._network.sleep(max(PAUSE_S, began_s + interval_s - self._network.now_s()))
 
-    async def round(self) -> Round:
+    async def cycle(self) -> CopyCycle:
         """Copy all that the source has now. Raises ClientError and CopyError."""
         try:
-            done = await self._round()
+            done = await self._cycle()
         except (ClientError, CopyError):
-            self.progress.failed_rounds += 1
+            self.progress.failed_cycles += 1
             raise
         self._faults, self._purges = [], {}
-        self.progress.rounds += 1
+        self.progress.cycles += 1
         lasting = [f for f in done.faults if not f.is_copied_anew and f.kind is not Kind.DELETED]
         if done.is_finished and not lasting:
             self._advance_time(done.survey)
@@ -176,13 +176,13 @@ class Copier:
                 return
             self.progress.current_ms, self._held_back = survey.taken_ms, None
 
-    async def _round(self) -> Round:
+    async def _cycle(self) -> CopyCycle:
         before = self.progress.bytes
-        # If a round fails after it has begun a new copy, the next one has to report why.
+        # If a cycle fails after it has begun a new copy, the next one has to report why.
         self._faults = [fault for fault in self._faults if self._goes_on_after(fault)]
         survey = await self._source.survey()
         ids = {topic.id for topic in survey.topics}
-        # Whether the target refuses a whole topic is asked again in every round.
+        # Whether the target refuses a whole topic is asked again in every cycle.
         self.stopped = {
             id: fault
             for id, fault in self.stopped.items()
@@ -215,7 +215,7 @@ class Copier:
         if not self._target.keeps_generations:
             self.progress.stopped_topics += unlisted
         copied, purges = self.progress.bytes - before, tuple(self._purges.values())
-        return Round(survey, self._faults, copied, has_schemas, purges)
+        return CopyCycle(survey, self._faults, copied, has_schemas, purges)
 
     def _goes_on_after(self, fault: Fault) -> bool:
         """A backup has all records in spite of lost tombstones, whereas a mirror stops at them."""

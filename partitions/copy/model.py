@@ -387,7 +387,7 @@ class Target(Protocol):
         Returns why topics cannot be written, by their ids."""
 
     async def held(self) -> Collection[str]:
-        """After `begin`: the names of the topics that earlier rounds have copied."""
+        """After `begin`: the names of the topics that earlier cycles have copied."""
 
     def read_back(self, place: Place, position: Position) -> Read:
         """See `ReadBack`."""

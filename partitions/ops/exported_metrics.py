@@ -561,7 +561,7 @@ CONSENSUS = Section(
             "quorate_wal_rounds_total",
             _C,
             (),
-            "Rounds (batched writes) of the write-ahead log; several may share a sync.",
+            "Group commits (batched writes) of the write-ahead log; several may share a sync.",
         ),
         Metric(
             "quorate_wal_rounds_synced_in_place_total",

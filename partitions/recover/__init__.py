@@ -12,7 +12,7 @@ Rules:
   A damaged partition gets a new log of its intact records (`salvage`).
 - The properties are written first: with them the broker refuses the abandoned replicas. After a
   crash at this point the broker waits, and the command can be repeated. Then all groups are forced
-  in one synced round of the write-ahead log.
+  in one synced group commit of the write-ahead log.
 - Every forced group is recorded in `recovery.log` in the directory, before and after.
 - The operator copies a report (`report`, JSON) between brokers: before, to compare replicas, and
   afterwards to let the other survivors follow (`following`).

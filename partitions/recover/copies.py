@@ -35,8 +35,8 @@ from raftlog.types import (
     LogPosition,
     ReplicaId,
 )
-from raftlog.wal.synced_rounds import MARK_SUFFIX
 from raftlog.wal.wal import WAL_SEGMENT_BYTES, RecoveredGroup, Wal
+from raftlog.wal.witness import MARK_SUFFIX
 
 WAL_DIRECTORY = "wal"
 

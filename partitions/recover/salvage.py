@@ -2,7 +2,8 @@
 
 Lost offsets get batches without records, which consumers pass as they do after a compaction. The
 new log has its own Raft indexes, and this replica as its only voter, so it must never meet the old
-one: the write-ahead log keeps the replica offline until one round has its checkpoint and new term.
+one: the write-ahead log keeps the replica offline until one group commit has its checkpoint and new
+term.
 
 The damaged directory is renamed, never changed and never removed. Its new name has the former
 term, so a repeated run finds it and begins again.

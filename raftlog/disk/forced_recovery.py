@@ -2,8 +2,9 @@
 
 This is for a group that has lost its majority for good. The local log gets one more entry, a
 configuration with this replica alone, in a new term, with that term and a vote for itself in the
-same round. At the next start the replica elects itself and commits its whole log. Entries that only
-other replicas had are lost. Entries that only this one had become committed, acknowledged or not.
+same group commit. At the next start the replica elects itself and commits its whole log. Entries
+that only other replicas had are lost. Entries that only this one had become committed, acknowledged
+or not.
 """
 
 from __future__ import annotations
@@ -66,7 +67,7 @@ def lowest_term(recovery: str) -> int:
 def stage_sole_voter(
     wal: Wal, group: int, me: ReplicaId, hard_state: HardState, last: LogPosition
 ) -> HardState:
-    """Stage the entry after `last` and the hard state; the caller writes and syncs the round.
+    """Stage the entry after `last` and the hard state; the caller writes and syncs them.
 
     `last` is where the group's log ends, as recovered. Returns the hard state. Misconfigured as
     for `forced_term`; ValueError when the write-ahead log ends elsewhere.

@@ -1,9 +1,9 @@
 """A copy-on-write file system that keeps all changes in memory.
 
-Opening a write-ahead log and its group logs changes files: torn ends are cut, unproven rounds are
-copied, entries are written to their segments again. With this layer, tools can inspect a directory
-with the production code and leave it unchanged. It needs memory for the written pages, about the
-size of the write-ahead log's live segments.
+Opening a write-ahead log and its group logs changes files: torn ends are cut, unproven group
+commits are copied, entries are written to their segments again. With this layer, tools can inspect
+a directory with the production code and leave it unchanged. It needs memory for the written pages,
+about the size of the write-ahead log's live segments.
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
-"""The last durable round that each peer has reported, for the next start.
+"""The last durable group commit that each peer has reported, for the next start.
 
 With it, a node still recognizes a stale copy of a peer's directory after its own restart
-(`raftlog.engine.network.identities`). Rounds only rise, so an outdated record is true too. The file
-is therefore overwritten in place, and a damaged record is left out. It is synced, so that a
-snapshot of the running disk has it, unless the write-ahead log has the rounds too. Earlier releases
-ignore it.
+(`raftlog.engine.network.identities`). Their numbers only rise, so an outdated record is true too.
+The file is therefore overwritten in place, and a damaged record is left out. It is synced, so that
+a snapshot of the running disk has it, unless the write-ahead log has the numbers too. Earlier
+releases ignore it.
 """
 
 from __future__ import annotations

@@ -1,14 +1,14 @@
 """The engine: all Raft groups of one process on one write-ahead log and one link per peer.
 
 `raftlog.core` decides for one group; the engine carries the decisions out for many, so that their
-costs are shared: one WAL round and one fdatasync per pass, one sendmsg per peer and pass, one
+costs are shared: one group commit and one fdatasync per pass, one sendmsg per peer and pass, one
 heartbeat per peer and interval, one timer for all deadlines. It is as free of I/O as the core:
 time, disk and network are behind the protocols of `raftlog.seams` and `Transport`, so three engines
 can run in one simulated process or as three real ones.
 
 Rules:
 - Acks and votes are sent only once they are durable: the core withholds them until `Node.stored`,
-  which the engine calls only after the round's fdatasync succeeded.
+  which the engine calls only after the group commit's fdatasync succeeded.
 - Any disk error reaches `Engine.fail`, which stops everything for good.
 - A CorruptLog of one group takes that group offline (`offline`); the others go on.
 - While entries in a group's files are being replaced, the group applies nothing (`pauses`).

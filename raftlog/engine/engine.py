@@ -1,4 +1,4 @@
-"""The engine's loop: events in, one flush per pass, completions of disk rounds."""
+"""The engine's loop: events in, one flush per pass, completions of syncs."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from raftlog.engine.snapshot_transfer import SnapshotTransfer
 from raftlog.engine.statistics import EngineStatistics
 from raftlog.engine.timers import Schedule
 from raftlog.engine.wal_recycling import WalRecycler
-from raftlog.engine.wal_sync import Round, WalSync
+from raftlog.engine.wal_sync import PendingGroupCommit, WalSync
 from raftlog.errors import Cause, CorruptLog, DiskFailed, PeerFault, cause_of
 from raftlog.framing import PREFIX_BYTES
 from raftlog.histogram import HistogramCounts
@@ -81,9 +81,9 @@ class Engine:
         """Gets the group and the sender of a message that breaks Raft's rules, and was dropped."""
         self.on_rewound: Callable[[int], None] = lambda group: None
         """Gets a group that is durably offline with `Cause.REWOUND`; see `restart_group`."""
-        self.before_round: Callable[[bool], None] = lambda is_election: None
-        """May set notes of the write-ahead log. It is called before each round that has more than
-        records of partitions, and before the others once in a heartbeat interval."""
+        self.before_group_commit: Callable[[bool], None] = lambda is_election: None
+        """May set notes of the write-ahead log. It is called before each group commit that has more
+        than records of partitions, and before the others once in a heartbeat interval."""
         self.has_voted = False
         """Whether this process has voted in a group that has other voters."""
         self._noted_beat = -1
@@ -404,9 +404,9 @@ class Engine:
     def flush(self) -> None:
         """Carry out what the dirty groups decided.
 
-        Order: the WAL round is written and its sync started, messages are handed to the transport
-        and the logs' own files written while the disk works, then applications are told of commits.
-        Acks and votes wait in the core for the sync.
+        Order: the group commit is written and its sync started, messages are handed to the
+        transport and the logs' own files written while the disk works, then applications are told
+        of commits. Acks and votes wait in the core for the sync.
         """
         if self._failed:
             return
@@ -472,7 +472,7 @@ class Engine:
             group.start_reads(self.reactor.now_us())
 
     def _store(self, storing: list[Decided]) -> None:
-        self._write_round(storing)
+        self._write_group_commit(storing)
         if self.links.outgoing:
             self.links.flush()
         self._sync.finish()
@@ -481,7 +481,7 @@ class Engine:
                 self._guard(group, self._write_log, group, ready)
         self._recycler.check()
 
-    def _write_round(self, storing: list[Decided]) -> None:
+    def _write_group_commit(self, storing: list[Decided]) -> None:
         readies = []
         for group, ready in storing:
             self._guard(group, self._stage, group, ready)
@@ -489,7 +489,7 @@ class Engine:
         callbacks, self._durable_callbacks = self._durable_callbacks, []
         if self._noted_beat != self.links.beats or callbacks:
             self._noted_beat = self.links.beats
-            self.before_round(self._is_election)
+            self.before_group_commit(self._is_election)
             self._is_election = False
         self._sync.write(readies, callbacks)
         self._sync.begin()
@@ -538,8 +538,8 @@ class Engine:
                 group.log.append(ready.entries)
             group.app.appended(ready.entries)
 
-    def _durable(self, rounds: list[Round]) -> None:
-        """Rounds are durable: release the acks, votes and callbacks that waited for them."""
+    def _durable(self, group_commits: list[PendingGroupCommit]) -> None:
+        """Group commits are durable: release the acks, votes and callbacks that waited for them."""
         if self._failed:
             return
         before, self._scheduled = self._scheduled, True
@@ -548,13 +548,13 @@ class Engine:
             group_id, reason = self.wal.references.damaged.pop()
             if group_id in self.groups:
                 self.take_offline(self.groups[group_id], reason)
-        for round_ in rounds:
-            for group, number in round_.readies:
+        for group_commit in group_commits:
+            for group, number in group_commit.readies:
                 if group.pause.is_running:
                     self._stored(group, number)
                 else:
                     self._durable_in_pause(group, number)
-            for callback in round_.callbacks:
+            for callback in group_commit.callbacks:
                 callback()
         self._scheduled = before
         self.flush()

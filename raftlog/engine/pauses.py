@@ -21,8 +21,8 @@ from raftlog.ready import Ready
 class State(Enum):
     """What a group waits for."""
 
-    RUNNING = "nothing: a Ready is written in its pass, and stored when its round is durable"
-    CUTTING = "the round with a truncation; writes to the files queue behind it"
+    RUNNING = "nothing: a Ready is written in its pass, and stored when its group commit is durable"
+    CUTTING = "the group commit with a truncation; writes to the files queue behind it"
     READING = "a read from the disk that the truncation needs; writes still queue"
     REPLACING = "the job that replaces the files by a snapshot, and the record that it has ended"
     STORING = "the core, which has to learn that the Ready that began the pause is durable"

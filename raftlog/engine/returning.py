@@ -24,7 +24,8 @@ allows for any length of time. So these are the rules:
 5. **The fault is gone.** A start reads little, so a replica with rot would return, lead, and go
    offline again. Unless its files were only out of reach, all of them are read first.
 6. **Durable first.** The proof runs over an overlay, and writes nothing. Then the entries are
-   saved, the files completed and synced, and one round lifts the mark, with a new checkpoint.
+   saved, the files completed and synced, and one group commit lifts the mark, with a new
+   checkpoint.
 """
 
 from __future__ import annotations
@@ -134,7 +135,7 @@ def bring_back(
                 raise
             after[group] = each._replace(offline=describe(error))
         else:
-            wal.sync_now()  # so that the next records are not spread over two rounds
+            wal.sync_now()  # so that the next records are not spread over two group commits
             wal.stage_return(group, checkpoint, each.hard_state)
             wal.sync_now()
             index = checkpoint.position.index

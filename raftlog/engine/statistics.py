@@ -20,7 +20,7 @@ class EngineStatistics:
     passes: int
     rounds: int
     rounds_in_place: int
-    """Rounds that were synced on the loop; see `raftlog.engine.wal_sync`."""
+    """Group commits that were synced on the loop; see `raftlog.engine.wal_sync`."""
     sync_us: HistogramCounts
     """Durations of the write-ahead log's syncs, in microseconds."""
     elections: int

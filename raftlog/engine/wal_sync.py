@@ -1,10 +1,11 @@
-"""Writes and syncs the rounds of the write-ahead log, and reports when they are durable.
+"""Writes and syncs the group commits of the write-ahead log, and reports when they are durable.
 
-One sync runs at a time; rounds written meanwhile share the next one (group commit). A sync normally
-runs on the storage thread, so that the loop can read acknowledgements. Passing a job to a thread
-and back costs about as much as a sync on a fast disk, so a small round on a fast disk is synced on
-the loop: with one request in flight there is nothing else to do anyway, and with many the rounds
-are not small. Not while a background job runs: the sync might have to queue behind it.
+One sync runs at a time; the group commits that are written meanwhile share the next one. A sync
+normally runs on the storage thread, so that the loop can read acknowledgements. Passing a job to a
+thread and back costs about as much as a sync on a fast disk, so a small group commit on a fast disk
+is synced on the loop: with one request in flight there is nothing else to do anyway, and with many
+the group commits are not small. Not while a background job runs: the sync might have to queue
+behind it.
 """
 
 from __future__ import annotations
@@ -20,14 +21,14 @@ from raftlog.histogram import Histogram
 from raftlog.wal.wal import Wal
 
 INLINE_BYTES_MAX = 4096
-"""A larger round is always synced by the thread."""
+"""A larger group commit is always synced by the thread."""
 INLINE_BELOW_US = 500
 """A disk that syncs faster than this blocks the loop for less than a thread would cost."""
 _NUMBER = attrgetter("number")
 
 
-class Round(NamedTuple):
-    """A round that was written and is not known to be durable yet."""
+class PendingGroupCommit(NamedTuple):
+    """A group commit that was written and is not known to be durable yet."""
 
     number: int
     readies: list[tuple[Group, int]]
@@ -42,7 +43,7 @@ class WalSync:
         self,
         wal: Wal,
         reactor: GuardedReactor,
-        durable: Callable[[list[Round]], None],
+        durable: Callable[[list[PendingGroupCommit]], None],
         failed: Callable[[BaseException], None],
         *,
         inline_below_us: int,
@@ -55,8 +56,8 @@ class WalSync:
         self._inline_below_us = inline_below_us
         self._average_us = inline_below_us
         self._inline = False
-        self._written: list[Round] = []
-        self._syncing: list[Round] = []
+        self._written: list[PendingGroupCommit] = []
+        self._syncing: list[PendingGroupCommit] = []
         self._began_us: int | None = None
         self.rounds = 0
         self.inline = 0
@@ -81,7 +82,7 @@ class WalSync:
         if number == 0 and not callbacks and not readies:
             return
         self.rounds += 1
-        self._written.append(Round(number, readies, callbacks))
+        self._written.append(PendingGroupCommit(number, readies, callbacks))
         self._inline = (
             is_fast
             and not self._syncing
@@ -123,8 +124,8 @@ class WalSync:
         if error is not None:
             self._failed(error)
             return
-        rounds, self._syncing = self._syncing, []
-        self._wal.synced(max(map(_NUMBER, rounds)))
+        group_commits, self._syncing = self._syncing, []
+        self._wal.synced(max(map(_NUMBER, group_commits)))
         if self._written:
             self.begin()
-        self._durable(rounds)
+        self._durable(group_commits)

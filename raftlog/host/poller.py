@@ -1,7 +1,7 @@
 """Serves the readable sockets of a loop in one pass, by callbacks instead of tasks.
 
-Trio wakes a task for each readable socket, and each would end a pass of its own: a round of the
-write-ahead log, a sync, and a send to each peer. Here the sockets stay registered with one
+Trio wakes a task for each readable socket, and each would end a pass of its own: a group commit of
+the write-ahead log, a sync, and a send to each peer. Here the sockets stay registered with one
 `ReadWatch`, whose descriptor is all that trio waits for. What they have received at the same time
 shares a pass, and a busy loop reads again without a task switch. `direct_wait` spares that switch
 between passes too.

@@ -68,8 +68,8 @@ from raftlog.logs import WARNING_US, get_logger
 from raftlog.messages import Message
 from raftlog.ready import SoftState
 from raftlog.types import METADATA_GROUP, Configuration, ReplicaId, Role
-from raftlog.wal.synced_rounds import NAME as WITNESS
 from raftlog.wal.wal import Recovered, Wal
+from raftlog.wal.witness import NAME as WITNESS
 
 log = get_logger()
 

@@ -7,7 +7,7 @@ from random import Random
 from raftlog.types import Buffer
 
 SECTOR_BYTES = 512
-"""A sector is written as a whole or not at all; pages and rounds may be torn."""
+"""A sector is written as a whole or not at all; pages and group commits may be torn."""
 
 
 class Inode:

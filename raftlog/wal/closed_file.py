@@ -12,7 +12,7 @@ from raftlog.types import Buffer
 from raftlog.wal.state import WalSegment
 
 OPEN_SEGMENTS = threshold(4, tiny=(1,))
-"""The newest segments stay open, and so do those with rounds that are not durable."""
+"""The newest segments stay open, and so do those with group commits that are not durable."""
 
 
 class ClosedFile:

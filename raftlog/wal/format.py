@@ -1,6 +1,6 @@
 """The bytes of the write-ahead log. All integers are little-endian.
 
-A *segment* of the log is a file: a header of one sector, then rounds one after another.
+A *segment* of the log is a file: a header of one sector, then group commits one after another.
 
     segment header   magic, version, sequence, epoch, epoch of the segment before, first number,
                      durable number, low number, supersedes, size, CRC
@@ -8,7 +8,7 @@ A *segment* of the log is a file: a header of one sector, then rounds one after 
                      CRC of the body, CRC of this header                              (64 bytes)
     commit body      `records` rows of 48 bytes (the table), then the payloads in the same order
 
-The numbers are those of rounds, which are counted from 1 over all segments.
+The numbers are those of group commits, which are counted from 1 over all segments.
 
 Every CRC is CRC-32C that starts from a salt of the segment's epoch, a number drawn anew each time a
 file becomes a segment, so the old contents of a reused file are never valid.
@@ -34,23 +34,23 @@ from raftlog.types import Buffer
 VERSION: Final = 2
 SECTOR_BYTES: Final = 512
 SEGMENT_HEADER_BYTES: Final = SECTOR_BYTES
-ROUND_HEADER_BYTES: Final = 64
+GROUP_COMMIT_HEADER_BYTES: Final = 64
 ROW_BYTES: Final = 48
 RECORDS_MAX: Final = 65_536
-"""Records per round, which bounds the table that recovery holds in memory (3 MiB)."""
+"""Records per group commit, which bounds the table that recovery holds in memory (3 MiB)."""
 PAYLOAD_BYTES_MAX: Final = 2**31 - 1
 """The largest payload; a larger one is refused when it is staged."""
 
 SEGMENT_MAGIC: Final = b"QRWALPRT"
-ROUND_MAGIC: Final = b"QRND"
+GROUP_COMMIT_MAGIC: Final = b"QRND"
 FLAG_CLEAN: Final = 1
-"""Round flag: the last round of a clean shutdown."""
+"""Group commit flag: the last group commit of a clean shutdown."""
 _FLAGS_KNOWN: Final = FLAG_CLEAN
 
 _SEGMENT: Final = Struct("<8sI4xQQQQQQQQ")
 _SEGMENT_1: Final = Struct("<8sI4xQQQQQQQ")
 _VERSIONS: Final = {1: _SEGMENT_1, VERSION: _SEGMENT}
-_ROUND: Final = Struct("<4sIQQQQIIQI")
+_GROUP_COMMIT: Final = Struct("<4sIQQQQIIQI")
 _CRC: Final = Struct("<I")
 _SPREAD: Final = 0x9E3779B97F4A7C15
 _U64: Final = 2**64 - 1
@@ -125,32 +125,32 @@ class WalSegmentHeader(NamedTuple):
     """Epoch of the previous segment, which reveals a missing segment in between."""
     first_round: int
     durable: int
-    """Last round known to be durable when the header was written."""
+    """Last group commit known to be durable when the header was written."""
     low: int
-    """First round that was still needed when the header was written."""
+    """First group commit that was still needed when the header was written."""
     supersedes: int
     """First sequence that this segment replaces; its own when it replaces none."""
     size: int = 0
     """Bytes of the file that were durable before this header was written. A shorter file was
-    truncated. 0 if unknown: the segment grows with its rounds, or has version 1."""
+    truncated. 0 if unknown: the segment grows with its group commits, or has version 1."""
 
 
-class RoundHeader(NamedTuple):
-    """The header before a round's table and payloads."""
+class GroupCommitHeader(NamedTuple):
+    """The header before a group commit's table and payloads."""
 
     flags: int
     round: int
     durable: int
-    """Last round known to be durable when this one was written."""
+    """Last group commit known to be durable when this one was written."""
     low: int
-    """First round that was still needed; recovery must find it."""
+    """First group commit that was still needed; recovery must find it."""
     records: int
     body_bytes: int
     body_crc: int
 
     @property
     def clean(self) -> bool:
-        """True if the round was written by a clean shutdown."""
+        """True if the group commit was written by a clean shutdown."""
         return bool(self.flags & FLAG_CLEAN)
 
 
@@ -193,39 +193,41 @@ def decode_segment_header(sector: bytes) -> WalSegmentHeader | None:
     return WalSegmentHeader(*layout.unpack_from(sector)[2:])
 
 
-def encode_round_header(epoch: int, header: RoundHeader, salt: int | None = None) -> bytes:
-    """Encode a round header; `body_crc` is the salted CRC of the table and the payloads."""
+def encode_group_commit_header(
+    epoch: int, header: GroupCommitHeader, salt: int | None = None
+) -> bytes:
+    """Encode a group commit header; `body_crc` is the salted CRC of the table and the payloads."""
     flags, number, durable, low, records, body_bytes, body_crc = header
-    fixed = _ROUND.pack(
-        ROUND_MAGIC, flags, epoch, number, durable, low, records, 0, body_bytes, body_crc
+    fixed = _GROUP_COMMIT.pack(
+        GROUP_COMMIT_MAGIC, flags, epoch, number, durable, low, records, 0, body_bytes, body_crc
     )
     return fixed + _CRC.pack(crc32c(fixed, salt_of(epoch) if salt is None else salt))
 
 
-def decode_round_header(epoch: int, data: Buffer, at: int = 0) -> RoundHeader | None:
+def decode_group_commit_header(epoch: int, data: Buffer, at: int = 0) -> GroupCommitHeader | None:
     """Decode the header at `at`; None if there is no valid header of this epoch."""
-    if len(data) - at < ROUND_HEADER_BYTES:
+    if len(data) - at < GROUP_COMMIT_HEADER_BYTES:
         return None
     magic, flags, found, number, durable, low, records, _, body_bytes, body_crc = (
-        _ROUND.unpack_from(data, at)
+        _GROUP_COMMIT.unpack_from(data, at)
     )
-    if magic != ROUND_MAGIC or found != epoch:
+    if magic != GROUP_COMMIT_MAGIC or found != epoch:
         return None
-    fixed = bytes(data[at : at + _ROUND.size])
-    if _CRC.unpack_from(data, at + _ROUND.size)[0] != crc32c(fixed, salt_of(epoch)):
+    fixed = bytes(data[at : at + _GROUP_COMMIT.size])
+    if _CRC.unpack_from(data, at + _GROUP_COMMIT.size)[0] != crc32c(fixed, salt_of(epoch)):
         return None
     if records > RECORDS_MAX or body_bytes < records * ROW_BYTES or flags & ~_FLAGS_KNOWN:
         return None
-    return RoundHeader(flags, number, durable, low, records, body_bytes, body_crc)
+    return GroupCommitHeader(flags, number, durable, low, records, body_bytes, body_crc)
 
 
-def round_headers(epoch: int, data: bytes) -> Iterator[tuple[int, RoundHeader]]:
-    """All valid round headers of this epoch in `data`, at any position."""
+def group_commit_headers(epoch: int, data: bytes) -> Iterator[tuple[int, GroupCommitHeader]]:
+    """All valid group commit headers of this epoch in `data`, at any position."""
     for flags in (0, FLAG_CLEAN):
-        needle = _PREFIX.pack(ROUND_MAGIC, flags, epoch)
+        needle = _PREFIX.pack(GROUP_COMMIT_MAGIC, flags, epoch)
         at = data.find(needle)
         while at >= 0:
-            header = decode_round_header(epoch, data, at)
+            header = decode_group_commit_header(epoch, data, at)
             if header is not None:
                 yield at, header
             at = data.find(needle, at + 1)

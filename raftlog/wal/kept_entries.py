@@ -6,7 +6,7 @@ digest of the group's creation and vote tells the files of an earlier replica of
 Earlier releases ignore the folder.
 
 A file has 8 bytes of magic and version, and then records: a CRC-32C of the rest, a row as in a
-round, and its payload. An entry of another term replaces all earlier ones from its index on.
+group commit, and its payload. An entry of another term replaces all earlier ones from its index on.
 
 A payload that is saved here is never given up for a reference: its file may have been cut since.
 """
@@ -33,7 +33,7 @@ from raftlog.wal.format import (
 )
 from raftlog.wal.references import as_entry, read_payload
 from raftlog.wal.replay import RecoveredGroup, describe_loss
-from raftlog.wal.scan import Row, read_round
+from raftlog.wal.scan import Row, read_group_commit
 from raftlog.wal.state import GroupState, WalSegment
 
 FOLDER: Final = "offline"
@@ -100,7 +100,9 @@ class KeptEntries:
                 segment.name, file, segment.sequence, segment.epoch, segment.first_round
             )
             position = SEGMENT_HEADER_BYTES
-            while position < segment.end and (found := read_round(own, position, segment.end)):
+            while position < segment.end and (
+                found := read_group_commit(own, position, segment.end)
+            ):
                 position = found.end
                 for row in found.rows():
                     is_entry = row.kind in (RecordKind.ENTRY, RecordKind.REFERENCE)

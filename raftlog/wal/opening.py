@@ -18,11 +18,11 @@ from raftlog.wal.references import Payloads
 from raftlog.wal.replay import Recovered, RecoveredGroup, recovered_groups
 from raftlog.wal.spare_files import Spares
 from raftlog.wal.state import WalSegment
-from raftlog.wal.synced_rounds import MARK_SUFFIX, NAME, SyncedRounds, last_synced
 from raftlog.wal.tail_copy import copy_tail
+from raftlog.wal.witness import MARK_SUFFIX, NAME, Witness, last_synced
 
 Check = Callable[[Mapping[int, RecoveredGroup], int], None]
-"""Gets the groups of a log and the number of its last round, before anything is written."""
+"""Gets the groups of a log and the number of its last group commit, before anything is written."""
 
 
 @dataclass(slots=True)
@@ -30,7 +30,7 @@ class OpenedLog:
     """A recovered log that is durable as a whole."""
 
     segments: list[WalSegment]
-    synced_rounds: SyncedRounds
+    witness: Witness
     scanned_groups: ScannedGroups
     next_sequence: int
     last_round: int
@@ -69,9 +69,9 @@ def _repair(
     fs: FileSystem, directory: str, listing: Listing, result: Scan, spares: Spares, random: Random
 ) -> OpenedLog:
     _make_directory(fs, directory)
-    synced_rounds = SyncedRounds(fs, directory)
+    witness = Witness(fs, directory)
     segments = result.segments
-    payloads = Payloads(fs, result.scanned_groups, max(result.durable, synced_rounds.round))
+    payloads = Payloads(fs, result.scanned_groups, max(result.durable, witness.round))
     if not result.clean or any(map(payloads.needed_in, segments)):
         spares.confirm(listing.spares)
         _make_space(fs, directory, listing, result)
@@ -80,15 +80,15 @@ def _repair(
     for name, size in listing.spares:
         spares.adopt(name, size)
     if result.last_round:
-        synced_rounds.record(result.last_round)
-        synced_rounds.mark_used()
+        witness.record(result.last_round)
+        witness.mark_used()
     if not result.clean:
-        synced_rounds.sync()
+        witness.sync()
     spares.next_number = listing.next_number
     last = result.last
     return OpenedLog(
         segments=segments,
-        synced_rounds=synced_rounds,
+        witness=witness,
         scanned_groups=result.scanned_groups,
         next_sequence=listing.next_sequence,
         last_round=result.last_round,
@@ -120,7 +120,7 @@ def _remove_dead(fs: FileSystem, directory: str, listing: Listing, live: set[str
 
 
 def _refuse_lost(fs: FileSystem, directory: str, synced: int, result: Scan) -> None:
-    """Raise CorruptLog when the log ends before a round that was known to be durable."""
+    """Raise CorruptLog when the log ends before a group commit that was known to be durable."""
     if result.last_round >= synced:
         if fs.exists(directory + MARK_SUFFIX) and not result.last_round:
             raise CorruptLog(
@@ -132,8 +132,8 @@ def _refuse_lost(fs: FileSystem, directory: str, synced: int, result: Scan) -> N
         return
     where = f" ({result.cut})" if result.cut else ""
     raise CorruptLog(
-        f"{directory}: the log ends with round {result.last_round}{where}, but rounds up to "
-        f"{synced} had been durable, according to {directory}/{NAME}: a file was "
+        f"{directory}: the log ends with group commit {result.last_round}{where}, but those up "
+        f"to {synced} had been durable, according to {directory}/{NAME}: a file was "
         "removed, cut short or overwritten. The lost data may have been acknowledged, so this "
         "replica must not vote: restore the files, or format the data directory again under a "
         "new id"
@@ -168,7 +168,7 @@ def _replace_tail(
     payloads: Payloads,
     random: Random,
 ) -> list[WalSegment]:
-    """Copy the segments from the first one with unproven rounds or needed references on."""
+    """Copy the segments from the first one with unproven group commits or needed references on."""
 
     def stays(segment: WalSegment) -> bool:
         return segment.last_round <= result.durable and not payloads.needed_in(segment)

@@ -12,7 +12,7 @@ from raftlog.storage import Checkpoint
 from raftlog.types import HardState, LogPosition, ReplicaId
 from raftlog.wal.format import FLAG_HAS_CHECKPOINT, FLAG_HAS_END, RecordKind
 from raftlog.wal.marks import read_mark
-from raftlog.wal.scan import Round, Row
+from raftlog.wal.scan import GroupCommit, Row
 from raftlog.wal.state import Fact, GroupState, WalSegment
 
 Cuts = list[tuple[int, int]]
@@ -33,11 +33,11 @@ class ScannedGroup:
         self.lowest_cut = 0
         """Lowest first index truncated since the checkpoint was recorded; 0: none."""
         self.references: list[tuple[int, int, int]] = []
-        """(index, round, position) of the references that are not truncated."""
+        """(index, group commit, position) of the references that are not truncated."""
 
 
 class ScannedGroups:
-    """All groups of the log. `apply` takes verified rounds in order."""
+    """All groups of the log. `apply` takes verified group commits in order."""
 
     def __init__(self) -> None:
         self.groups: dict[int, ScannedGroup] = {}
@@ -47,8 +47,8 @@ class ScannedGroups:
         self.missing: dict[int, dict[int, bytes | None]] = {}
         """The references whose payload was not found, by group and index; None for a torn one."""
 
-    def apply(self, segment: WalSegment, found: Round) -> None:
-        """Apply the records of a round."""
+    def apply(self, segment: WalSegment, found: GroupCommit) -> None:
+        """Apply the records of a group commit."""
         number = found.header.round
         for row in found.rows():
             self.ordinal += 1
@@ -148,7 +148,7 @@ class ScannedGroups:
             references.pop()
 
     def needed_references(self) -> dict[int, set[int]]:
-        """The positions of the references that no checkpoint covers, by round."""
+        """The positions of the references that no checkpoint covers, by group commit."""
         needed: dict[int, set[int]] = {}
         for scanned in self.groups.values():
             for index, number, position in scanned.references:

@@ -1,14 +1,14 @@
-"""Recovery of a write-ahead log: find its segments, verify every round, cut a torn tail.
+"""Recovery of a write-ahead log: find its segments, verify every group commit, cut a torn tail.
 
-Rounds are numbered without gaps over all segments. The scan ends at the first position where the
-expected round is not valid. That is either a torn write or corruption. It is corruption
-(CorruptLog) if a later header of the same log states that this round had been synced, because then
-the bytes were durable and have changed since. Otherwise it is taken for a write that a power loss
-interrupted, and the log ends there. Two more records help if no later header is left: a segment's
-header states the file's size, and the `witness` file (`synced_rounds`) the last round known to be
-durable. Damage that none of them covers cannot be told from a torn write.
+Group commits are numbered without gaps over all segments. The scan ends at the first position where
+the expected group commit is not valid. That is either a torn write or corruption. It is corruption
+(CorruptLog) if a later header of the same log states that this group commit had been synced,
+because then the bytes were durable and have changed since. Otherwise it is taken for a write that a
+power loss interrupted, and the log ends there. Two more records help if no later header is left: a
+segment's header states the file's size, and the `witness` file (`witness`) the last group commit
+known to be durable. Damage that none of them covers cannot be told from a torn write.
 
-After an unclean stop the rounds not proven durable are copied to a new file, which is synced
+After an unclean stop the group commits not proven durable are copied to a new file, which is synced
 before it replaces the old one: the page cache may show what a failed sync never wrote.
 """
 
@@ -21,14 +21,14 @@ from raftlog.errors import CorruptLog
 from raftlog.seams import FileSystem
 from raftlog.wal.closed_file import OPEN_SEGMENTS, close_segment
 from raftlog.wal.format import (
-    ROUND_HEADER_BYTES,
+    GROUP_COMMIT_HEADER_BYTES,
     SEGMENT_HEADER_BYTES,
-    RoundHeader,
+    GroupCommitHeader,
     WalSegmentHeader,
     decode_segment_header,
 )
 from raftlog.wal.recovered_groups import ScannedGroups
-from raftlog.wal.scan import proves_durable, read_round
+from raftlog.wal.scan import proves_durable, read_group_commit
 from raftlog.wal.state import WalSegment
 
 SUFFIX = ".wal"
@@ -65,40 +65,41 @@ class Listing:
 
 @dataclass(slots=True)
 class Scan:
-    """The result of scanning all rounds."""
+    """The result of scanning all group commits."""
 
     segments: list[WalSegment] = field(default_factory=list)
-    """Segments with at least one valid round."""
+    """Segments with at least one valid group commit."""
     useless: list[WalSegment] = field(default_factory=list)
-    """Segments after the end of the log, or before the first round that is still needed."""
+    """Segments after the end of the log, or before the first group commit that is still needed."""
     scanned_groups: ScannedGroups = field(default_factory=ScannedGroups)
-    last: RoundHeader | None = None
+    last: GroupCommitHeader | None = None
     durable: int = 0
-    """Last round that was durable according to a valid later one."""
+    """Last group commit that was durable according to a valid later one."""
     cut: str = ""
     """Where the scan ended, as text for the log."""
 
     @property
     def clean(self) -> bool:
-        """True if the last round marks a clean shutdown, or there is no round."""
+        """True if the last group commit marks a clean shutdown, or there is no group commit."""
         return self.last is None or (self.last.clean and self.last.records == 0)
 
     @property
     def last_round(self) -> int:
-        """Number of the last valid round, not counting the mark of a clean shutdown; 0 if none."""
+        """Number of the last valid group commit, not counting the mark of a clean shutdown; 0 if
+        none."""
         return self.last.round - self.clean if self.last else 0
 
     def drop_mark(self) -> None:
         """Drop the mark of a clean shutdown, whose own sync may have failed or never started.
 
-        Its claim is still true: every round before it was durable when it was written. The next
-        round reuses its number.
+        Its claim is still true: every group commit before it was durable when it was written. The
+        next group commit reuses its number.
         """
         if self.last is None or not self.clean:
             return
         segment = self.segments[-1]
         segment.last_round -= 1
-        segment.end -= ROUND_HEADER_BYTES
+        segment.end -= GROUP_COMMIT_HEADER_BYTES
         if segment.last_round < segment.first_round:
             self.useless.append(self.segments.pop())
 
@@ -176,7 +177,7 @@ def _in_force(
 
 
 def scan(listing: Listing, directory: str) -> Scan:
-    """Scan all rounds. Segments before the first round that is still needed are left out."""
+    """Scan all group commits. Segments before the first needed one are left out."""
     found = listing.found
     while True:
         result = _walk(found, directory)
@@ -206,9 +207,9 @@ def _refuse_missing(directory: str, found: list[Found], result: Scan, low: int) 
     durable = max(result.durable, *(item.header.durable for item in found))
     if durable >= low:
         raise CorruptLog(
-            f"{directory}: rounds {low}..{found[0].header.first_round - 1} are missing, and rounds "
-            f"up to {durable} had been durable. This replica must not vote: restore the missing "
-            "file, or format the data directory anew"
+            f"{directory}: group commits {low}..{found[0].header.first_round - 1} are missing, "
+            f"and those up to {durable} had been durable. This replica must not vote: restore the "
+            "missing file, or format the data directory anew"
         )
 
 
@@ -224,7 +225,9 @@ def _walk(found: list[Found], directory: str) -> Scan:
             expected = item.segment.last_round + 1
         if expected != stop:
             _refuse_proof(found[position:], end, expected, directory)
-            result.cut = f"{directory}/{item.segment.name} at byte {end}, before round {expected}"
+            result.cut = (
+                f"{directory}/{item.segment.name} at byte {end}, before group commit {expected}"
+            )
             break
     result.segments = [
         item.segment for item in found if item.segment.last_round >= item.segment.first_round
@@ -234,7 +237,7 @@ def _walk(found: list[Found], directory: str) -> Scan:
 
 
 def _continued_at(item: Found, later: list[Found]) -> int:
-    """The first round of the next segment, if that continues this one; else 0."""
+    """The first group commit of the next segment, if that continues this one; else 0."""
     if later and later[0].header.previous == item.header.epoch:
         return later[0].header.first_round
     return 0
@@ -245,7 +248,7 @@ def _walk_segment(item: Found, stop: int, result: Scan) -> int:
     segment.last_round = segment.first_round - 1
     position = SEGMENT_HEADER_BYTES
     while segment.last_round + 1 != stop:
-        found = read_round(segment, position, item.size)
+        found = read_group_commit(segment, position, item.size)
         if found is None or found.header.round != segment.last_round + 1:
             break
         result.scanned_groups.apply(segment, found)
@@ -275,7 +278,7 @@ def _refuse_proof(rest: list[Found], position: int, number: int, directory: str)
 
 def _refuse(directory: str, broken: WalSegment, position: int, number: int, proof: str) -> None:
     raise CorruptLog(
-        f"{directory}/{broken.name}: round {number} at byte {position} is damaged, but had been "
-        f"durable, according to {proof}. This replica must not vote or acknowledge: restore "
-        "the file, or format the data directory again under a new id"
+        f"{directory}/{broken.name}: group commit {number} at byte {position} is damaged, "
+        f"but had been durable, according to {proof}. This replica must not vote or acknowledge: "
+        "restore the file, or format the data directory again under a new id"
     )

@@ -1,16 +1,18 @@
 """References: entries whose payload is only in a file of their group, so that it is written once.
 
-A REFERENCE record has the payload's path, position, length and checksum. Its round is durable when
-the log, that file and the file's name are synced (`ReferencedFiles`), and no claim says so earlier.
+A REFERENCE record has the payload's path, position, length and checksum. Its group commit is
+durable when the log, that file and the file's name are synced (`ReferencedFiles`), and no claim
+says so earlier.
 
 Recovery reads the payloads that no checkpoint covers, and writes them into its copy of the log's
 end as ordinary entries (`Payloads`). So nothing rests on the page cache, and a GroupLog is cut and
 replayed as if there had been no references. A reference whose payload is not found stays in the
 copy, and every recovery looks again: the file may only be out of reach.
 
-- If its round is not proven durable, it gets FLAG_TORN, because the copy will be. If the file is
-  within reach, the group's log ends before this entry, which was never acknowledged. Other records
-  stay, because the same is seen after a trim has removed the file of a round that was durable.
+- If its group commit is not proven durable, it gets FLAG_TORN, because the copy will be. If the
+  file is within reach, the group's log ends before this entry, which was never acknowledged. Other
+  records stay, because the same is seen after a trim has removed the file of a group commit that
+  was durable.
 - Otherwise this one replica goes offline, and its files stay as they are.
 
 Neither counts if the GroupLog's snapshot covers the entry, which only the replay knows.
@@ -38,7 +40,7 @@ from raftlog.wal.format import (
     decode_reference,
 )
 from raftlog.wal.recovered_groups import ScannedGroups
-from raftlog.wal.scan import Round, Row
+from raftlog.wal.scan import GroupCommit, Row
 from raftlog.wal.state import WalSegment
 
 Job = Callable[[], None]
@@ -68,7 +70,7 @@ class ReferencedFiles:
         """(group, reason) of files that could not be made durable; appended to by threads."""
         self._staged: list[tuple[int, PinnedFile]] = []
         self._written: deque[tuple[int, int, PinnedFile]] = deque()
-        """(round, group, file), oldest first."""
+        """(group commit, group, file), oldest first."""
 
     def stage(self, group: int, file: PinnedFile, size: int) -> None:
         """Staged records refer to `size` bytes of `file`."""
@@ -77,7 +79,7 @@ class ReferencedFiles:
         self.staged_bytes += size
 
     def written(self, number: int) -> None:
-        """The staged records are in round `number`, or in those just before it."""
+        """The staged records are in group commit `number`, or in those just before it."""
         for group, file in self._staged:
             self._written.append((number, group, file))
         self._staged.clear()
@@ -102,16 +104,16 @@ class ReferencedFiles:
             self.damaged.append((group, str(error)))
 
     def durable(self, number: int) -> None:
-        """Release the files of the rounds up to `number`."""
+        """Release the files of the group commits up to `number`."""
         while self._written and self._written[0][0] <= number:
             self._written.popleft()[2].release()
 
 
 class Payloads:
-    """Replaces the references that a replay needs by entries, round by round."""
+    """Replaces the references that a replay needs by entries, one group commit at a time."""
 
     def __init__(self, fs: FileSystem, groups: ScannedGroups, proven: int) -> None:
-        """`proven`: the last round that is known to have been durable."""
+        """`proven`: the last group commit that is known to have been durable."""
         self._fs = fs
         self._groups = groups
         self._proven = proven
@@ -121,8 +123,8 @@ class Payloads:
         """Whether `segment` has such references."""
         return any(segment.first_round <= number <= segment.last_round for number in self._needed)
 
-    def restore(self, segment: WalSegment, found: Round) -> tuple[bytes, list[bytes]] | None:
-        """The new table and payloads of a round; None if it stays as it is."""
+    def restore(self, segment: WalSegment, found: GroupCommit) -> tuple[bytes, list[bytes]] | None:
+        """The new table and payloads of a group commit; None if it stays as it is."""
         needed = self._needed.get(found.header.round)
         if needed is None:
             return None

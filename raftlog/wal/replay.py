@@ -14,7 +14,7 @@ from raftlog.thresholds import threshold
 from raftlog.types import NO_HARD_STATE, Entry, EntryKind, HardState, LogPosition
 from raftlog.wal.format import RecordKind, decode_reference
 from raftlog.wal.recovered_groups import Cuts, ScannedGroups
-from raftlog.wal.scan import Row, rounds_of
+from raftlog.wal.scan import Row, group_commits_of
 from raftlog.wal.state import WalSegment
 
 BATCH_BYTES = threshold(1 << 20, tiny=(500,))
@@ -27,7 +27,7 @@ Lost = Callable[[int, str], None]
 
 
 class RecoveredGroup(NamedTuple):
-    """A group as of the last valid round."""
+    """A group as of the last valid group commit."""
 
     hard_state: HardState
     checkpoint: Checkpoint | None
@@ -125,7 +125,7 @@ class Recovered:
         cursors = {g: self._cursor(g, position) for g, position in sorted(opened.items())}
         ordinal = 0
         for segment in self._segments:
-            for found in rounds_of(segment):
+            for found in group_commits_of(segment):
                 batches = _Batches(segment, deliver)
                 for row in found.rows():
                     ordinal += 1
@@ -206,7 +206,7 @@ def _offer(cursor: _Cursor, ordinal: int, row: Row, batches: _Batches) -> None:
 
 
 class _Batches:
-    """Collects the entries of a round into bounded runs per group."""
+    """Collects the entries of a group commit into bounded runs per group."""
 
     def __init__(self, segment: WalSegment, deliver: Deliver) -> None:
         self._segment = segment

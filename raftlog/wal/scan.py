@@ -1,4 +1,4 @@
-"""Reads rounds from segments: to verify them during recovery, and again for the replay."""
+"""Reads group commits from segments: to verify them during recovery, and again for the replay."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from crc32c import crc32c
 
 from raftlog.seams import File
 from raftlog.wal.format import (
-    ROUND_HEADER_BYTES,
+    GROUP_COMMIT_HEADER_BYTES,
     ROW,
     ROW_BYTES,
     SEGMENT_HEADER_BYTES,
-    RoundHeader,
-    decode_round_header,
-    round_headers,
+    GroupCommitHeader,
+    decode_group_commit_header,
+    group_commit_headers,
 )
 from raftlog.wal.state import WalSegment
 
@@ -38,43 +38,45 @@ class Row(NamedTuple):
     position: int
 
 
-class Round(NamedTuple):
-    """A round found in a segment."""
+class GroupCommit(NamedTuple):
+    """A group commit found in a segment."""
 
-    header: RoundHeader
+    header: GroupCommitHeader
     position: int
     table: bytes
 
     @property
     def end(self) -> int:
-        """Position after the round."""
-        return self.position + ROUND_HEADER_BYTES + self.header.body_bytes
+        """Position after the group commit."""
+        return self.position + GROUP_COMMIT_HEADER_BYTES + self.header.body_bytes
 
     def rows(self) -> Iterator[Row]:
         """The records in order."""
-        at = self.position + ROUND_HEADER_BYTES + len(self.table)
+        at = self.position + GROUP_COMMIT_HEADER_BYTES + len(self.table)
         for fields in ROW.iter_unpack(self.table):
             yield Row._make((*fields, at))
             at += fields[3]
 
 
-def read_round(
+def read_group_commit(
     segment: WalSegment, position: int, size: int, *, verify: bool = True
-) -> Round | None:
-    """Read the round at `position` of a file of `size` bytes; None if it is not valid."""
-    header = decode_round_header(segment.epoch, segment.file.pread(ROUND_HEADER_BYTES, position))
-    if header is None or header.body_bytes > size - position - ROUND_HEADER_BYTES:
+) -> GroupCommit | None:
+    """Read the group commit at `position` of a file of `size` bytes; None if it is not valid."""
+    header = decode_group_commit_header(
+        segment.epoch, segment.file.pread(GROUP_COMMIT_HEADER_BYTES, position)
+    )
+    if header is None or header.body_bytes > size - position - GROUP_COMMIT_HEADER_BYTES:
         return None
-    table = segment.file.pread(header.records * ROW_BYTES, position + ROUND_HEADER_BYTES)
+    table = segment.file.pread(header.records * ROW_BYTES, position + GROUP_COMMIT_HEADER_BYTES)
     if len(table) != header.records * ROW_BYTES:
         return None
-    found = Round(header, position, table)
+    found = GroupCommit(header, position, table)
     if verify and not _body_is_valid(segment, found):
         return None
     return found
 
 
-def _body_is_valid(segment: WalSegment, found: Round) -> bool:
+def _body_is_valid(segment: WalSegment, found: GroupCommit) -> bool:
     payload_bytes = found.header.body_bytes - len(found.table)
     if sum(fields[3] for fields in ROW.iter_unpack(found.table)) != payload_bytes:
         return False
@@ -94,11 +96,11 @@ def chunks(file: File, start: int, end: int) -> Iterator[bytes]:
         start += len(data)
 
 
-def rounds_of(segment: WalSegment) -> Iterator[Round]:
-    """All rounds of a segment that recovery has verified."""
+def group_commits_of(segment: WalSegment) -> Iterator[GroupCommit]:
+    """All group commits of a segment that recovery has verified."""
     position = SEGMENT_HEADER_BYTES
     while position < segment.end:
-        found = read_round(segment, position, segment.end, verify=False)
+        found = read_group_commit(segment, position, segment.end, verify=False)
         if found is None:
             raise OSError(f"{segment.name} changed at byte {position} since it was verified")
         yield found
@@ -106,7 +108,7 @@ def rounds_of(segment: WalSegment) -> Iterator[Round]:
 
 
 def proves_durable(segment: WalSegment, position: int, size: int, number: int) -> int | None:
-    """Position of a round header after `position` which states that round `number` was durable.
+    """Find a header after `position` which states that group commit `number` was durable.
 
     The header alone is sufficient proof, because it was written after that sync had returned.
     """
@@ -114,9 +116,9 @@ def proves_durable(segment: WalSegment, position: int, size: int, number: int) -
     at = position
     for chunk in chunks(segment.file, position, size):
         data = tail + chunk
-        for found, header in round_headers(segment.epoch, data):
+        for found, header in group_commit_headers(segment.epoch, data):
             if header.durable >= number:
                 return at - len(tail) + found
         at += len(chunk)
-        tail = data[-(ROUND_HEADER_BYTES - 1) :]
+        tail = data[-(GROUP_COMMIT_HEADER_BYTES - 1) :]
     return None

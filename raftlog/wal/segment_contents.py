@@ -16,11 +16,11 @@ class SegmentContents:
         """Oldest first. The last one is being written to, unless it is from an earlier run."""
         self.groups = groups
         self.low = low
-        """First round that recovery still needs."""
+        """First group commit that recovery still needs."""
         self.pending: deque[PendingChange] = deque()
 
     def durable(self, number: int) -> None:
-        """All rounds up to `number` are durable: apply the changes that their records made."""
+        """Apply the changes of the group commits up to `number`, which are durable now."""
         pending = self.pending
         while pending and pending[0].round <= number:
             change = pending.popleft()

@@ -87,8 +87,8 @@ class Spares:
         return file_name(self.next_number - 1)
 
     def retire(self, segment: WalSegment, release_round: int) -> None:
-        """Recycle `segment` once round `release_round` is durable, the first that does not need
-        it."""
+        """Recycle `segment` once `release_round`, the first write that can do without it, is
+        durable."""
         close_segment(self._fs, self._directory, segment)
         self._retired.append((release_round, segment))
 

@@ -12,7 +12,7 @@ from raftlog.types import HardState
 from raftlog.wal.format import SEGMENT_HEADER_BYTES, salt_of
 
 NOT_RECORDED: Final = 2**64
-"""A number above all rounds, for a fact that was never recorded."""
+"""A number above all group commits, for a fact that was never recorded."""
 PAGE_BYTES: Final = 4096
 _ZEROS: Final = memoryview(bytes(PAGE_BYTES))
 
@@ -29,7 +29,7 @@ class Fact(IntEnum):
 
 
 class WalSegment:
-    """One file of the log, with rounds first_round..last_round before byte `end`."""
+    """One file of the log, with group commits first_round..last_round before byte `end`."""
 
     __slots__ = (
         "capacity",
@@ -65,7 +65,8 @@ class WalSegment:
         size, which is durable and stated in the header; any other starts with 0 and grows."""
         self.directory_synced = True
         self.claimed = False
-        """True if `witness` durably records a round of this segment, or an earlier run wrote it."""
+        """True if `witness` durably records a group commit of this segment, or an earlier run wrote
+        it."""
         self.entries: dict[int, int] = {}
         """Group -> its last index in this segment that is not truncated."""
         self.kept: set[int] = set()
@@ -77,8 +78,9 @@ class WalSegment:
         return max(self.capacity, self.end + self.referenced_bytes)
 
     def padding(self, start: int, end: int) -> list[memoryview]:
-        """Zeros up to the end of the page, if a write reaches one that the file has and no round is
-        in. Given only a part of it, the kernel would first read the rest from the disk."""
+        """Zeros up to the end of the page, if a write reaches one that the file has and no group
+        commit is in. Given only a part of it, the kernel would first read the rest from the
+        disk."""
         rest = -end % PAGE_BYTES
         if rest and end + rest - PAGE_BYTES >= start and end + rest <= self.capacity:
             return [_ZEROS[:rest]]
@@ -122,7 +124,7 @@ class GroupState:
         """No entry after this index was staged as a reference by this process."""
         self.last = 0
         self.held = [NOT_RECORDED] * len(Fact)
-        """The round of the newest durable record, for each Fact."""
+        """The group commit of the newest durable record, for each Fact."""
         self.safe_trusted = 0
         """The value of `trusted` that is durable in the log."""
 
@@ -139,7 +141,7 @@ class GroupState:
 
 
 class PendingChange:
-    """A change to a group that takes effect once its round is durable."""
+    """A change to a group that takes effect once its group commit is durable."""
 
     __slots__ = ("fact", "round", "state", "value")
 

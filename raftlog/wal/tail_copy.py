@@ -8,13 +8,13 @@ from crc32c import crc32c
 
 from raftlog.seams import FileSystem
 from raftlog.wal.format import (
-    ROUND_HEADER_BYTES,
+    GROUP_COMMIT_HEADER_BYTES,
     WalSegmentHeader,
-    encode_round_header,
+    encode_group_commit_header,
     encode_segment_header,
 )
 from raftlog.wal.references import Payloads
-from raftlog.wal.scan import Round, chunks, rounds_of
+from raftlog.wal.scan import GroupCommit, chunks, group_commits_of
 from raftlog.wal.spare_files import NO_SPACE
 from raftlog.wal.state import WalSegment
 
@@ -27,7 +27,7 @@ def copy_tail(
     header: WalSegmentHeader,
     payloads: Payloads,
 ) -> WalSegment:
-    """Copy all rounds of the segments `tail` to one new segment, which is durable when this
+    """Copy the segments `tail` to one new segment, which is durable when this
     returns.
 
     The header is written last, after the content and the file's name are durable: until
@@ -52,18 +52,20 @@ def copy_tail(
 
 def _copy_segments(tail: list[WalSegment], payloads: Payloads, copy: WalSegment) -> None:
     for segment in tail:
-        for found in rounds_of(segment):
+        for found in group_commits_of(segment):
             restored = payloads.restore(segment, found)
-            begin = found.position + ROUND_HEADER_BYTES + len(found.table)
+            begin = found.position + GROUP_COMMIT_HEADER_BYTES + len(found.table)
             table, body = restored or (found.table, chunks(segment.file, begin, found.end))
-            _copy_round(found, table, body, copy)
+            _copy_group_commit(found, table, body, copy)
         copy.entries.update(segment.entries)
         copy.last_round = segment.last_round
 
 
-def _copy_round(found: Round, table: bytes, payloads: Iterable[bytes], copy: WalSegment) -> None:
+def _copy_group_commit(
+    found: GroupCommit, table: bytes, payloads: Iterable[bytes], copy: WalSegment
+) -> None:
     crc = crc32c(table, copy.salt)
-    begin = copy.end + ROUND_HEADER_BYTES
+    begin = copy.end + GROUP_COMMIT_HEADER_BYTES
     copy.file.pwrite([table], begin)
     at = begin + len(table)
     for chunk in payloads:
@@ -71,5 +73,5 @@ def _copy_round(found: Round, table: bytes, payloads: Iterable[bytes], copy: Wal
         copy.file.pwrite([chunk], at)
         at += len(chunk)
     header = found.header._replace(body_bytes=at - begin, body_crc=crc)
-    copy.file.pwrite([encode_round_header(copy.epoch, header)], copy.end)
+    copy.file.pwrite([encode_group_commit_header(copy.epoch, header)], copy.end)
     copy.end = at

@@ -7,15 +7,15 @@ Use, on the loop thread unless said otherwise:
     wal.stage_entries(group, entries); wal.stage_hard_state(group, state)
     number = wal.write_round()          one write of everything staged
     job = wal.sync_job()                run on the storage thread
-    wal.synced(number)                  back on the loop: the round is durable
+    wal.synced(number)                  back on the loop: the group commit is durable
 
-What is staged in one round is written in the order of staging. A crash keeps a prefix of the
-rounds, whole ones only. A failed write or sync is final (DiskFailed): the kernel may have
+What is staged in one group commit is written in the order of staging. A crash keeps a prefix of the
+group commits, whole ones only. A failed write or sync is final (DiskFailed): the kernel may have
 dropped the pages, so nothing after it can be trusted; every later call raises it again.
 
 Recycling: `retirable()` names the segments that are complete and durable. For each, oldest
 first: sync the GroupLogs of its `dirty` groups and stage their checkpoints, call
-`carry_forward`, write a round, and when that is durable run `keep_job` and call `recycle`.
+`carry_forward`, write a group commit, and when that is durable run `keep_job` and call `recycle`.
 `prepare_spare_job` then turns the file into a spare (or deletes it) in the background.
 """
 
@@ -42,17 +42,17 @@ from raftlog.wal.format import (
     FLAG_CLEAN,
     FLAG_HAS_CHECKPOINT,
     FLAG_HAS_END,
+    GROUP_COMMIT_HEADER_BYTES,
     PAYLOAD_BYTES_MAX,
     RECORDS_MAX,
-    ROUND_HEADER_BYTES,
     ROW,
     ROW_BYTES,
     SEGMENT_HEADER_BYTES,
+    GroupCommitHeader,
     RecordKind,
-    RoundHeader,
     WalSegmentHeader,
+    encode_group_commit_header,
     encode_reference,
-    encode_round_header,
     encode_segment_header,
     new_epoch,
 )
@@ -130,28 +130,28 @@ class Wal:
         self._fs = fs
         self._directory = directory
         self._spares = spares
-        self._synced_rounds = opening.synced_rounds
+        self._witness = opening.witness
         self._segment_bytes = part_bytes
         self.max_bytes = MAX_BYTES
         """See `bound_bytes`."""
         self._random = random
         self._failed: Exception | None = None
         self._sealed = True
-        """True if the next round starts a new segment. Segments of an earlier run are never
-        written."""
+        """True if the next group commit starts a new segment. Segments of an earlier
+        run are never written."""
         self._next_sequence = opening.next_sequence
         self._previous_epoch = opening.segments[-1].epoch if opening.segments else 0
         """Epoch of the newest segment, even if that is retired."""
         self._owed = False
-        """True if a round must be written although nothing is staged, because `low` rose."""
+        """True if a group commit must be written although nothing is staged, because `low` rose."""
         self._last_round = self._durable = opening.last_round
         self.first_round = opening.last_round
-        """Number of the newest round of earlier runs."""
+        """Number of the newest group commit of earlier runs."""
         self._completed: list[int] = []
-        """Rounds covered by sync jobs that returned; appended to by storage threads."""
+        """Group commits covered by sync jobs that returned; appended to by storage threads."""
         self._unsynced: deque[tuple[int, int]] = deque()
-        """(round, bytes), oldest first."""
-        self._rounds = self._written_bytes = self._syncs = self._rolls = self._cold_rolls = 0
+        """(group commit, bytes), oldest first."""
+        self._group_commits = self._written_bytes = self._syncs = self._rolls = self._cold_rolls = 0
 
     @classmethod
     def open(
@@ -245,13 +245,13 @@ class Wal:
         self._stage_hard_state(state)
 
     def set_note(self, key: int, value: bytes) -> None:
-        """Keep a small value that belongs to no group. It is written with the next round, but does
-        not cause one. Releases up to feature level 9 refuse a log with notes."""
+        """Keep a small value that belongs to no group. It is written with the next group commit,
+        but does not cause one. Releases up to feature level 9 refuse a log with notes."""
         self.notes[key] = value
         self._due_notes.add(key)
 
     def _stage_notes(self) -> None:
-        """They come first, because `recycle` relies on the very next round having them."""
+        """They come first, because `recycle` relies on the very next group commit having them."""
         for key in sorted(self._due_notes):
             value = self.notes[key]
             self._rows.insert(0, _pack_row(RecordKind.NOTE, 0, 0, len(value), 0, key, 0, 0, 0))
@@ -260,7 +260,7 @@ class Wal:
         self._due_notes.clear()
 
     def stage_empty_round(self) -> None:
-        """Write the next round even without records, so that its sync shows the disk's speed."""
+        """Write the next group commit even if it is empty: its sync shows the disk's speed."""
         self._owed = True
 
     def stage_truncate(self, group: int, first_index: int) -> None:
@@ -310,7 +310,8 @@ class Wal:
         """Like `stage_checkpoint`, for files that still lack a truncation at `first` and the
         `entries` after it. These are staged again, so that no older segment is needed for them.
 
-        Nothing is staged unless it fits into one round: a crash must not keep only the truncation.
+        Nothing is staged unless it fits into one group commit: a crash must not keep only the
+        truncation.
         """
         if len(self._rows) + len(entries) + 2 > RECORDS_MAX:
             return
@@ -369,7 +370,7 @@ class Wal:
         """Put a durably offline group in service, whose whole log is durable in its own files.
 
         The records drop the group and create it again, which every release understands. They must
-        be in one round.
+        be in one group commit.
         """
         state = self._open[group]
         state.offline, state.has_end, state.is_marked_with_end = "", True, False
@@ -539,9 +540,9 @@ class Wal:
         return bool(self._rows) or self._owed
 
     def write_round(self) -> int:
-        """Write everything staged. Returns the round's number, or 0 if nothing was staged.
+        """Write everything staged. Returns the group commit's number, or 0 if nothing was staged.
 
-        More than RECORDS_MAX records make several rounds, of which the last is returned.
+        More than RECORDS_MAX records make several group commits, of which the last is returned.
         """
         if self._failed is not None:
             raise self._failed
@@ -554,16 +555,18 @@ class Wal:
     def _write(self, flags: int) -> int:
         rows, payloads = self._rows, self._payloads
         count = -(-len(rows) // RECORDS_MAX) or 1
-        size = count * ROUND_HEADER_BYTES + len(rows) * ROW_BYTES + self._payload_bytes
+        size = count * GROUP_COMMIT_HEADER_BYTES + len(rows) * ROW_BYTES + self._payload_bytes
         vectors: list[Buffer] = []
         segment = self._segment_for(size, vectors)
         at = segment.end if not vectors else 0
         for start in range(0, count * RECORDS_MAX, RECORDS_MAX):
             if count == 1:
-                self._add_round(vectors, segment, flags, rows, payloads)
+                self._add_group_commit(vectors, segment, flags, rows, payloads)
             else:
                 end = start + RECORDS_MAX
-                self._add_round(vectors, segment, flags, rows[start:end], payloads[start:end])
+                self._add_group_commit(
+                    vectors, segment, flags, rows[start:end], payloads[start:end]
+                )
         vectors += segment.padding(at, segment.end + size)
         try:
             segment.file.pwrite(vectors, at)
@@ -574,7 +577,7 @@ class Wal:
         self._account(segment, size)
         return self._last_round
 
-    def _add_round(
+    def _add_group_commit(
         self,
         vectors: list[Buffer],
         segment: WalSegment,
@@ -589,10 +592,10 @@ class Wal:
             crc = crc32c(payload, crc)
             body_bytes += len(payload)
         self._last_round += 1
-        header = RoundHeader(
+        header = GroupCommitHeader(
             flags, self._last_round, self._durable, self._contents.low, len(rows), body_bytes, crc
         )
-        vectors.append(encode_round_header(segment.epoch, header, segment.salt) + table)
+        vectors.append(encode_group_commit_header(segment.epoch, header, segment.salt) + table)
         vectors.extend(payloads)
 
     def _account(self, segment: WalSegment, size: int) -> None:
@@ -609,11 +612,11 @@ class Wal:
         self.references.written(number)
         segment.referenced_bytes += referenced
         self._unsynced.append((number, size + referenced))
-        self._rounds += 1
+        self._group_commits += 1
         self._written_bytes += size
 
     def _segment_for(self, size: int, vectors: list[Buffer]) -> WalSegment:
-        """The segment for a round of `size`; a new segment's header goes in front of `vectors`."""
+        """Choose the segment for `size` bytes. The header of a new one goes first in `vectors`."""
         if not self._sealed:
             segment = self._contents.segments[-1]
             used = segment.end + segment.referenced_bytes
@@ -673,16 +676,16 @@ class Wal:
 
     @property
     def last_round(self) -> int:
-        """Number of the newest round written; 0 for a new log."""
+        """Number of the newest group commit written; 0 for a new log."""
         return self._last_round
 
     @property
     def durable_round(self) -> int:
-        """Number of the newest round known to be durable."""
+        """Number of the newest group commit known to be durable."""
         return self._durable
 
     def sync_job(self) -> Callable[[], None]:
-        """A blocking job that makes every round written so far durable. It raises DiskFailed.
+        """A blocking job that makes all that was written so far durable. It raises DiskFailed.
 
         Run it once, on any thread. Jobs made later may run at the same time or after it.
         """
@@ -709,7 +712,7 @@ class Wal:
                 self._run_all([partial(make_durable, self._fs, self._directory, segments), *files])
             else:
                 make_durable(self._fs, self._directory, segments)
-            self._synced_rounds.record_sync(claim, segments)
+            self._witness.record_sync(claim, segments)
         except OSError as error:
             raise self._refuse(error) from error
         self._completed.append(target)
@@ -732,7 +735,9 @@ class Wal:
             while self._unsynced and self._unsynced[0][0] <= durable:
                 self._unsynced.popleft()
         if round_number > self._durable:
-            raise ValueError(f"round {round_number} is not durable, {self._durable} is the last")
+            raise ValueError(
+                f"group commit {round_number} is not durable, {self._durable} is the last"
+            )
 
     # Recycling ------------------------------------------------------------------------
 
@@ -846,12 +851,12 @@ class Wal:
 
         It is still needed if a group's checkpoint could not be staged because its log was truncated
         in the meantime; `retirable` then names the group again. `prepare_spare_job` reuses or
-        removes the file once one more round is durable, which is written even if nothing is staged.
-        Raises ValueError for a segment that is not the oldest complete one.
+        removes the file once one more group commit is durable, which is written even if nothing is
+        staged. Raises ValueError for a segment that is not the oldest complete one.
         """
         self._check()
         if self._contents.segment(sequence).last_round > self._durable:
-            raise ValueError(f"segment {sequence} has rounds that are not durable")
+            raise ValueError(f"segment {sequence} has group commits that are not durable")
         if sequence == self.active_sequence:
             raise ValueError(f"segment {sequence} is being written to")
         segment = self._contents.retire(sequence, self._last_round + 1)
@@ -918,7 +923,7 @@ class Wal:
     def statistics(self) -> WalStatistics:
         """Current counters and sizes."""
         return WalStatistics(
-            rounds=self._rounds,
+            rounds=self._group_commits,
             bytes=self._written_bytes,
             syncs=self._syncs,
             last_round=self._last_round,
@@ -951,13 +956,14 @@ class Wal:
                 last = self._last_round
                 self.sync_job()()
                 self.synced(last)
-                self._synced_rounds.sync()
+                self._witness.sync()
                 self._write(FLAG_CLEAN)
-                # The next run reuses the mark's number for a round, so the mark is not recorded.
+                # The next run reuses the mark's number for a group commit, so the mark is not
+                # recorded.
                 self._sync_job(last)()
         finally:
             self._failed = self._failed or ValueError("the write-ahead log is closed")
             for segment in self._contents.segments:
                 segment.file.close()
             self._spares.close()
-            self._synced_rounds.close()
+            self._witness.close()

@@ -40,8 +40,11 @@ def _zero(segment: Path) -> None:
     ("damage", "sentence"),
     [
         (_cut_in_half, r"\.wal is (\d+) bytes long, but (\d+) bytes of it had been durable"),
-        (_zero, r"the log ends with round \d+ .*, but rounds up to \d+ had been durable"),
-        (Path.unlink, r"the log ends with round \d+.*, but rounds up to \d+ had been durable"),
+        (_zero, r"the log ends with group commit \d+ .*, but those up to \d+ had been durable"),
+        (
+            Path.unlink,
+            r"the log ends with group commit \d+.*, but those up to \d+ had been durable",
+        ),
     ],
 )
 def test_a_majority_whose_logs_were_damaged_refuses_to_start(

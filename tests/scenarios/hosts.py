@@ -92,7 +92,7 @@ def starts_as_new_without_its_log(patch: MonkeyPatch) -> None:
 
 def reports_rounds_before_they_are_durable(patch: MonkeyPatch) -> None:
     """The host reports a round as stored when it is written, not when it is synced."""
-    right = Engine._write_round
+    right = Engine._write_group_commit
 
     def write_round(self: Engine, decided: Any) -> None:
         right(self, decided)
@@ -100,7 +100,7 @@ def reports_rounds_before_they_are_durable(patch: MonkeyPatch) -> None:
             if ready.must_store:
                 group.node.stored(ready.number)
 
-    patch.setattr(Engine, "_write_round", write_round)
+    patch.setattr(Engine, "_write_group_commit", write_round)
 
 
 def vouches_for_ever(patch: MonkeyPatch) -> None:

@@ -117,7 +117,7 @@ def create(
                 backup,
                 lag_s=lag_s,
                 metrics=metrics,
-                on_point=partial(_show_round, output, []),
+                on_point=partial(_show_cycle, output, []),
                 on_trouble=lambda text: note(f"quorate: {text}"),
             )
         )
@@ -148,7 +148,7 @@ def _tell(made: Document, told: list[str]) -> int:
     return len(problems)
 
 
-def _show_round(output: str, told: list[str], made: Document) -> None:
+def _show_cycle(output: str, told: list[str], made: Document) -> None:
     if output == "json":
         emit_json(made)
     elif made["time"] is not None:

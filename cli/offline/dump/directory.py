@@ -34,8 +34,8 @@ from raftlog.disk.segments import SUFFIX as ENTRIES
 from raftlog.errors import CorruptLog, Misconfigured
 from raftlog.types import METADATA_GROUP
 from raftlog.wal.recovery import SUFFIX as WAL_SUFFIX
-from raftlog.wal.synced_rounds import NAME as WITNESS
-from raftlog.wal.synced_rounds import SyncedRounds
+from raftlog.wal.witness import NAME as WITNESS
+from raftlog.wal.witness import Witness
 
 SIDECAR_BYTES_MAX = 1 << 30
 _PARTITION = re.compile(r"(\d+)-(.+)-(\d+)")
@@ -196,7 +196,7 @@ def _properties(fs: ReadOnlyFileSystem, name: str, file: ReadOnlyFile) -> tuple[
 
 
 def _witness(fs: ReadOnlyFileSystem, name: str, file: ReadOnlyFile) -> tuple[str, Any]:
-    claim = SyncedRounds(OverlayFileSystem(fs), name.rpartition("/")[0])
+    claim = Witness(OverlayFileSystem(fs), name.rpartition("/")[0])
     return "witness", {"durable": claim.round}
 
 

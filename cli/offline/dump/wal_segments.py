@@ -1,4 +1,4 @@
-"""The write-ahead log's segments: rounds, and the entries and state of groups in them."""
+"""The write-ahead log's segments: group commits, and the entries and state of groups in them."""
 
 from __future__ import annotations
 
@@ -24,15 +24,15 @@ from raftlog.wal.format import (
     decode_reference,
     decode_segment_header,
 )
-from raftlog.wal.scan import Round, Row, proves_durable, read_round
+from raftlog.wal.scan import GroupCommit, Row, proves_durable, read_group_commit
 from raftlog.wal.state import WalSegment
 
 
 def segment(name: str, file: ReadOnlyFile, *, records: bool) -> Iterator[Line]:
-    """Header and rounds of a segment, to the first position where the next round is not valid.
+    """Yield a segment's header and its group commits, up to the first one that is not valid.
 
     The bytes after it are from an earlier use of the recycled file, or a torn write, unless a later
-    round header proves that the missing round had been durable.
+    group commit header proves that the missing group commit had been durable.
     """
     size = file.size()
     try:
@@ -45,7 +45,7 @@ def segment(name: str, file: ReadOnlyFile, *, records: bool) -> Iterator[Line]:
         return
     short = f"{header.size} bytes had been durable: it was cut short"
     yield Line(name, 0, "part", _segment_facts(header, size), short if size < header.size else None)
-    yield from _rounds(name, file, header, size, records=records)
+    yield from _group_commits(name, file, header, size, records=records)
 
 
 def _payload(name: str, file: ReadOnlyFile, row: Row) -> Iterator[Line]:
@@ -82,13 +82,13 @@ def _segment_facts(header: WalSegmentHeader, size: int) -> dict[str, Any]:
     }
 
 
-def _rounds(
+def _group_commits(
     name: str, file: ReadOnlyFile, header: WalSegmentHeader, size: int, *, records: bool
 ) -> Iterator[Line]:
     segment = WalSegment(name, file, header.sequence, header.epoch, header.first_round)
     position, number = SEGMENT_HEADER_BYTES, header.first_round
-    while (found := read_round(segment, position, size)) and found.header.round == number:
-        yield Line(name, position, "round", _round_facts(found))
+    while (found := read_group_commit(segment, position, size)) and found.header.round == number:
+        yield Line(name, position, "round", _group_commit_facts(found))
         if records:
             for row in found.rows():
                 yield Line(name, row.position, _kind(row.kind), _row_facts(row))
@@ -97,11 +97,11 @@ def _rounds(
     proof = proves_durable(segment, position, size, number)
     damage = None
     if proof is not None:
-        damage = f"round {number} was durable (proven at byte {proof}), but is invalid"
+        damage = f"group commit {number} was durable (proven at byte {proof}), but is invalid"
     yield Line(name, position, "end", {"next_round": number}, damage)
 
 
-def _round_facts(found: Round) -> dict[str, Any]:
+def _group_commit_facts(found: GroupCommit) -> dict[str, Any]:
     kinds: Counter[str] = Counter()
     groups = set()
     for row in found.rows():

@@ -53,9 +53,9 @@ class Backups(Copying):
             cluster_id=partial(cluster_id_of, client),
             network=command,
         )
-        done = await writer.round()
+        done = await writer.cycle()
         command.world.note(command.address, "backup", done.faults)
-        self._report(target.rounds.damage)
+        self._report(target.cycles.damage)
         return done.is_finished and not done.faults and not writer.compare(done).differences
 
     async def _prune(self, command: SimCommand) -> bool:

@@ -154,7 +154,7 @@ class Mirroring(Copying):
     async def _copy(self, command: SimCommand, topics: Sequence[str] = ()) -> bool:
         command.clock_error_ms = self._random.choice(CLOCK_ERRORS_MS)
         clients = command.client(self._source), command.client(self._target)
-        done = await Mirror(*clients, wanted=Selection(topics), replication_factor=1).round()
+        done = await Mirror(*clients, wanted=Selection(topics), replication_factor=1).cycle()
         command.world.note(command.address, "mirror", done.faults)
         self._stopped = {fault.topic for fault in done.faults}
         return done.is_finished
@@ -222,4 +222,4 @@ class Mirroring(Copying):
 
     async def _mirror(self) -> None:
         if not await self._repeat(self._copy):
-            raise Violation("refused-command", "no round of the mirror succeeds")
+            raise Violation("refused-command", "no cycle of the mirror succeeds")

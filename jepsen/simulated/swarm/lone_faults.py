@@ -42,7 +42,7 @@ FLOOD_SETTINGS: Final = {
     "raft.max.inflight.bytes": "65536",
     "raft.max.append.bytes": "32768",
 }
-"""All that is in flight may end up in one round, so it has to shrink with the WAL segments."""
+"""All that is in flight may end up in one group commit, so it shrinks with the segments."""
 RETURN_US: Final = 3 * US // 2
 """Brokers look at their disks, and dial their peers, once a second."""
 
@@ -160,8 +160,8 @@ class LoneFault:
         before = sum(sizes())
 
         def look() -> None:
-            # WAL segments are so small here that the round which reaches the bound may not fit into
-            # the reserve. It is written whole, to one more file.
+            # WAL segments are so small here that the group commit which reaches the bound may not
+            # fit into the reserve. It is written whole, to one more file.
             if sum(found := sizes()) > max(before, wal.bound_bytes + max(found)):
                 detail = f"broker {victim.node} has files of {found} bytes for {wal.bound_bytes}"
                 raise Violation("unbounded-wal", detail)

@@ -4,8 +4,8 @@ docs/reference/backup-format.md describes the objects. None is ever changed, and
 checksum of its content. Writers and prunes run together without locks, clocks or conditional
 writes, and each of them may pause or die between any two requests:
 
-- A round announces its number before it looks at the source. So a recovery point has all that the
-  source had when any round with a lower number began.
+- A cycle announces its number before it looks at the source. So a recovery point has all that the
+  source had when any cycle with a lower number began.
 - A writer publishes a draft of its recovery point, and then reads the `decisions`. A prune
   publishes its decisions, and then reads the drafts and the points. So one of them sees the other.
 - What is condemned stays so, because its removal may take effect at any later time.

@@ -1,4 +1,4 @@
-"""Checks that the segments of a recovery point are still there, a few pages in each round."""
+"""Checks that the segments of a recovery point are still there, a few pages in each cycle."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from partitions.copy.model import Place, Span
 
 PAGES_MAX: Final = 8
 OBJECTS_MAX: Final = 1000
-"""A round asks for no further page after this many objects."""
+"""A cycle asks for no further page after this many objects."""
 
 
 async def audit(repository: Repository, point: Point) -> tuple[Audited, dict[Place, Span]]:
-    """Go on where the point's round has stopped. Returns how far this has got, and the last
+    """Go on where the point's cycle has stopped. Returns how far this has got, and the last
     missing offsets of partitions. After one such find, all partitions are checked."""
     copies = {
         layout.folder_of(place, copy.generation): (place, span)

@@ -39,7 +39,7 @@ async def no_store() -> Snapshot:
 
 
 class FileWriter:
-    """Writes the files of one writer's rounds."""
+    """Writes the files of one writer's cycles."""
 
     def __init__(self, repository: Repository, passphrase: Passphrase | None) -> None:
         self._repository = repository
@@ -50,7 +50,7 @@ class FileWriter:
     async def write(
         self, number: int, users: list[User], store: Snapshot, before: Mapping[str, File]
     ) -> dict[str, File]:
-        """Return the files of a round. Each is new, or one of `before`, those of its base."""
+        """Return the files of a cycle. Each is new, or one of `before`, those of its base."""
         files = {}
         wanted = {
             STORE: (store.data, store.has_credentials),

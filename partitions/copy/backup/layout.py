@@ -23,7 +23,7 @@ SOURCES: Final = "sources"
 POINTS: Final = "points"
 RECORDS: Final = "records"
 FILES: Final = "files"
-ROUNDS: Final = "rounds"
+CYCLES: Final = "rounds"  # the stored spelling
 DECISIONS: Final = "decisions"
 POINT_LEVELS: Final = 3
 """There are this many folders between `nested(POINTS)` and a recovery point."""
@@ -45,7 +45,7 @@ _SEGMENT: Final = re.compile(
 )
 _FILE: Final = re.compile(rf"{FILES}/(?:\d{{15}}|v2/[\d/]{{13}}\d{{12}})_[a-z]+_[0-9a-f]{{8}}")
 _DECISION: Final = re.compile(rf"{DECISIONS}/\d{{12}}_[0-9a-f]{{8}}\.json\.gz")
-_NOTE: Final = re.compile(rf"{ROUNDS}/\d{{12}}(?:_\d+|(_\d{{15}}_[0-9a-f]{{8}}\.json\.gz))?")
+_NOTE: Final = re.compile(rf"{CYCLES}/\d{{12}}(?:_\d+|(_\d{{15}}_[0-9a-f]{{8}}\.json\.gz))?")
 
 
 class Copy(Struct, frozen=True, array_like=True):
@@ -168,8 +168,8 @@ def nested(folder: str) -> str:
     return f"{folder}/v2"
 
 
-def round_prefix(folder: str, number: int) -> str:
-    """Return how the keys of a round's recovery points or files begin."""
+def cycle_prefix(folder: str, number: int) -> str:
+    """Return how the keys of a cycle's recovery points or files begin."""
     digits = f"{number:012}"
     return f"{nested(folder)}/{digits[:6]}/{digits[6:8]}/{digits[8:10]}/{digits}"
 
@@ -181,13 +181,13 @@ def number_of(key: str) -> int:
 
 
 def announcement_key(number: int) -> str:
-    """Return the key of the note that a round with this number has begun."""
-    return f"{ROUNDS}/{number:012}"
+    """Return the key of the note that a cycle with this number has begun."""
+    return f"{CYCLES}/{number:012}"
 
 
 def draft_key(point_key: str) -> str:
     """Return the key of the note with a recovery point that is about to be written."""
-    return f"{ROUNDS}/{point_key.rpartition('/')[2]}"
+    return f"{CYCLES}/{point_key.rpartition('/')[2]}"
 
 
 def is_note(key: str) -> bool:
@@ -198,7 +198,7 @@ def is_note(key: str) -> bool:
 def point_of_draft(key: str) -> str | None:
     """Return the key of a draft's recovery point, and None for other notes."""
     found = _NOTE.fullmatch(key)
-    return round_prefix(POINTS, number_of(key)) + found[1] if found and found[1] else None
+    return cycle_prefix(POINTS, number_of(key)) + found[1] if found and found[1] else None
 
 
 def decision_key(number: int, data: bytes) -> str:
@@ -212,14 +212,14 @@ def is_decision(key: str) -> bool:
 
 
 def file_key(number: int, name: str, data: bytes) -> str:
-    """Return the key of a `File` that the round with this number writes."""
-    return f"{round_prefix(FILES, number)}_{name}_{checksum(data)}"
+    """Return the key of a `File` that the cycle with this number writes."""
+    return f"{cycle_prefix(FILES, number)}_{name}_{checksum(data)}"
 
 
 def first_file_key(point_key: str) -> str:
-    """Return the text before the keys of all files that this round and later ones write."""
+    """Return the text before the keys of all files that this cycle and later ones write."""
     number = number_of(point_key)
-    return round_prefix(FILES, number) if number else f"{FILES}/{time_of(point_key):015}"
+    return cycle_prefix(FILES, number) if number else f"{FILES}/{time_of(point_key):015}"
 
 
 def is_file(key: str) -> bool:
@@ -309,9 +309,9 @@ def decode(key: str, data: bytes, kind: type[T]) -> T:
 
 
 def encode_point(number: int, point: Point) -> tuple[str, bytes]:
-    """Return the key and the content of a round's recovery point. Raises Refused."""
+    """Return the key and the content of a cycle's recovery point. Raises Refused."""
     data = encode(point)
-    key = f"{round_prefix(POINTS, number)}_{point.survey.taken_ms:015}_{checksum(data)}.json.gz"
+    key = f"{cycle_prefix(POINTS, number)}_{point.survey.taken_ms:015}_{checksum(data)}.json.gz"
     if not is_point(key):
         raise Refused("no recovery point can have the time of this machine's clock")
     return key, data

@@ -1,4 +1,4 @@
-"""Makes the content of a recovery point from a round's results and the point before."""
+"""Makes the content of a recovery point from a cycle's results and the point before."""
 
 from __future__ import annotations
 
@@ -143,7 +143,7 @@ def _as_copied(
         end = max(position.first, min(position.offset, span.end))
         start = max(position.first, min(span.start, end))
         is_lost = start < end and decided.condemns(place, position.generation, start)
-        # If the source can be read, `publish` refuses the point, and the round is repeated.
+        # If the source can be read, `publish` refuses the point, and the cycle is repeated.
         is_unreadable = surveyed is None or topic is before
         spans.append(None if is_lost and is_unreadable else Span(start, end))
     known = before.rooms[: len(topic.rooms)] if before else []

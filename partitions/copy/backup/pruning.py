@@ -14,11 +14,11 @@ from typing import Final, NamedTuple
 from metadata.input.dates import iso
 from partitions.copy.backup import history, layout
 from partitions.copy.backup.accidents import some_of
+from partitions.copy.backup.cycles import Outdated
 from partitions.copy.backup.decisions import DecisionLog, Decisions
 from partitions.copy.backup.layout import Point
 from partitions.copy.backup.packed import Packed
 from partitions.copy.backup.repository import Denied, Repository
-from partitions.copy.backup.rounds import Outdated
 from partitions.copy.model import Damaged, Place, Unavailable
 from partitions.object_stores.seam import ObjectInfo
 from raftlog.thresholds import threshold
@@ -183,7 +183,7 @@ class _Prune:
             return 0
         probe = f"{layout.announcement_key(0)}_{now_ms}"
         await repository.put(probe, b"")
-        listed = (await repository.page(layout.ROUNDS, probe[:-1])).objects
+        listed = (await repository.page(layout.CYCLES, probe[:-1])).objects
         await repository.discard([probe])
         error_ms = now_ms - max([newest_ms, *[each.modified_ms for each in listed]])
         if error_ms <= history.CLOCK_ERROR_MS:

@@ -201,22 +201,22 @@ class Repository:
             self._discards_from_s = self.network.now_s() + DISCARD_PAUSE_S
 
     async def notes(self, first: int = 0) -> Packed[str]:
-        """Return the keys of the announcements and drafts, from the drafts of a round on."""
+        """Return the keys of the announcements and drafts, from the drafts of a cycle on."""
         found = self.packed(str)
         await self.each_page(
-            layout.ROUNDS,
+            layout.CYCLES,
             lambda page: found.extend([each.key for each in page if layout.is_note(each.key)]),
             layout.announcement_key(first),
         )
         return found
 
     async def points(self, first: int = 0) -> Packed[ObjectInfo]:
-        """Return the recovery points from a round on, with pruned ones that are still there."""
+        """Return the recovery points from a cycle on, with pruned ones that are still there."""
         found = self.packed(ObjectInfo)
         await self.each_page(
             layout.nested(layout.POINTS) if first else layout.POINTS,
             lambda page: found.extend([each for each in page if layout.is_point(each.key)]),
-            layout.round_prefix(layout.POINTS, first) if first else "",
+            layout.cycle_prefix(layout.POINTS, first) if first else "",
         )
         return found
 

@@ -157,7 +157,7 @@ class Restore:
             )
         credentials = [users.Credential(*astuple(each)) for each in self._further_logins]
         await users.import_credentials(self._client, credentials)
-        faults = (await self.copier.round()).faults
+        faults = (await self.copier.cycle()).faults
         if self.is_opening:
             # The last request of the interrupted run may have taken effect since `prepare`.
             opened = {f.topic for f in faults if f.kind is Kind.EXISTS and f.partition is None}

@@ -1,4 +1,4 @@
-"""A backup as the target of a copy: a segment for each chunk, and a recovery point each round."""
+"""A backup as the target of a copy: a segment for each chunk, and a recovery point each cycle."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from msgspec.structs import replace
 
 from partitions.copy.backup import history, layout
 from partitions.copy.backup.audit import audit
+from partitions.copy.backup.cycles import BackupCycles, Outdated
 from partitions.copy.backup.decisions import DecisionLog
 from partitions.copy.backup.encryption import Passphrase
 from partitions.copy.backup.files import FileWriter, ReadStore, no_store
 from partitions.copy.backup.layout import Audited, Point
 from partitions.copy.backup.points import make_point, positions_of
 from partitions.copy.backup.repository import Repository, cover
-from partitions.copy.backup.rounds import Outdated, Rounds
 from partitions.copy.backup.tail import Tail
 from partitions.copy.model import (
     Cause,
@@ -33,7 +33,7 @@ from partitions.records import imported, split_batches
 
 
 class BackupTarget:
-    """Implements `Target`. Each round is announced in `rounds` before its survey."""
+    """Implements `Target`. Each cycle is announced in `cycles` before its survey."""
 
     keeps_generations = True
 
@@ -45,11 +45,11 @@ class BackupTarget:
         store: ReadStore = no_store,
         is_full: bool = False,
     ) -> None:
-        self.rounds = Rounds(repository)
+        self.cycles = BackupCycles(repository)
         self.is_full = is_full
-        """While this is set, no copy is continued that was there before the first round."""
+        """While this is set, no copy is continued that was there before the first cycle."""
         self.store_failed = False
-        """The last round could not read the key-value store."""
+        """The last cycle could not read the key-value store."""
         self._repository = repository
         self._files = FileWriter(repository, passphrase)
         self._store = store
@@ -59,7 +59,7 @@ class BackupTarget:
         self._published = 0
         self._other_bases: dict[str, Point] = {}
         self._listed: set[Place] = set()
-        """These partitions have no segments beyond their positions. A round that makes no recovery
+        """These partitions have no segments beyond their positions. A cycle that makes no recovery
         point may leave some, which nothing of another history may be written beside."""
 
     @property
@@ -69,25 +69,25 @@ class BackupTarget:
 
     async def begin(self, survey: Survey, positions: dict[Place, Position]) -> dict[str, Cause]:
         """Continue each partition's newest copy that is neither condemned nor incomplete."""
-        rounds, now_ms = self.rounds, self._repository.network.wall_ms()
-        await rounds.claim(survey.cluster_id)
-        if rounds.has_lost_objects:
+        cycles, now_ms = self.cycles, self._repository.network.wall_ms()
+        await cycles.claim(survey.cluster_id)
+        if cycles.has_lost_objects:
             positions.clear()
-            rounds.has_lost_objects = False
-        if rounds.number != self._published + 1:
+            cycles.has_lost_objects = False
+        if cycles.number != self._published + 1:
             self._listed.clear()
         spans = {place: span for topic in survey.topics for place, span in topic.spans()}
         self._other_bases = await self._read_other_bases(survey)
-        bases = filter(None, [rounds.point, *self._other_bases.values()])
+        bases = filter(None, [cycles.point, *self._other_bases.values()])
         offers = [positions, *map(positions_of, bases)]
         highest = max(
             [
-                rounds.decided.highest_generation(),
+                cycles.decided.highest_generation(),
                 *[at.generation for own in offers for at in own.values()],
             ]
         )
-        # The round's number keeps generations apart also if this clock is behind.
-        anew = max(now_ms, highest + rounds.number)
+        # The cycle's number keeps generations apart also if this clock is behind.
+        anew = max(now_ms, highest + cycles.number)
         self._first_generation = self._first_generation or anew
         lowest = (
             dict.fromkeys(spans, self._first_generation)
@@ -109,27 +109,27 @@ class BackupTarget:
         chosen = await self._repository.each(partial(choose, *each) for each in spans.items())
         positions.clear()
         positions |= {place: at for place, at in zip(spans, chosen, strict=True) if at}
-        self._full_point = rounds.decided.full_point
+        self._full_point = cycles.decided.full_point
         return {}
 
     def _is_usable(
         self, place: Place, at: Position, span: Span | None, lowest: Mapping[Place, int]
     ) -> bool:
-        full = self.rounds.decided.full_generations.get(layout.name_of(place), 0)
+        full = self.cycles.decided.full_generations.get(layout.name_of(place), 0)
         if span and at.generation < max(full, lowest.get(place, 0)):
             return False
         start = max(at.first, span.start) if span else at.offset
-        return not self.rounds.decided.condemns(place, at.generation, start)
+        return not self.cycles.decided.condemns(place, at.generation, start)
 
     async def _read_other_bases(self, survey: Survey) -> dict[str, Point]:
         """Return, by key, the recovery points that are continued besides the newest: that of a new
         full copy, and the last ones with topics that were left out since."""
-        base, decided = self.rounds.point, self.rounds.decided
+        base, decided = self.cycles.point, self.cycles.decided
         if base is None:
             return {}
         ids = {topic.id for topic in survey.topics}
         keys = {each.last_point for each in base.deleted if each.id in ids}
-        keys |= {decided.full_point} - {self._full_point, self.rounds.key, ""}
+        keys |= {decided.full_point} - {self._full_point, self.cycles.key, ""}
         others = {
             key: await history.point_or_damage(self._repository, key)
             for key in sorted(keys)
@@ -139,20 +139,20 @@ class BackupTarget:
 
     async def _audit(self, spans: Mapping[Place, Span | None]) -> dict[Place, int]:
         """Return the lowest generation to continue, for partitions that have lost segments."""
-        rounds, lowest = self.rounds, dict[Place, int]()
-        if rounds.point is None:
+        cycles, lowest = self.cycles, dict[Place, int]()
+        if cycles.point is None:
             return lowest
-        self._audited, missing = await audit(self._repository, rounds.point)
-        if missing and rounds.key < (await DecisionLog(self._repository).read()).oldest_point:
-            raise Outdated("a prune has overtaken this round")
-        for topic, place, copy, _ in rounds.point.partitions() if missing else ():
+        self._audited, missing = await audit(self._repository, cycles.point)
+        if missing and cycles.key < (await DecisionLog(self._repository).read()).oldest_point:
+            raise Outdated("a prune has overtaken this cycle")
+        for topic, place, copy, _ in cycles.point.partitions() if missing else ():
             if (
                 (lost := missing.get(place))
                 and (span := spans.get(place))
                 and lost.end > span.start
             ):
                 lowest[place] = copy.generation + 1
-                rounds.damage.append(
+                cycles.damage.append(
                     f"{topic.name}-{place.partition}: the backup has lost "
                     f"{offsets_text(lost.start, lost.end)}; the partition is copied anew"
                 )
@@ -160,7 +160,7 @@ class BackupTarget:
 
     async def held(self) -> Collection[str]:
         """See `Target`."""
-        base = self.rounds.point
+        base = self.cycles.point
         return [topic.name for topic in base.survey.topics] if base else []
 
     async def _resumed(self, place: Place, known: Position | None, span: Span) -> Position | None:
@@ -169,7 +169,7 @@ class BackupTarget:
             return known
         start = known.offset if known else span.start
         folder = layout.folder_of(place, known.generation if known else 0)
-        is_nested = bool(known and layout.number_of(self.rounds.key))
+        is_nested = bool(known and layout.number_of(self.cycles.key))
         segments = await self._repository.segments(
             folder, start if known else 0, only_nested=is_nested
         )
@@ -206,18 +206,18 @@ class BackupTarget:
         self, survey: Survey, positions: Mapping[Place, Position], faults: list[Fault]
     ) -> None:
         """See `Target`."""
-        rounds, store = self.rounds, await self._store()
+        cycles, store = self.cycles, await self._store()
         self.store_failed = store.has_failed
         if store.omitted:
             denied = [*survey.denied, *[store.omitted] * store.has_failed]
             survey = replace(survey, omitted=[*survey.omitted, store.omitted], denied=denied)
-        is_kept = rounds.key >= rounds.decided.oldest_point
-        before = rounds.point.files if rounds.point and is_kept else {}
-        files = await self._files.write(rounds.number, survey.users, store, before)
-        base = rounds.key, rounds.point
-        point = make_point(survey, positions, faults, base, rounds.decided, self._other_bases)
-        await rounds.publish(replace(point, files=files, audited=self._audited))
-        self._published = rounds.number
+        is_kept = cycles.key >= cycles.decided.oldest_point
+        before = cycles.point.files if cycles.point and is_kept else {}
+        files = await self._files.write(cycles.number, survey.users, store, before)
+        base = cycles.key, cycles.point
+        point = make_point(survey, positions, faults, base, cycles.decided, self._other_bases)
+        await cycles.publish(replace(point, files=files, audited=self._audited))
+        self._published = cycles.number
 
 
 def _with_sane_time(position: Position, now_ms: int) -> Position:

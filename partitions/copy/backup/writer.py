@@ -9,18 +9,18 @@ from typing import Final
 from msgspec.structs import replace
 
 from partitions.client import Client, Network
+from partitions.copy.backup.cycles import Outdated
 from partitions.copy.backup.repository import Denied
-from partitions.copy.backup.rounds import Outdated
 from partitions.copy.backup.target import BackupTarget
 from partitions.copy.comparison import Comparison, compare
-from partitions.copy.copier import Copier, Round
+from partitions.copy.copier import Copier, CopyCycle
 from partitions.copy.model import Damaged, Source, Span, Unavailable
 from raftlog.backoff import Backoff
 
 PAUSES_S: Final = 1.0, 30.0
-"""The first and the longest one, before a round that follows a failure of the object store."""
+"""The first and the longest one, before a cycle that follows a failure of the object store."""
 ATTEMPTS: Final = 6
-"""A round is begun this often, if prunes or other writers outdate it."""
+"""A cycle is begun this often, if prunes or other writers outdate it."""
 
 
 async def cluster_id_of(client: Client) -> str:
@@ -29,7 +29,7 @@ async def cluster_id_of(client: Client) -> str:
 
 
 class BackupWriter(Copier):
-    """Announces each round, and repeats one that is outdated before it is published."""
+    """Announces each cycle, and repeats one that is outdated before it is published."""
 
     def __init__(
         self,
@@ -46,13 +46,13 @@ class BackupWriter(Copier):
         self._backoff = Backoff(*PAUSES_S)
         self._pause_s = 0.0
 
-    async def round(self) -> Round:
+    async def cycle(self) -> CopyCycle:
         """Once a recovery point has shown that URL and credentials are right, every error of the
         object store counts as one that passes."""
         if self._pause_s:
             await self._network.sleep(self._pause_s)
         try:
-            done = await super().round()
+            done = await super().cycle()
         except (Denied, Damaged, Unavailable) as error:
             self._pause_s = self._backoff.next()
             if isinstance(error, Unavailable) or not self.target.has_published:
@@ -62,37 +62,37 @@ class BackupWriter(Copier):
         self._pause_s = 0.0
         return done
 
-    async def _round(self) -> Round:
-        bytes_before, damage_before = self.progress.bytes, len(self.target.rounds.damage)
+    async def _cycle(self) -> CopyCycle:
+        bytes_before, damage_before = self.progress.bytes, len(self.target.cycles.damage)
         try:
             done = await self._published()
             if self.target.is_full and done.is_finished:
                 done = await self._handed_over(done)
         finally:
-            self.progress.faults += len(self.target.rounds.damage) - damage_before
+            self.progress.faults += len(self.target.cycles.damage) - damage_before
         return done._replace(bytes=self.progress.bytes - bytes_before)
 
-    async def _published(self) -> Round:
+    async def _published(self) -> CopyCycle:
         for _ in range(ATTEMPTS - 1):
             with suppress(Outdated):
                 return await self._attempt()
         return await self._attempt()
 
-    async def _attempt(self) -> Round:
-        await self.target.rounds.announce(await self._cluster_id())
-        return await super()._round()
+    async def _attempt(self) -> CopyCycle:
+        await self.target.cycles.announce(await self._cluster_id())
+        return await super()._cycle()
 
-    async def _handed_over(self, done: Round) -> Round:
+    async def _handed_over(self, done: CopyCycle) -> CopyCycle:
         """A full copy takes long, so other writers may have made newer points from the old one."""
-        if not await self.target.rounds.hand_over():
+        if not await self.target.cycles.hand_over():
             done = await self._published()
-            await self.target.rounds.hand_over()
+            await self.target.cycles.hand_over()
         self.target.is_full = False
         return done
 
-    def compare(self, done: Round) -> Comparison:
-        """Compare the recovery point of a finished round with the source."""
-        point = self.target.rounds.point
+    def compare(self, done: CopyCycle) -> Comparison:
+        """Compare the recovery point of a finished cycle with the source."""
+        point = self.target.cycles.point
         assert done.is_finished and point is not None
         copied = {place: span for _, place, _, span in point.partitions()}
         topics = []

@@ -190,7 +190,7 @@ class ClusterTarget:
         return not mark or (mark.cluster_id, mark.restore) != (source.cluster_id, self._restore)
 
     async def held(self) -> Collection[str]:
-        """See `Target`. A restore has one round only."""
+        """See `Target`. A restore has one cycle only."""
         return ()
 
     async def defaults(self) -> tuple[dict[str, str], int]:

@@ -26,7 +26,7 @@ from partitions.copy.cluster.journal import (
 from partitions.copy.cluster.marks import CopyMark
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.cluster.target import ClusterTarget
-from partitions.copy.copier import Copier, Round, Task, may_lack_tombstones
+from partitions.copy.copier import Copier, CopyCycle, Task, may_lack_tombstones
 from partitions.copy.entries import of_survey
 from partitions.copy.mirror import promoted, resuming
 from partitions.copy.mirror.groups import GroupFollower
@@ -50,7 +50,7 @@ from partitions.copy.model import (
 from partitions.internal_topics import INTERNAL_TOPICS
 
 STALE_MS: Final = 5000
-"""After a longer round, rules and users are read again, so that no revoked one comes back."""
+"""After a longer cycle, rules and users are read again, so that no revoked one comes back."""
 
 
 class NothingToMirror(Exists):
@@ -288,7 +288,7 @@ class MirrorTarget(ClusterTarget):
                 found = await self._promoted_topics.has(
                     topic, here.topic_id.hex(), len(here.partitions)
                 )
-            except ClientError:  # the other topics go on, and the next round asks again
+            except ClientError:  # the other topics go on, and the next cycle asks again
                 return False
             if None in topic.partitions:
                 return found
@@ -303,7 +303,7 @@ class MirrorTarget(ClusterTarget):
         self, source: Survey, positions: Mapping[Place, Position], faults: list[Fault]
     ) -> None:
         """Write the groups, rules, quotas and users. The groups of a topic that was promoted during
-        this round keep the offsets that they have here."""
+        this cycle keep the offsets that they have here."""
         filled = await imports.sources(self._client, [t.name for t in self._topics.values()])
         self._topics = {id: each for id, each in self._topics.items() if each.name in filled}
         if self._topics or not source.topics:
@@ -324,7 +324,7 @@ class MirrorTarget(ClusterTarget):
 
 
 class Mirror(Copier):
-    """Copies a live cluster to a cluster of quorate, round by round."""
+    """Copies a live cluster to a cluster of quorate, cycle by cycle."""
 
     def __init__(
         self,
@@ -368,12 +368,12 @@ class Mirror(Copier):
             cause = cause._replace(text=f"{cause.text}; {cure}")
         super()._report(topic, partition, cause, is_copied_anew=is_copied_anew)
 
-    async def round(self) -> Round:
+    async def cycle(self) -> CopyCycle:
         """Copy all that the source has now. The reason why a topic is stopped is written to its
         mark, so the stop ends when the copy is deleted."""
-        if not self.progress.rounds and await _is_one_cluster(*self._clients):
+        if not self.progress.cycles and await _is_one_cluster(*self._clients):
             raise Refused("a cluster cannot be mirrored onto itself: the source is this cluster")
-        done = await super().round()
+        done = await super().cycle()
         for topic_id, fault in list(self.stopped.items()):
             if fault.partition is not None:
                 await self.target.stop(done.survey, topic_id, fault)

@@ -101,7 +101,7 @@ class GroupFollower(GroupWriter):
         if not missing:
             return
         listed, failures = await descriptions.list_groups(self._client)
-        if failures:  # the next round tries again
+        if failures:  # the next cycle tries again
             return
         shared = {each.group for each in listed if each.type == descriptions.Kind.SHARE}
         for some in pages(missing):

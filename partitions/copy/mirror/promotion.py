@@ -113,7 +113,7 @@ class Promotion:
         while True:
             mirror.target.differences.clear()
             if names and not dry_run:
-                await mirror.round()
+                await mirror.cycle()
             await self._network.sleep(QUIET_S)
             before, now = now, await status(self._target, source, self._wanted)
             self._survey = now.survey

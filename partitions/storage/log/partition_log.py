@@ -928,7 +928,8 @@ class PartitionLog:
         file = self.sync.pin(active.log_path)
         if file is None:
             return None
-        # The folder may go out of reach before the name is synced, while the round becomes durable.
+        # The folder may go out of reach before the name is synced, while the group commit becomes
+        # durable.
         first_index = active.first_index if file.has_durable_name else active.last_index + 1
         return FileEnd(file, first_index, active.size)
 

@@ -22,7 +22,7 @@ APP = 66
 OFFLINE = 67
 """The sender's offline groups; see `heartbeats.encode_offline`."""
 ROUND = 68
-"""The last durable round of the sender's write-ahead log; see `identities`."""
+"""The last durable group commit of the sender's write-ahead log; see `identities`."""
 DUPLICATE_NODE = 69
 """The address of a second process with the receiver's node id, which the sender has refused."""
 TIMELINES = 70
@@ -48,7 +48,7 @@ def encode_round(number: int) -> bytes:
 def decode_round(frame: memoryview) -> int:
     """The number in such a frame (without its length); PeerFault if it has another size."""
     if len(frame) != 2 + _ROUND_BODY.size:
-        raise PeerFault("the number of a round does not fill its frame")
+        raise PeerFault("the number of a group commit does not fill its frame")
     number: int = _ROUND_BODY.unpack_from(frame, 2)[0]
     return number
 

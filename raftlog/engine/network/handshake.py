@@ -90,7 +90,7 @@ class Process(NamedTuple):
     directory: bytes
     incarnation: int
     round: int
-    """The last round of the write-ahead log that the directory has reported as durable."""
+    """The last group commit of the write-ahead log that the directory has reported as durable."""
     answers: bool
     """It is still connected, and was heard from lately."""
 
@@ -118,8 +118,8 @@ class Hello(NamedTuple):
     nonce: bytes = b""
     """Drawn for this connection if the node has a secret; see `proof`."""
     first_round: int | None = None
-    """The last round of the write-ahead log when this process opened it; see `identities`. None in
-    earlier releases, which also do not know the frames ROUND and DUPLICATE_NODE."""
+    """The last group commit of the write-ahead log when this process opened it; see `identities`.
+    None in earlier releases, which also do not know the frames ROUND and DUPLICATE_NODE."""
     knows: Process | None = None
     """What this node knows about the other one."""
     timelines: Mapping[ReplicaId, Timeline] | None = None

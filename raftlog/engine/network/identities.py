@@ -1,20 +1,20 @@
 """Keeps out a process that is not what its identity says: a stale or a duplicate node.
 
 A directory id stands for all that its directory has voted for and acknowledged. A copy of the
-directory has the same id, and lacks what came later. The rounds of the write-ahead log show that,
-because their numbers only rise, also across crashes:
+directory has the same id, and lacks what came later. The group commits of the write-ahead log show
+that, because their numbers only rise, also across crashes:
 
-- A node sends the number of its last durable round ahead of its acknowledgements and votes
+- A node sends the number of its last durable group commit ahead of its acknowledgements and votes
   (`Links.flush`). Every peer remembers it, whichever groups it leads then or later.
-- A hello has the round at which its process found the directory. If a peer has heard a later one
-  from another process, the directory is stale. The peer refuses it before any frame, and the
+- A hello has the group commit at which its process found the directory. If a peer has heard a later
+  one from another process, the directory is stale. The peer refuses it before any frame, and the
   copy marks itself and ends.
 
 A node saves these numbers every second, and when it stops (`raftlog.disk.peer_rounds`).
 
 That check has two gaps, which `timelines` close once the application allows their format:
 
-- A copy that has run on and was restarted has passed the round that the peer remembers.
+- A copy that has run on and was restarted has passed the group commit that the peer remembers.
 - Several copies can form a majority before they meet a node that knows better. They have then
   acknowledged new writes, and must not be given up. The cluster has *forked*: its two sides refuse
   each other, also those nodes whose own directories are intact, and nobody marks itself.
@@ -99,8 +99,8 @@ class Identities:
         engine.on_bad_message = self._log_bad_message
 
     def remember(self) -> None:
-        """Keep the peers' rounds across restarts; call it after `attach`. Nodes that never sync
-        must not: after a power loss, each would take the others for stale."""
+        """Keep the peers' latest numbers across restarts; call it after `attach`. Nodes that never
+        sync must not: after a power loss, each would take the others for stale."""
         self._saved, self._remembers = read_rounds(self._fs), True
         self._save_later()
 
@@ -294,7 +294,7 @@ class Identities:
         )
 
     def _unless_clone(self, node: int, process: Process) -> Process:
-        """The rounds of a process that has run on a copy prove nothing against the original."""
+        """What a process has written on a copy proves nothing against the original."""
         known = {} if self._timelines is None else self._timelines.all
         copies = timelines.on_copies(known.get(ReplicaId(node, process.directory), ()))
         is_clone = any(run.incarnation == process.incarnation for run in copies)

@@ -1,10 +1,10 @@
 """Keeps a node's view of all `timelines`: it follows the peers, stores the view, and passes it on.
 
 The view has to be in every snapshot of the disk that has its consequences. So it is stored as notes
-of the write-ahead log, one for each node, which are refreshed before each round of an election.
-Under load only the peers' latest rounds change. These have one small note of their own, which is
-refreshed before each change of the metadata, and otherwise once in a heartbeat interval. Only a
-start writes a round just for notes.
+of the write-ahead log, one for each node, which are refreshed before each group commit of an
+election. Under load only the peers' latest group commits change. These have one small note of their
+own, which is refreshed before each change of the metadata, and otherwise once in a heartbeat
+interval. Only a start writes a group commit just for notes.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ _NO_NOTE: Final = b""
 _HEARD_KEY: Final = 1 << 32
 """The keys of the other notes are node ids."""
 _HEARD: Final = Struct(">iqQ")
-"""A node id, the incarnation of its process, and the last round that it has reported."""
+"""A node id, the incarnation of its process, and the last group commit that it has reported."""
 
 
 def forget_timelines(wal: Wal, me: ReplicaId) -> None:
-    """Accept the peers' directories as they are, from the next round on."""
+    """Accept the peers' directories as they are, from the next group commit on."""
     for node in list(wal.notes):
         if node != me.node:
             wal.set_note(node, _NO_NOTE)
@@ -62,9 +62,10 @@ class KnownTimelines:
         self._sent_us = engine.reactor.now_us()
         self._run = self.all[self._me][-1]
         self._store(self._me)
-        # With a round of its own, this run overlaps every other one that begins on the same state.
+        # With a group commit of its own, this run overlaps every other one that begins on the same
+        # state.
         engine.wal.stage_empty_round()
-        engine.before_round = self._before_round
+        engine.before_group_commit = self._before_group_commit
         engine.links.on_timelines = self._receive
         if self._run.is_catching_up:
             engine.catch_up_before_voting()
@@ -115,7 +116,7 @@ class KnownTimelines:
             self.send()
             self._send_all(replica.node)
 
-    def _before_round(self, is_election: bool) -> None:
+    def _before_group_commit(self, is_election: bool) -> None:
         """In an election, the peers get the changes at once: ahead of this node's vote, and of its
         requests for votes."""
         if is_election:
@@ -129,7 +130,7 @@ class KnownTimelines:
             self._engine.wal.set_note(_HEARD_KEY, b"".join(rows))
 
     def refresh(self) -> None:
-        """Take in the rounds that were reported since the last call."""
+        """Take in the group commits that were reported since the last call."""
         engine = self._engine
         for node, (replica, _) in self._peers.items():
             heard, run = engine.links.heard_rounds.get(node, 0), self._run_of(node)

@@ -92,7 +92,7 @@ class Links:
         self.committed: dict[int, None] = {}
         """With `tells_commits`: the groups whose commit index rose since the last heartbeat."""
         self.durable_round = 0
-        """The last round of the write-ahead log that anything sent from here may rely on."""
+        """The last group commit of the write-ahead log that anything sent from here may rely on."""
         self.heard_rounds: dict[int, int] = {}
         """By node id, the `durable_round` that it has last reported."""
         self._told_rounds: dict[int, int] = {}

@@ -1,13 +1,13 @@
 """The timeline of a data directory: the processes that have run on it, and what each has written.
 
-The rounds of a write-ahead log only rise, so each process begins at the round at which the one
-before it has ended. A process that began at an *earlier* round has run on a copy:
+The numbers of a write-ahead log's group commits only rise, so each process begins at the number at
+which the one before it has ended. A process that began at an *earlier* number has run on a copy:
 
-    run A   rounds   0 .. 150       a snapshot was taken at round 100
-    run B   rounds 100 .. 120       started on the snapshot: it lacks rounds 101 to 150 of A
+    run A     0 .. 150       a snapshot was taken at 100
+    run B   100 .. 120       started on the snapshot: it lacks group commits 101 to 150 of A
 
-The directory of B says that A ended at round 100, so only a node that has heard A can tell. Nodes
-therefore keep the timelines of all nodes, and exchange them. The union of two views shows the
+The directory of B says that A ended at group commit 100, so only a node that has heard A can tell.
+Nodes therefore keep the timelines of all nodes, and exchange them. The union of two views shows the
 overlap, which `on_copies` finds. What follows depends on whether B has voted:
 
 - If it has not, it has done no harm yet, and is just stale.
@@ -48,9 +48,9 @@ class Run(NamedTuple):
     recovery: int
     """The number of the directory's recovery id; 0 if it has none."""
     first_round: int
-    """The last round of the write-ahead log that it has found."""
+    """The last group commit of the write-ahead log that it has found."""
     last_round: int
-    """The last round that it is known to have made durable."""
+    """The last group commit that it is known to have made durable."""
     has_voted: bool = False
     """It has voted in a group that has other members."""
     is_catching_up: bool = False
@@ -120,7 +120,8 @@ def continued(timeline: Timeline, run: Run) -> Timeline:
         started_ms=max(run.started_ms, timeline[-1].started_ms + 1),
         is_catching_up=previous[0].is_catching_up,
     )
-    if previous[0].recovery == run.recovery:  # Otherwise the recovery has written the last rounds.
+    # After a recovery, that has written the last group commits.
+    if previous[0].recovery == run.recovery:
         timeline = merged(timeline, [previous[0]._replace(last_round=run.first_round)])
     return shortened((*timeline, run))
 

@@ -141,7 +141,7 @@ class Options:
             sync_max_us=random.choice((400, 5_000, 30_000)),
             inline_sync_below_us=size.choice((0, 10_000)),
             part_bytes=size.choice((4096, 16_384, 65_536)),
-            # rounds that span sectors and pages are torn in more ways
+            # group commits that span sectors and pages are torn in more ways
             payload_bytes=size.choice((16, 16, 16, 2000)),
             coalesce_after_us=size.choice((-1, 0, 0, 0, 100_000, 300_000, 300_000)),
         )

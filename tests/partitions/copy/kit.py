@@ -105,7 +105,7 @@ class Site:
         return self.old.network.wall_ms()
 
     async def backup(self, **options):
-        return await self.process().backup(**options).round()
+        return await self.process().backup(**options).cycle()
 
     async def restore(self, **choice):
         return await self.process().restore(**choice)

@@ -132,13 +132,13 @@ class Run:
         return is_done
 
     async def copy(self):
-        def on_round(done):
+        def on_cycle(done):
             assert {fault.kind for fault in getattr(done, "faults", ())} <= {Kind.UNAVAILABLE}, done
 
         def work(process):
             is_full = self.random.random() < 0.1
             own = process.mirror() if self.is_mirror else process.backup(is_full=is_full)
-            return own.follow(0.3, on_round)
+            return own.follow(0.3, on_cycle)
 
         await self.killed_soon(work, 3)
 
@@ -222,7 +222,7 @@ class Run:
         await self.compare()
 
     async def end_mirror(self):
-        assert (await self.site.process().mirror().round()).faults == []
+        assert (await self.site.process().mirror().cycle()).faults == []
         await imports.open_topics(self.site.new, [*PARTITIONS, SCHEMAS])
 
     async def restore(self):

@@ -22,8 +22,8 @@ from partitions.client.configs import ResourceType
 from partitions.client.groups import progress, resets
 from partitions.client.groups.descriptions import Kind as GroupKind
 from partitions.copy.backup import layout, pruning, verification
+from partitions.copy.backup.cycles import BackupCycles
 from partitions.copy.backup.restore import Options
-from partitions.copy.backup.rounds import Rounds
 from partitions.copy.cluster import schemas, survey
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.model import Damaged, Exists, Kind, Missing, Refused
@@ -143,7 +143,7 @@ async def a_second_backup_reads_only_the_news(site):
     await site.write("t", b"a")
     await site.backup()
     again = site.process()
-    assert (await again.backup().round()).bytes == 0
+    assert (await again.backup().cycle()).bytes == 0
     assert again.requests.count("FETCH") == 1  # the last batch, which shows that it is the same log
     await site.write("t", b"b")
     assert 0 < (await site.backup()).bytes < 100
@@ -157,7 +157,7 @@ async def a_killed_backup_keeps_what_it_has_written(site):
     for number in range(8):
         await site.write("t", b"%d" % number * 800)
     first = site.process()
-    site.source.spawn(first.backup(rate=1024).round())
+    site.source.spawn(first.backup(rate=1024).cycle())
     await site.sleep(3 * SECOND_US)
     await first.kill()
     assert 2 <= len(site.keys(layout.RECORDS)) < 8
@@ -305,11 +305,11 @@ async def retention_that_overtakes_is_an_error(site):
     await site.write("t", b"0")
     await site.backup()
     mirror = site.process().mirror()
-    await mirror.round()
+    await mirror.cycle()
     for value in (b"1", b"2", b"3"):
         await site.write("t", value)
     await site.old.delete_records("t", 0, 3)
-    for done in (await site.backup(), await mirror.round()):
+    for done in (await site.backup(), await mirror.cycle()):
         (fault,) = done.faults
         assert fault.kind is Kind.OVERTAKEN and "offsets 1 to 2" in str(fault)
     assert await values(site.new, "t") == [b"0"]
@@ -338,12 +338,12 @@ async def a_missed_tombstone_does_not_bring_its_key_back(site):
 @story
 async def a_mirror_that_has_copied_only_a_gap_needs_no_tombstone(site):
     await site.topic("t", 1, COMPACTED)
-    await site.process().mirror().round()
+    await site.process().mirror().cycle()
     while not (found := await visible(site.old, "t")) or found[0].offset < 2:
         await site.write("t", Record(key=b"k", value=bytes(1000)))
         await site.sleep(SECOND_US)
     await imports.append(site.new, {TopicPartition("t", 0): imports.Piece(0, b"", 1)})
-    assert (await site.process().mirror().round()).faults == []
+    assert (await site.process().mirror().cycle()).faults == []
     assert latest(await visible(site.new, "t")) == latest(await visible(site.old, "t"))
 
 
@@ -415,8 +415,8 @@ async def a_truncated_source_is_copied_anew(site):
 
 @story
 async def a_truncated_source_stops_a_new_mirror(site):
-    await _lose_the_last_records(site, site.process().mirror().round)
-    (fault,) = (await site.process().mirror().round()).faults
+    await _lose_the_last_records(site, site.process().mirror().cycle)
+    (fault,) = (await site.process().mirror().cycle()).faults
     assert fault.kind is Kind.TRUNCATED
     assert await values(site.new, "t") == [b"kept", b"lost"]
 
@@ -425,21 +425,21 @@ async def a_truncated_source_stops_a_new_mirror(site):
 async def a_mirror_follows_and_stops_at_a_topic_made_anew(site):
     mirror = site.process().mirror()
     await site.topic("t")
-    await mirror.round()
+    await mirror.cycle()
     await topics.grow(site.old, "t", 2)
     await configs.alter(site.old, ResourceType.TOPIC, {"t": {"retention.ms": "-1"}})
     await site.write("t", b"a", b"b", partition=1)
     await offsets.commit(site.old, "g", {TopicPartition("t", 1): 5})
-    assert (await mirror.round()).faults == []
+    assert (await mirror.cycle()).faults == []
     await site.old.delete_records("t", 1, 1)
-    await mirror.round()
+    await mirror.cycle()
     assert await values(site.new, "t", 1) == [b"b"]
     assert await committed(site.new, "g") == {TopicPartition("t", 1): 2}
     assert (await settings_of(site.new, "t"))["retention.ms"] == "-1"
     await topics.delete(site.old, "t")
     await site.topic("t")
     await site.write("t", b"other")
-    assert [fault.kind for fault in (await mirror.round()).faults] == [Kind.RECREATED]
+    assert [fault.kind for fault in (await mirror.cycle()).faults] == [Kind.RECREATED]
     assert await values(site.new, "t") == []
 
 
@@ -513,7 +513,7 @@ async def prune_keeps_what_is_needed(site):
             assert (await pruning.prune(repository, before_ms=None)).topics == ["gone"]
 
     await prune()
-    await writer.backup().round()
+    await writer.backup().cycle()
     assert (len(site.keys(layout.RECORDS)), len(site.keys(layout.POINTS))) == (4, 2)
     await site.restore()
     assert [await values(site.new, name) for name in ("t", "new")] == [[b"1", b"2"], [b"y"]]
@@ -530,7 +530,7 @@ async def a_writer_does_not_build_on_what_another_has_pruned(site):
         await pruning.prune(site.process().repository, before_ms=None)
 
     slow.before["FETCH"] = other
-    await slow.backup().round()
+    await slow.backup().cycle()
     assert (await verification.verify(slow.repository)).faults == []
 
 
@@ -538,15 +538,15 @@ async def a_writer_does_not_build_on_what_another_has_pruned(site):
 async def another_clusters_backup_is_left_alone(site):
     await site.topic("t")
     late = site.process()
-    late.before["put"] = lambda: Rounds(site.process().repository).announce("other")
+    late.before["put"] = lambda: BackupCycles(site.process().repository).announce("other")
     with pytest.raises(Refused, match="another cluster"):
-        await late.backup().round()
+        await late.backup().cycle()
     assert site.keys(layout.SOURCES) == [layout.source_key("other")]
     site.bucket.objects.clear()
     await site.backup()
     objects = dict(site.bucket.objects)
     with pytest.raises(Refused, match="backup of cluster simulated"):
-        await Rounds(site.process().repository).announce("other")
+        await BackupCycles(site.process().repository).announce("other")
     assert site.bucket.objects == objects
 
 
@@ -563,7 +563,7 @@ async def a_schema_registered_during_a_survey_is_not_missed(site):
         process.before["LIST_OFFSETS"] = meanwhile
 
     await meanwhile()
-    await process.backup().round()
+    await process.backup().cycle()
     await site.restore()
     known = (await schemas.read_registry(site.new)).schemas
     assert {int.from_bytes(each[1:5]) for each in await values(site.new, "t")} <= known.keys()

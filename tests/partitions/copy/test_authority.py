@@ -43,7 +43,7 @@ class Move(Standby):
         for name in ("t", "u"):
             self.allow(self.old, name)
         self.set_default(self.old, MONTH)
-        self.round()
+        self.cycle()
 
     def set_default(self, client, value):
         self.run(configs.alter(client, ResourceType.BROKER, {"": {DEFAULT: value}}))
@@ -146,7 +146,7 @@ def test_clearing_out_the_source_spares_a_promoted_topic_until_that_is_deleted()
     move.clear_out()
     move.add_user(move.old, "new", b"1")
     move.allow(move.old, "*")
-    move.round()
+    move.cycle()
     assert move.state() == ([("app", b"1"), ("new", b"1")], ["t"], MONTH)
     assert (move.setting("t"), move.setting("u"), move.offset()) == (MONTH, DAY, 2)
     assert move.differences() == []
@@ -155,7 +155,7 @@ def test_clearing_out_the_source_spares_a_promoted_topic_until_that_is_deleted()
     assert len([text for text in done.notices if text.endswith("topic t is promoted")]) == 4
     for name in ("t", "u"):
         move.run(topics.delete(move.new, name))
-    move.round()
+    move.cycle()
     assert move.state() == ([("new", b"1")], ["*"], DAY)
 
 
@@ -164,7 +164,7 @@ def test_a_promoted_topic_that_the_source_makes_anew_is_not_to_be_deleted():
     assert move.promote(wanted=Selection(["t"])).is_open
     move.run(topics.delete(move.old, "t"))
     move.run(move.topic("t"))
-    assert move.round().faults == [] and move.differences() == []
+    assert move.cycle().faults == [] and move.differences() == []
     assert any("a new topic of this name" in text for text in move.notices())
     move.run(move.write("t", b"stray"))
     (text,) = move.differences()
@@ -177,7 +177,7 @@ def test_a_standby_that_has_kept_its_topic_after_failing_back_is_stopped():
     pair = Standby()
     assert pair.promote().is_open
     pair.run(topics.delete(pair.old, "t"))
-    pair.run(Mirror(pair.new, pair.old).round())
+    pair.run(Mirror(pair.new, pair.old).cycle())
     assert pair.run(Promotion(pair.new, pair.old, everything).run(0)).is_open
     assert "its own topic" in pair.status()[0].reason
 
@@ -189,11 +189,11 @@ def test_a_finished_mirror_does_not_begin_again_with_an_empty_source():
     move.clear_out()
     move.run(topics.delete(move.old, "u"))
     with pytest.raises(NothingToMirror):
-        move.round()
+        move.cycle()
     assert move.state() == before and move.differences() == []
 
 
-def test_a_promotion_during_a_round_counts():
+def test_a_promotion_during_a_cycle_counts():
     move = Move()
     process = move.process()
     move.run(move.write("u", b"slow"))
@@ -204,7 +204,7 @@ def test_a_promotion_during_a_round_counts():
         await move.old.network.sleep(6)
 
     process.before["IMPORT_BATCHES"] = take_over
-    move.run(process.mirror().round())
+    move.run(process.mirror().cycle())
     assert move.allowed() == ["t"]
 
 
@@ -213,10 +213,10 @@ def test_a_promotion_without_a_journal_counts():
     move.run(topics.delete(move.new, JOURNAL))
     move.run(Promotion(None, move.new, Selection(["t"])).run(0, force=True))
     move.run(topics.delete(move.old, "t"))
-    move.round()
+    move.cycle()
     move.drop_user("app")
     move.run(show(move, move.old))
-    move.round()
+    move.cycle()
     assert move.state() == ([("app", b"1")], ["t"], MONTH)
 
 
@@ -230,7 +230,7 @@ def test_a_hidden_promoted_topic_counts():
     broker.start()
     move.run(topics.delete(move.old, "t"))
     move.run(show(move, move.old))
-    move.round()
+    move.cycle()
     assert move.allowed() == ["t"]
 
 
@@ -251,7 +251,7 @@ def test_no_default_changes_beside_an_own_topic(name):
     move.set_default(move.old, DAY)
     move.run(configs.alter(move.old, ResourceType.BROKER, {"": {"log.retention.bytes": "1"}}))
     move.drop_user("app")
-    move.round()
+    move.cycle()
     assert move.run(survey.cluster_settings(move.new)) == {DEFAULT: MONTH}
     assert (move.passwords(), move.setting()) == ([], DAY)
     assert move.promote(wanted=Selection(["t"])).is_open
@@ -271,7 +271,7 @@ def test_a_topics_setting_follows_until_the_operator_changes_it():
         move.set(move.old, in_source)
         if in_target is not ...:
             move.set(move.new, in_target)
-        move.round()
+        move.cycle()
         assert move.setting() == expected
     move.set(move.new, "5000", "max.message.bytes")
     move.set(move.old, DAY, "segment.ms")
@@ -290,11 +290,11 @@ def test_a_setting_of_a_killed_mirror_is_still_its_own():
         process.before["LIST_OFFSETS"] = process.kill
 
     process.before["INCREMENTAL_ALTER_CONFIGS"] = die_afterwards
-    move.source.spawn(process.mirror().round())
+    move.source.spawn(process.mirror().cycle())
     move.wait(2)
     assert process.is_killed and move.setting() == WEEK
     move.set(move.old, DAY)
-    move.round()
+    move.cycle()
     assert move.setting() == DAY
 
 
@@ -302,9 +302,9 @@ def test_a_setting_of_a_killed_mirror_is_still_its_own():
 def test_a_default_that_the_operator_has_set_back_or_removed_stays(value):
     move = Move()
     move.set_default(move.old, DAY)
-    move.round()
+    move.cycle()
     move.set_default(move.new, value)
-    move.round()
+    move.cycle()
     assert (move.default(), move.differences()) == (value, [])
     assert any(DEFAULT in text for text in move.notices())
 
@@ -313,7 +313,7 @@ def test_only_the_mirrors_offsets_go_with_a_deleted_group():
     pair, share = Standby(), descriptions.Kind.SHARE
     pair.run(offsets.commit(pair.old, "used here", {PLACE: 1}))
     pair.run(resets.set_offsets(pair.old, "q", share, {PLACE: 2}))
-    pair.round()
+    pair.cycle()
     pair.run(offsets.commit(pair.new, "used here", {PLACE: 3}))
     assert pair.run(progress.positions(pair.new, "q", share))
     assert not any(pair.run(descriptions.delete(pair.old, ["g", "q", "used here"])).values())
@@ -340,7 +340,7 @@ def test_a_partial_listing_deletes_no_offset_and_delays_the_promotion(is_loading
         return await positions(client, *given)
 
     with patch.object(descriptions, "list_groups", partial_listing):
-        assert [group.name for group in pair.run(pair.mirror.round()).survey.groups] == ["g"]
+        assert [group.name for group in pair.run(pair.mirror.cycle()).survey.groups] == ["g"]
         pair.commit(3)
         with patch.object(progress, "positions", loading):
             assert not pair.promote().is_open and pair.offset() == 2

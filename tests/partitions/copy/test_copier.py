@@ -7,9 +7,9 @@ import pytest
 from partitions.client import ClientError
 from partitions.copy import batches
 from partitions.copy.backup import layout, plan
+from partitions.copy.backup.cycles import BackupCycles
 from partitions.copy.backup.files import FileWriter
 from partitions.copy.backup.restore import Restore
-from partitions.copy.backup.rounds import Rounds
 from partitions.copy.backup.target import BackupTarget
 from partitions.copy.cluster import schemas, settings, survey
 from partitions.copy.cluster.source import ClusterSource
@@ -55,7 +55,7 @@ MUTANTS = [
     (Copier._taken, "task.is_new and read.kind", "read.kind", "retention_that_overtakes"),
     (may_lack_tombstones, ">= kept_ms", "< 0", "a_missed_tombstone"),
     (BackupTarget._resumed, "if not segment.key:", "if True:", "a_killed_backup"),
-    (Rounds.claim, "if keys != [own]:", "if False:", "another_clusters"),
+    (BackupCycles.claim, "if keys != [own]:", "if False:", "another_clusters"),
     (FileWriter._put, "if is_secret:", "if False:", "all_else"),
     (layout.is_intact, "== checksum(data)", "is not None", "a_damaged_object"),
     (plan._partition, "missing and not choice.skips_damage", "False", "a_missing_object"),

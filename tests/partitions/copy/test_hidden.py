@@ -75,18 +75,18 @@ def test_a_mirror_counts_a_hidden_topic_as_stopped_until_it_is_shown(site):
         return Mirror(process.client(site.source), process.client(site.target), **options)
 
     first = new_mirror()
-    site.run(first.round())
+    site.run(first.cycle())
     site.run(site.write("t", b"c"))
     site.run(hide(site))
-    for mirror in (new_mirror(), first):  # the first round here copies the rule to the target
-        done = site.run(mirror.round())
+    for mirror in (new_mirror(), first):  # the first cycle here copies the rule to the target
+        done = site.run(mirror.cycle())
         assert [(each.topic, each.kind) for each in done.faults] == [("t", "hidden")]
         assert mirror.progress.stopped_topics == 1
         assert mirror.progress.current_ms != done.survey.taken_ms
-    assert site.run(new_mirror(wanted="seen".__eq__).round()).faults == []
+    assert site.run(new_mirror(wanted="seen".__eq__).cycle()).faults == []
     site.run(show(site, site.old))
     site.run(show(site, site.new))
-    assert site.run(first.round()).faults == []
+    assert site.run(first.cycle()).faults == []
     assert site.run(values(site.new, "t")) == [b"a", b"b", b"c"]
 
 

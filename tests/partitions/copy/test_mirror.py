@@ -24,7 +24,7 @@ def everything(name):
 
 
 class Pair(Site):
-    """Topic `t` has the offsets 1 to 3, and group `g` is at 2. The mirror has made one round."""
+    """Topic `t` has the offsets 1 to 3, and group `g` is at 2. The mirror has made one cycle."""
 
     def __init__(self, settings=None):
         super().__init__(settings=settings)
@@ -33,7 +33,7 @@ class Pair(Site):
         self.run(self.old.delete_records("t", 0, 1))
         self.commit(2)
         self.mirror = self.new_mirror()
-        self.run(self.mirror.round())
+        self.run(self.mirror.cycle())
 
     def clients(self):
         process = self.process()
@@ -76,7 +76,7 @@ def test_a_promotion_copies_the_rest_and_ends_the_mirror():
     assert pair.run(committed(pair.new, "g")) == {PLACE: 4}
     assert pair.run(pair.write("t", b"f", client=pair.new)) == 5
     with pytest.raises(NothingToMirror):
-        pair.run(pair.mirror.round())
+        pair.run(pair.mirror.cycle())
     with pytest.raises(Missing):
         pair.promote()
 
@@ -100,7 +100,7 @@ def test_a_promotion_waits_for_producers_and_transactions():
     )
     assert "open transaction" in pair.promote(15).obstacles[0] and not pair.is_open()
     assert pair.status()[0].lag > 0
-    pair.run(pair.mirror.round())
+    pair.run(pair.mirror.cycle())
     assert pair.mirror.progress.lag_s(pair.now_ms()) > 15
     pair.run(producer.end(commits=True))
     assert pair.promote(15).is_open
@@ -108,7 +108,7 @@ def test_a_promotion_waits_for_producers_and_transactions():
     assert found == pair.run(values(pair.old, "t")) and len(found) == 12
 
 
-def test_a_round_that_a_promotion_overtakes_leaves_groups_alone():
+def test_a_cycle_that_a_promotion_overtakes_leaves_groups_alone():
     pair = Pair()
     pair.commit(3)
     pair.run(pair.write("t", b"e"))
@@ -119,7 +119,7 @@ def test_a_round_that_a_promotion_overtakes_leaves_groups_alone():
         assert (await Promotion(*pair.clients(), everything).run(0)).is_open
 
     process.before["FETCH"] = take_over
-    pair.run(Mirror(process.client(pair.source), process.client(pair.target)).round())
+    pair.run(Mirror(process.client(pair.source), process.client(pair.target)).cycle())
     assert pair.is_open() and pair.run(committed(pair.new, "g")) == {PLACE: 5}
 
 
@@ -128,12 +128,12 @@ def test_a_stop_outlasts_the_process_and_ends_with_the_copy():
     pair.run(pair.write("t", b"e", b"f"))
     pair.run(pair.old.delete_records("t", 0, 5))
     for mirror in (pair.mirror, pair.new_mirror()):
-        assert "deleted offset 4 before" in str(pair.run(mirror.round()).faults[0])
+        assert "deleted offset 4 before" in str(pair.run(mirror.cycle()).faults[0])
     assert "offset 4" in pair.run(marks.mirrored(pair.new))["t"].stopped
     assert pair.status()[0].state == "stopped"
     assert pair.promote(600).is_stopped and not pair.is_open()
     pair.run(topics.delete(pair.new, "t"))
-    assert pair.run(pair.mirror.round()).faults == []
+    assert pair.run(pair.mirror.cycle()).faults == []
     assert pair.run(values(pair.new, "t")) == [b"f"]
 
 
@@ -141,7 +141,7 @@ def test_a_source_that_was_made_anew_is_only_left_by_force():
     pair = Pair()
     pair.run(topics.delete(pair.old, "t"))
     assert "no such topic" in pair.status()[0].reason
-    pair.run(pair.mirror.round())
+    pair.run(pair.mirror.cycle())
     assert pair.mirror.progress.stopped_topics == 1
     pair.run(pair.topic("t"))
     pair.run(pair.write("t", b"w", b"x", b"y", b"z"))
@@ -163,10 +163,10 @@ def test_a_dead_source_is_only_left_by_force_which_names_the_offsets():
 
 @pytest.mark.parametrize("compared", [tails.TAIL_OFFSETS, 0], ids=["real", "mutant"])
 def test_equal_ends_with_other_records_are_not_promoted(compared, monkeypatch):
-    async def not_noticed_by_a_round(self, leader, place, position, read_back):
+    async def not_noticed_by_a_cycle(self, leader, place, position, read_back):
         return position
 
-    monkeypatch.setattr(ClusterSource, "_compared", not_noticed_by_a_round)
+    monkeypatch.setattr(ClusterSource, "_compared", not_noticed_by_a_cycle)
     monkeypatch.setattr(tails, "TAIL_OFFSETS", compared)
     pair = Pair()
     pair.run(pair.write("t", b"e"))
@@ -179,23 +179,23 @@ def test_a_promoted_topic_is_no_fault_and_a_foreign_one_is():
     pair = Pair()
     for name in ("empty", "other"):
         pair.run(pair.topic(name))
-    pair.run(pair.mirror.round())
+    pair.run(pair.mirror.cycle())
     assert pair.run(Promotion(*pair.clients(), "t".__eq__).run(0)).is_open
     pair.run(pair.write("t", b"new", client=pair.new))
     for mirror in (pair.mirror, pair.new_mirror()):
-        done = pair.run(mirror.round())
+        done = pair.run(mirror.cycle())
         assert (done.faults, mirror.progress.stopped_topics) == ([], 0)
         assert mirror.progress.current_ms == done.survey.taken_ms
     assert pair.run(Promotion(*pair.clients(), "empty".__eq__).run(0)).is_open
-    assert pair.run(pair.mirror.round()).faults == []
+    assert pair.run(pair.mirror.cycle()).faults == []
     pair.run(topics.delete(pair.new, "t"))
     pair.run(pair.topic("t", client=pair.new))
     pair.run(pair.write("t", b"w", b"x", b"y", b"z", client=pair.new))
-    assert [each.topic for each in pair.run(pair.mirror.round()).faults] == ["t"]
+    assert [each.topic for each in pair.run(pair.mirror.cycle()).faults] == ["t"]
     assert pair.mirror.progress.stopped_topics == 1
 
 
 def test_a_cluster_is_not_mirrored_onto_itself():
     site = Site()
     with pytest.raises(Refused, match="onto itself"):
-        site.run(Mirror(site.old, site.source.client()).round())
+        site.run(Mirror(site.old, site.source.client()).cycle())

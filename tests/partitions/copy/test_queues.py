@@ -54,7 +54,7 @@ def test_a_promotion_names_it_too():
     site.run(work(site, (0, 2, 3)))
     process = site.process()
     clients = process.client(site.source), process.client(site.target)
-    site.run(Mirror(*clients).round())
+    site.run(Mirror(*clients).cycle())
     outcome = site.run(Promotion(*clients, lambda name: True).run(0))
     assert outcome.is_open and {REPEATS, DELIVERY_COUNTS} <= {*outcome.notices}
 
@@ -70,7 +70,7 @@ def test_a_promotion_names_a_dead_letter_topic_that_stays_closed(group, promoted
     site.run(configs.alter(site.old, configs.ResourceType.GROUP, {group: {DEAD_LETTERS: "dlq.t"}}))
     process = site.process()
     clients = process.client(site.source), process.client(site.target)
-    site.run(Mirror(*clients).round())
+    site.run(Mirror(*clients).cycle())
     outcome = site.run(Promotion(*clients, promoted.__contains__).run(0))
     assert outcome.is_open
     assert any("until dlq.t is promoted" in text for text in outcome.notices) == is_named

@@ -42,11 +42,11 @@ async def snapshot(site):
     return rewind
 
 
-def rounds_of(site, kind, is_running):
+def cycles_of(site, kind, is_running):
     def new():
         return getattr(site.process(), kind)()
 
-    return new().round if is_running else lambda: new().round()
+    return new().cycle if is_running else lambda: new().cycle()
 
 
 async def compact(site, *keys):
@@ -61,7 +61,7 @@ async def same_values_again(site, kind, is_running, count):
     """Only their timestamps tell the records apart."""
     await site.topic("t")
     await site.write("t", b"kept")
-    rewind, copy = await snapshot(site), rounds_of(site, kind, is_running)
+    rewind, copy = await snapshot(site), cycles_of(site, kind, is_running)
     for _ in range(2):
         await site.write("t", b"v")
     assert (await copy()).faults == []
@@ -86,7 +86,7 @@ def test_a_rewound_source_is_not_continued(kind, is_running, count):
     tell(same_values_again, kind, is_running, count)
 
 
-async def rewound_during_a_round(site):
+async def rewound_during_a_cycle(site):
     await site.topic("t")
     rewind = await snapshot(site)
     for _ in range(4):
@@ -102,20 +102,20 @@ async def rewound_during_a_round(site):
             await site.write("t", b"live" * 225)
 
     await later()
-    faults = (await process.backup(rate=1024).round()).faults
+    faults = (await process.backup(rate=1024).cycle()).faults
     assert [fault.kind for fault in faults] == [Kind.TRUNCATED]
     await site.restore()
     assert await visible(site.new, "t") == await visible(site.old, "t")
 
 
-def test_a_source_that_is_rewound_during_a_round():
-    tell(rewound_during_a_round)
+def test_a_source_that_is_rewound_during_a_cycle():
+    tell(rewound_during_a_cycle)
 
 
 async def segments_without_a_point(site):
     await site.topic("t")
     await site.write("t", b"kept")
-    rewind, copy = await snapshot(site), rounds_of(site, "backup", True)
+    rewind, copy = await snapshot(site), cycles_of(site, "backup", True)
     await copy()
     await site.write("t", *[b"abandoned"] * 5)
     fate = site.bucket.fate
@@ -134,7 +134,7 @@ async def segments_without_a_point(site):
     assert await values(site.new, "t") == [b"kept", b"live", b"live"]
 
 
-def test_segments_of_a_failed_round_are_not_mixed_with_later_ones():
+def test_segments_of_a_failed_cycle_are_not_mixed_with_later_ones():
     tell(segments_without_a_point)
 
 
@@ -157,7 +157,7 @@ def test_records_that_the_source_has_again_are_saved():
 async def compacted_end(site, kind, is_rewound):
     await site.topic("t", 1, COMPACTED)
     await site.write("t", Record(key=b"kept", value=b"1"))
-    rewind, copy = await snapshot(site), rounds_of(site, kind, False)
+    rewind, copy = await snapshot(site), cycles_of(site, kind, False)
     await site.write("t", Record(key=b"abandoned" if is_rewound else b"hot", value=b"1"))
     await copy()
     if is_rewound:
@@ -181,7 +181,7 @@ def test_a_last_batch_that_compaction_has_removed(kind, is_rewound):
 def test_a_last_batch_that_retention_has_removed_is_no_fault(kind):
     async def story(site):
         await site.topic("t")
-        copy = rounds_of(site, kind, False)
+        copy = cycles_of(site, kind, False)
         for start in (0, 1, 4):
             await site.old.delete_records("t", 0, start)
             await site.write("t", b"a", b"b")
@@ -200,7 +200,7 @@ def test_a_follower_compares_once_for_each_connection():
             if is_restarted:
                 await snapshot(site)
             process.requests.clear()
-            assert (await writer.round()).faults == []
+            assert (await writer.cycle()).faults == []
             fetches.append(process.requests.count("FETCH"))
         assert fetches == [1, 0, 1, 0]
 
@@ -289,7 +289,7 @@ MUTANTS = [
         ClusterSource.read,
         "self._is_checked(place, at, connections[partition])",
         "True",
-        (rewound_during_a_round,),
+        (rewound_during_a_cycle,),
     ),
     (BackupTarget.begin, "self._listed.clear()", "pass", (segments_without_a_point,)),
     (Copier._leave_out_idle, "task.start < task.reading.first", "False", (undone_trim,)),

@@ -55,7 +55,7 @@ def old_source(monkeypatch):
 
 def test_a_room_is_promoted_with_its_target_and_goes_on():
     site = Rooms()
-    site.round()
+    site.cycle()
     for name in ("room", "mails"):
         began_s = site.new.network.now_s()
         refused = site.promote(60, wanted=Selection([name]))
@@ -69,7 +69,7 @@ def test_a_room_is_promoted_with_its_target_and_goes_on():
 
 def test_a_standby_delivers_nothing_until_it_is_promoted():
     site = Rooms()
-    site.round()
+    site.cycle()
     assert site.arrived() == [b"done"]
     assert "twice in mails" in site.force().obstacles[-1]
     assert site.arrived() == [b"done", b"waits"]
@@ -80,10 +80,10 @@ def test_a_delivery_only_counts_if_the_copy_of_the_target_has_it(is_mutant, monk
     if is_mutant:
         mutate(monkeypatch, Copier._with_safe_rooms, ", topic.room_target", "")
     site = Rooms()
-    site.round()
+    site.cycle()
     site.wait(WAIT_S)
     site.run(site.old.delete_records("mails", 0, 2))
-    assert site.round().faults
+    assert site.cycle().faults
     site.force()
     assert (b"waits" in site.arrived()) != is_mutant
 
@@ -91,7 +91,7 @@ def test_a_delivery_only_counts_if_the_copy_of_the_target_has_it(is_mutant, monk
 @pytest.mark.parametrize("redelivers", [False, True])
 def test_a_mirrored_room_without_a_state_delivers_old_records_on_request(old_source, redelivers):
     site = Rooms()
-    site.round()
+    site.cycle()
     assert "1 record(s) wait in room" in site.promote().obstacles[0]
     assert "does not say" in site.force(redelivers=redelivers).obstacles[-1]
     site.send(b"new", WAIT_S - 1, site.new)
@@ -104,7 +104,7 @@ def test_a_room_that_has_delivered_nothing_loses_nothing_without_a_journal(is_fo
     site.deny_in_target(JOURNAL, Operation.ALL)
     site.run(site.topic("fresh", 1, {DELAY_TARGET: "t"}))
     site.send(b"first", WAIT_S, room="fresh")
-    site.round()
+    site.cycle()
     if is_forced:
         assert any("fresh holds its records" in text for text in site.force().obstacles)
         site.run(configs.alter(site.new, ResourceType.TOPIC, {"fresh": {DELAY_TARGET: "t"}}))

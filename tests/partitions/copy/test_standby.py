@@ -30,9 +30,9 @@ SECURE = RULES | {"allow.everyone.if.no.acl.found": "true", "super.users": "User
 
 
 class Standby(Pair):
-    def round(self):
-        """A new process makes the round, so it knows only what the target says."""
-        return self.run(self.new_mirror().round())
+    def cycle(self):
+        """A new process makes the cycle, so it knows only what the target says."""
+        return self.run(self.new_mirror().cycle())
 
     def wait(self, seconds):
         self.run(pause(self.old, seconds), limit_us=600 * SECOND_US)
@@ -91,7 +91,7 @@ def test_a_topic_that_is_not_mirrored_blocks_unless_it_is_left_out():
     done = pair.promote(600)
     assert [text.split(":")[0] for text in done.obstacles] == ["taken", "late"]
     assert done.is_stopped and not pair.is_open()
-    pair.run(Mirror(*pair.clients(), wanted=Selection(excluded=["late"])).round())
+    pair.run(Mirror(*pair.clients(), wanted=Selection(excluded=["late"])).cycle())
     assert pair.differences(Selection(["late"])) == ["late: the topic is not copied"]
     done = pair.promote(wanted=Selection(excluded=["taken"]))
     assert done.is_open and done.compared["topics"] == {"equal": 1, "left_out": 2}
@@ -116,7 +116,7 @@ def test_a_group_follows_a_reset_but_not_below_its_own_commit():
         pair.commit(in_source)
         if in_target:
             pair.commit(in_target, pair.new)
-        pair.round()
+        pair.cycle()
         assert pair.offset() == expected
     done = pair.promote()
     assert done.is_open and pair.offset() == 3
@@ -130,10 +130,10 @@ def test_a_slow_copier_does_not_undo_a_faster_one():
 
     async def overtake():
         await offsets.commit(pair.old, "g", {PLACE: 5})
-        await pair.mirror.round()
+        await pair.mirror.cycle()
 
     process.before["IMPORT_BATCHES"] = overtake
-    pair.run(process.mirror().round())
+    pair.run(process.mirror().cycle())
     assert pair.offset() == 5
 
 
@@ -156,7 +156,7 @@ def test_only_copied_users_and_rules_follow_the_source():
     for name in ("both", "copied"):
         pair.allow(pair.old, name)
     assert len(pair.differences()) == 4
-    pair.round()
+    pair.cycle()
     assert pair.differences() == []
     pair.add_user(pair.old, "changed", b"2")
     pair.add_user(pair.new, "taken-over", b"o")
@@ -177,23 +177,23 @@ def test_what_the_mirror_may_no_longer_see_stays():
     pair = Standby(SECURE)
     pair.add_user(pair.old, "app", b"1")
     pair.allow(pair.old, "kafka-cluster", kind=4)
-    pair.round()
+    pair.cycle()
     broker = pair.source.brokers[1]
     pair.run(broker.stop())
     broker.settings = broker.settings | {"super.users": "User:other"}
     broker.start()
-    assert survey.NO_RULES in pair.round().survey.omitted
+    assert survey.NO_RULES in pair.cycle().survey.omitted
     assert (pair.passwords(), pair.allowed()) == ([("app", b"1")], ["kafka-cluster"])
 
 
 def test_a_mirror_without_a_journal_is_continued():
     pair = Standby(SECURE)
     pair.allow(pair.old, "copied")
-    pair.round()
+    pair.cycle()
     pair.run(topics.delete(pair.new, JOURNAL))
     pair.allow(pair.new, "own")
     pair.commit(3, pair.new)
-    pair.round()
+    pair.cycle()
     pair.run(show(pair, pair.old))
     assert pair.promote().is_open
     assert (pair.allowed(), pair.offset()) == (["own"], 3)
@@ -210,9 +210,9 @@ def test_a_login_without_rights_on_the_journal_goes_on(denied):
     own, mirror = pair.allowed(), pair.new_mirror()
     pair.allow(pair.old, "copied")
     pair.commit(3, pair.new)
-    assert pair.run(mirror.round()).faults == [] and "copied" in pair.allowed()
+    assert pair.run(mirror.cycle()).faults == [] and "copied" in pair.allowed()
     pair.run(show(pair, pair.old))
-    pair.run(mirror.round())
+    pair.run(mirror.cycle())
     pair.run(pair.write("t", b"e"))
     done = pair.promote()
     assert (done.is_open, done.obstacles, pair.allowed(), pair.offset()) == (True, [], own, 3)
@@ -236,13 +236,13 @@ def test_what_the_target_has_lost_comes_back():
     pair.run(pair.write("t", b"e"))
     pair.commit(5)
     pair.allow(pair.old, "copied")
-    pair.run(pair.mirror.round())
+    pair.run(pair.mirror.cycle())
     pair.run(broker.stop())
     broker.disk = earlier
     broker.start()
     pair.wait(RECHECK_S)
     assert len(pair.differences()) == 3
-    pair.run(pair.mirror.round())
+    pair.run(pair.mirror.cycle())
     assert pair.differences() == []
 
 
@@ -256,15 +256,15 @@ def test_a_purge_blocks_nothing_once_all_groups_are_past_it():
         await pair.old.delete_records("t", 0, 5)
 
     process.before["IMPORT_BATCHES"] = purge
-    done = pair.run(process.mirror().round())
+    done = pair.run(process.mirror().cycle())
     assert done.faults == [] and "purged offset 4" in done.notices[0]
     pair.run(pair.write("t", b"g", b"h"))
     pair.run(offsets.commit(pair.old, "fast", {PLACE: 8}))
     pair.run(pair.old.delete_records("t", 0, 7))
-    assert [fault.kind for fault in pair.round().faults] == [Kind.OVERTAKEN]
+    assert [fault.kind for fault in pair.cycle().faults] == [Kind.OVERTAKEN]
     assert pair.promote().is_stopped
     pair.commit(7)
-    pair.round()
+    pair.cycle()
     promoted = pair.promote()
     assert promoted.is_open and done.notices[0] in promoted.notices
     assert (pair.run(values(pair.new, "t")), pair.offset()) == ([b"h"], 7)
@@ -281,7 +281,7 @@ def test_a_loss_just_after_a_purge_stops_the_topic():
         process.before["LIST_GROUPS"] = lambda: pair.old.delete_records("t", 0, 6)
 
     process.before["IMPORT_BATCHES"] = purge
-    done = pair.run(process.mirror().round())
+    done = pair.run(process.mirror().cycle())
     assert done.purges and [fault.kind for fault in done.faults] == [Kind.OVERTAKEN]
 
 
@@ -290,12 +290,12 @@ def pause_beside_compaction(*, deletes, written_ms):
     pair.run(pair.topic("table", 1, COMPACTED | {"delete.retention.ms": "1000"}))
     pair.run(pair.write("table", Record(key=b"k", value=b"1"), at_ms=pair.now_ms() + written_ms))
     pair.run(pair.write("table", Record(key=b"kept", value=b"1")))
-    pair.round()
+    pair.cycle()
     pair.run(pair.write("table", Record(key=b"k") if deletes else Record(key=b"other", value=b"")))
     while any(record.offset == 2 for record in pair.run(visible(pair.old, "table"))):
         pair.run(pair.write("table", Record(key=b"other", value=bytes(1000))))
         pair.wait(1)
-    return [fault.kind for fault in pair.round().faults]
+    return [fault.kind for fault in pair.cycle().faults]
 
 
 def test_old_timestamps_stop_no_compacted_topic():
@@ -313,7 +313,7 @@ def test_the_registry_may_have_any_topic(settings):
     schema = registry_records.SchemaValue(id=1, schema='"long"')
     pair.run(pair.write("_registry", registry_records.schema("t-value", 1, schema)))
     assert pair.differences(Selection(["t"])) == ["_registry: the topic is not copied"]
-    pair.run(Mirror(*pair.clients(), wanted=Selection(["t"])).round())
+    pair.run(Mirror(*pair.clients(), wanted=Selection(["t"])).cycle())
     assert pair.promote(wanted=Selection(["t"])).is_open
     assert list(pair.run(imports.sources(pair.new, ["t", "_registry"]))) == ["_registry"]
 
@@ -326,7 +326,7 @@ def test_failing_back_and_becoming_a_standby_again():
         pair.run(pair.write("t", b"new", client=source))
         pair.commit(end, source)
         pair.run(topics.delete(target, "t"))
-        assert pair.run(Mirror(source, target).round()).faults == []
+        assert pair.run(Mirror(source, target).cycle()).faults == []
         assert pair.run(Promotion(source, target, everything).run(0)).is_open
         assert pair.run(visible(target, "t")) == pair.run(visible(source, "t"))
         assert pair.run(committed(target, "g")) == {PLACE: end}
@@ -340,7 +340,7 @@ def test_failing_back_does_not_take_an_idle_original_for_a_promoted_copy(has_jou
     pair.run(pair.topic("busy", client=pair.new))
     if not has_journal:
         pair.run(topics.delete(pair.new, JOURNAL))
-    pair.run(Mirror(pair.new, pair.old).round())
+    pair.run(Mirror(pair.new, pair.old).cycle())
     outcome = pair.run(Promotion(pair.new, pair.old, everything).run(0))
     assert not outcome.is_open
     assert ("its own topic" if has_journal else "and 4 in the source") in outcome.obstacles[0]

@@ -34,8 +34,8 @@ class Table(Standby):
             self.put(b"filler")
             self.wait(1)
 
-    def slow_round(self):
-        return self.run(Mirror(*self.clients(), bytes_per_second=1024).round())
+    def slow_cycle(self):
+        return self.run(Mirror(*self.clients(), bytes_per_second=1024).cycle())
 
     def killed_before_the_comparison(self, monkeypatch):
         process = self.process()
@@ -46,7 +46,7 @@ class Table(Standby):
 
         with monkeypatch.context() as patch:
             patch.setattr(tombstones, "deleted_keys", die)
-            self.source.spawn(process.mirror().round())
+            self.source.spawn(process.mirror().cycle())
             self.wait(3)
         assert process.is_killed
         assert self.run(bounds(self.new, "table"))[1] == self.run(bounds(self.old, "table"))[1]
@@ -59,7 +59,7 @@ def test_a_topic_that_keeps_no_tombstones_is_mirrored(monkeypatch):
     )
     table.put(b"a", b"gone", b"b", b"c", b"c", b"d", b"d", b"e")
     table.compact_away(b"gone")
-    assert table.slow_round().faults == []
+    assert table.slow_cycle().faults == []
     assert table.promote().is_open and len(compared) == 1
     old, new = [latest(table.run(visible(each, "table"))) for each in (table.old, table.new)]
     assert old == new
@@ -70,7 +70,7 @@ def test_above_the_limit_the_cure_is_named(monkeypatch):
     table = Table()
     table.put(b"a", b"gone", b"b", b"c")
     table.compact_away(b"gone")
-    (fault,) = table.slow_round().faults
+    (fault,) = table.slow_cycle().faults
     assert fault.kind is Kind.TOMBSTONES and "raise delete.retention.ms" in fault.text
     assert table.promote().is_stopped
 
@@ -79,7 +79,7 @@ def test_a_large_copy_without_a_journal_goes_on(monkeypatch):
     monkeypatch.setattr(tombstones, "KEYS_MAX", 2)
     table = Table()
     table.put(b"a", b"b", b"c")
-    table.round()
+    table.cycle()
     table.run(topics.delete(table.new, JOURNAL))
     assert table.promote().is_open
 
@@ -87,7 +87,7 @@ def test_a_large_copy_without_a_journal_goes_on(monkeypatch):
 def test_an_unchanged_end_hides_no_missed_tombstone(monkeypatch):
     table = Table()
     table.put(b"gone", b"kept")
-    table.round()
+    table.cycle()
     table.compact_away(b"gone")
     table.killed_before_the_comparison(monkeypatch)
     assert table.differences() == ["table-0: the copy may have keys that the source has deleted"]
@@ -99,17 +99,17 @@ def test_an_unchanged_end_hides_no_missed_tombstone(monkeypatch):
 def test_a_lost_journal_hides_no_missed_tombstone(monkeypatch):
     table = Table()
     table.put(b"gone", b"kept")
-    table.round()
+    table.cycle()
     table.compact_away(b"gone")
     table.killed_before_the_comparison(monkeypatch)
     table.run(topics.delete(table.new, JOURNAL))
-    assert [fault.kind for fault in table.round().faults] == [Kind.TOMBSTONES]
+    assert [fault.kind for fault in table.cycle().faults] == [Kind.TOMBSTONES]
 
 
 def test_a_key_that_is_rewritten_during_the_comparison_is_not_deleted(monkeypatch):
     table, read_some = Table(), tombstones.tails.read_some
     table.put(b"k")
-    table.round()
+    table.cycle()
 
     async def after_a_compaction(client, place, start, end):
         while client is table.old and (await visible(client, "table"))[0].offset == 0:

@@ -10,7 +10,7 @@ from raftlog.testing.disk import PowerCut
 from tests.soak import first
 
 CALLS_OF_MARK = 7
-"""Of the disk, to make the mark of a used log durable, and the first round's number."""
+"""Of the disk, to make the mark of a used log durable, and the first group commit's number."""
 
 
 @pytest.mark.parametrize("node", [1, 4], ids=["voter", "observer"])
@@ -68,7 +68,8 @@ def test_a_log_removed_with_its_mark_is_missed_by_what_it_belonged_to(node: int,
 @pytest.mark.parametrize("power", first(1, [True, False]), ids=["crash", "kill"])
 @pytest.mark.parametrize("node", first(1, [1, 4]), ids=["voter", "observer"])
 def test_a_first_run_that_ends_anywhere_can_be_followed_by_another(node: int, power: bool) -> None:
-    """Whatever a process does before its first round is durable must not look like a lost log."""
+    """Whatever a process does before its first group commit is durable must not look like a lost
+    log."""
     call = marked = 0
     while marked < CALLS_OF_MARK:
         call += 1

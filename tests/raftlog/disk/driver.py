@@ -1,7 +1,7 @@
 """A stand-in for the engine: random work on a Wal and SegmentLogs, with a model beside it.
 
-The model keeps, for every round written, what the groups looked like when it was. After a
-crash exactly one of these must come back: that of the last round recovered, which is none
+The model keeps, for every group commit written, what the groups looked like when it was. After a
+crash exactly one of these must come back: that of the last group commit recovered, which is none
 before the last one reported durable.
 """
 
@@ -133,7 +133,7 @@ class Driver:
             assert log.term(entry.index) == entry.term
             assert log.end_offset(entry.index) == entry.end
 
-    # Rounds
+    # Group commits
 
     def write(self) -> int:
         number = self.wal.last_round + 1

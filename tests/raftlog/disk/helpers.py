@@ -38,7 +38,7 @@ def durable(wal: Wal) -> int:
 
 
 def filled(fs: VirtualDisk, count: int, size: int = 1000, seed: int = 2) -> Wal:
-    """A log of one group, 7, with a durable round per entry."""
+    """A log of one group, 7, with a durable group commit per entry."""
     wal, _ = open_wal(fs, seed)
     wal.stage_create(7, b"seven")
     for index in range(1, count + 1):

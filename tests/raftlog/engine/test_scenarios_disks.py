@@ -122,7 +122,7 @@ class Test15MinorityLosesItsStorage:
 
 
 def flip(node: Node) -> None:
-    """One bit in the first round of the oldest segment, long since known to be durable."""
+    """One bit in the first group commit of the oldest segment, long since known to be durable."""
     segment = min(name for name in node.disk.listdir("wal") if name.endswith(".wal"))
     file = node.disk.open(f"wal/{segment}")
     place = file.pread(4096, 0).find(b"QRND")

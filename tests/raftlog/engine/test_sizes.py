@@ -33,7 +33,7 @@ COMMANDS = {
     segment_log.TAIL_BYTES,
     state_machine.COMMAND_BYTES_MAX,
 }
-HEADERS = (0, FRAME_BYTES, wal_format.ROUND_HEADER_BYTES + wal_format.ROW_BYTES)
+HEADERS = (0, FRAME_BYTES, wal_format.GROUP_COMMIT_HEADER_BYTES + wal_format.ROW_BYTES)
 SNAPSHOTS = {
     snapshot_transfer.SNAPSHOT_CHUNK_BYTES,
     2 * snapshot_transfer.SNAPSHOT_CHUNK_BYTES,

@@ -1,4 +1,4 @@
-"""WalSync: when a round is durable, and where its sync runs."""
+"""WalSync: when a group commit is durable, and where its sync runs."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from random import Random
 
 import pytest
 
-from raftlog.engine.wal_sync import INLINE_BYTES_MAX, Round, WalSync
+from raftlog.engine.wal_sync import INLINE_BYTES_MAX, PendingGroupCommit, WalSync
 from raftlog.testing.disk import VirtualDisk
 from raftlog.types import Entry, EntryKind
 from raftlog.wal.wal import Wal
@@ -62,7 +62,7 @@ class Rig:
         self.wal, _ = Wal.open(self.disk, "wal", random=Random(3))
         self.wal.stage_create(1, b"")
         self.reactor = Reactor()
-        self.durable: list[Round] = []
+        self.durable: list[PendingGroupCommit] = []
         self.failures: list[BaseException] = []
         self.index = 0
         self.sync = WalSync(
@@ -88,7 +88,7 @@ class Rig:
             self.reactor.run()
 
 
-def test_the_first_syncs_run_on_the_thread_and_a_fast_disks_small_rounds_in_place() -> None:
+def test_the_first_syncs_run_on_the_thread_and_a_fast_disks_small_group_commits_in_place() -> None:
     rig = Rig()
     rig.write()
     assert rig.sync.inline == 0 and len(rig.reactor.jobs) == 1
@@ -102,7 +102,7 @@ def test_the_first_syncs_run_on_the_thread_and_a_fast_disks_small_rounds_in_plac
     assert rig.durable[-1].number == rig.wal.last_round == rig.wal.durable_round
 
 
-def test_large_rounds_slow_disks_and_running_syncs_keep_to_the_thread() -> None:
+def test_large_group_commits_slow_disks_and_running_syncs_keep_to_the_thread() -> None:
     rig = Rig()
     rig.settle()
     before = rig.sync.inline
@@ -133,7 +133,7 @@ def test_zero_never_syncs_in_place() -> None:
 
 
 @pytest.mark.parametrize("in_place", [False, True])
-def test_a_failed_sync_is_reported_and_its_rounds_never_are(in_place: bool) -> None:
+def test_a_failed_sync_is_reported_and_its_group_commits_never_are(in_place: bool) -> None:
     rig = Rig(FAST_US if in_place else 0)
     rig.settle()
     reported = len(rig.durable)

@@ -14,7 +14,7 @@ FIRST = "wal/0000000000000001.wal"
 
 
 def _size_of_rounds(fs: VirtualDisk) -> list[int]:
-    """Where each round of the first segment begins; all of `filled`'s have the same size."""
+    """Where each group commit of the first segment begins; all of `filled`'s have the same size."""
     file = fs.open(FIRST)
     content = file.pread(file.size(), 0)
     starts = []
@@ -26,7 +26,7 @@ def _size_of_rounds(fs: VirtualDisk) -> list[int]:
 
 
 def test_every_durable_byte_is_guarded() -> None:
-    """Any byte of a round that a later one vouches for: CorruptLog, wherever the flip is."""
+    """Any byte of a group commit that a later one vouches for: CorruptLog, wherever the flip is."""
     probe = disk()
     filled(probe, 5, size=40).close(clean=False)
     starts = _size_of_rounds(probe)
@@ -36,21 +36,22 @@ def test_every_durable_byte_is_guarded() -> None:
         filled(fs, 5, size=40)
         fs.flip_bit(FIRST, place, bit=place % 8)
         fs.kill()
-        with pytest.raises(CorruptLog, match=r"wal/0000000000000001\.wal: round \d at byte"):
+        with pytest.raises(CorruptLog, match=r"wal/0000000000000001\.wal: group commit \d at byte"):
             open_wal(fs)
 
 
-def test_the_witness_guards_the_last_round() -> None:
+def test_the_witness_guards_the_last_group_commit() -> None:
     fs = disk()
     filled(fs, 5, size=40)
     fs.flip_bit(FIRST, _size_of_rounds(fs)[-1] + 70)
     fs.kill()
-    with pytest.raises(CorruptLog, match=r"before round 5\).* up to 5 had been durable"):
+    with pytest.raises(CorruptLog, match=r"before group commit 5\).* up to 5 had been durable"):
         open_wal(fs)
 
 
 def test_what_no_proof_that_reached_the_disk_covers_cannot_be_told_from_a_tear() -> None:
-    """A power loss may take the claims that were not synced: that of the last round is one."""
+    """A power loss may take the claims that were not synced: that of the last group commit is
+    one."""
     told = 0
     for seed in range(20):
         fs = disk(seed)
@@ -63,15 +64,15 @@ def test_what_no_proof_that_reached_the_disk_covers_cannot_be_told_from_a_tear()
             told += 1
         else:
             assert recovered.groups[7].last_index == 4
-            assert "before round 5" in recovered.cut
+            assert "before group commit 5" in recovered.cut
     assert 0 < told < 20
 
 
-def test_a_clean_shutdown_vouches_for_the_last_round_too() -> None:
+def test_a_clean_shutdown_vouches_for_the_last_group_commit_too() -> None:
     fs = disk()
     filled(fs, 5, size=40).close()
     fs.flip_bit(FIRST, _size_of_rounds(fs)[4] + 70)
-    with pytest.raises(CorruptLog, match="round 5"):
+    with pytest.raises(CorruptLog, match="group commit 5"):
         open_wal(fs)
 
 
@@ -93,7 +94,7 @@ def test_a_missing_segment(victim: int) -> None:
     assert len(names) > 3
     fs.unlink(f"wal/{names[victim]}")
     fs.kill()
-    with pytest.raises(CorruptLog, match=r"rounds? "):
+    with pytest.raises(CorruptLog, match=r"group commits? "):
         open_wal(fs)
 
 
@@ -108,8 +109,8 @@ def test_a_segment_whose_header_is_zeroed(victim: int) -> None:
         open_wal(fs)
 
 
-def test_a_torn_round_is_cut_even_when_later_ones_survived() -> None:
-    """Rounds in flight reach the disk in any order: the log ends at the first hole."""
+def test_a_torn_group_commit_is_cut_even_when_later_ones_survived() -> None:
+    """Group commits in flight reach the disk in any order: the log ends at the first hole."""
     fs = disk()
     wal = filled(fs, 2, size=40)
     for index in range(3, 7):

@@ -20,7 +20,7 @@ WITNESS = "wal/witness"
 
 
 def _on_a_spare(fs: VirtualDisk, count: int = 8) -> Wal:
-    """A log in one segment that was a spare, with a durable round per entry."""
+    """A log in one segment that was a spare, with a durable group commit per entry."""
     wal, _ = open_wal(fs)
     _spare(wal)
     wal.stage_create(7, b"seven")
@@ -249,7 +249,7 @@ def test_the_only_segment_tampered_with_while_the_process_is_down(tamper, clean:
     fs.kill()
     tamper(fs, _newest(fs))
     with pytest.raises(
-        CorruptLog, match=r"rounds up to 8 had been durable, according to wal/witness"
+        CorruptLog, match=r"those up to 8 had been durable, according to wal/witness"
     ):
         open_wal(fs)
 
@@ -261,13 +261,13 @@ def test_a_log_closed_in_order_is_guarded_through_a_power_loss(tamper, seed: int
     _on_a_spare(fs).close()
     fs.crash()
     tamper(fs, _newest(fs))
-    with pytest.raises(CorruptLog, match="rounds up to 8 had been durable"):
+    with pytest.raises(CorruptLog, match="those up to 8 had been durable"):
         open_wal(fs)
 
 
 @pytest.mark.parametrize("seed", range(12))
 def test_the_newest_segment_removed_after_a_power_loss(seed: int) -> None:
-    """That it was there is durable before its first round is reported to be."""
+    """That it was there is durable before its first group commit is reported to be."""
     fs = disk(seed)
     wal = _on_a_spare(fs, 14)
     wal.stage_entries(7, [entry(15, bytes(3000))])
@@ -275,7 +275,7 @@ def test_the_newest_segment_removed_after_a_power_loss(seed: int) -> None:
     assert wal.statistics().rolls == 2
     fs.crash()
     fs.unlink(_newest(fs))
-    with pytest.raises(CorruptLog, match="rounds up to 15 had been durable"):
+    with pytest.raises(CorruptLog, match="those up to 15 had been durable"):
         open_wal(fs)
 
 
@@ -289,12 +289,12 @@ def test_a_segment_that_grows_is_guarded_by_the_witness_alone() -> None:
     fs.kill()
     assert list_files(fs, "wal").found[-1].header.size == 0
     _cut(fs, _newest(fs), 2000)
-    with pytest.raises(CorruptLog, match=r"before round 2.* up to 2 had been durable"):
+    with pytest.raises(CorruptLog, match=r"before group commit 2.* up to 2 had been durable"):
         open_wal(fs)
 
 
 def test_the_mark_of_an_orderly_shutdown_is_not_claimed() -> None:
-    """Its number is given again: a crash in the first round after it must not be refused."""
+    """Its number is given again: a crash in the first group commit after it must not be refused."""
     for seed in range(30):
         fs = disk(seed)
         _on_a_spare(fs, 3).close()

@@ -29,7 +29,8 @@ def test_a_failed_sync_is_final() -> None:
 
 
 def test_after_a_failed_sync_the_page_cache_is_not_believed() -> None:
-    """The next process reads the lost round from the cache: it must make it durable itself."""
+    """The next process reads the lost group commit from the cache: it must make it durable
+    itself."""
     for seed in range(20):
         fs = disk(seed)
         wal = filled(fs, 3)

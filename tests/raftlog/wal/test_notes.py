@@ -1,4 +1,4 @@
-"""Notes of the write-ahead log travel with other rounds, and outlast its segments."""
+"""Notes of the write-ahead log travel with other group commits, and outlast its segments."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ def reopened(disk):
     return Wal.open(disk, "wal", part_bytes=4096, random=Random(disk.calls))[0]
 
 
-def test_a_note_causes_no_round_and_is_durable_with_the_next():
+def test_a_note_causes_no_group_commit_and_is_durable_with_the_next():
     disk = VirtualDisk(Random(1))
     wal = reopened(disk)
     wal.set_note(7, b"first")

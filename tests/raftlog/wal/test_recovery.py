@@ -25,7 +25,7 @@ from tests.raftlog.disk.helpers import (
 
 
 def _several_unproven_segments(seed: int) -> VirtualDisk:
-    """Three segments whose rounds are all durable, and no header that says so of any."""
+    """Three segments whose group commits are all durable, and no header that says so of any."""
     fs = disk(seed)
     wal, _ = open_wal(fs)
     wal.stage_create(7, b"seven")

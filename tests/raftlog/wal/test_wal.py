@@ -55,7 +55,7 @@ def test_nothing_staged_writes_nothing() -> None:
     assert fs.calls == calls
 
 
-def test_a_round_is_one_write() -> None:
+def test_a_group_commit_is_one_write() -> None:
     fs = disk()
     wal = filled(fs, 1)
     calls = fs.calls
@@ -65,7 +65,7 @@ def test_a_round_is_one_write() -> None:
     assert fs.calls == calls + 1
 
 
-def test_a_round_is_not_durable_before_a_sync_job_returned() -> None:
+def test_a_group_commit_is_not_durable_before_a_sync_job_returned() -> None:
     wal = filled(disk(), 1)
     early = wal.sync_job()
     wal.stage_entries(7, [entry(2)])
@@ -245,7 +245,7 @@ def test_recycling_keeps_what_idle_groups_need() -> None:
 
 
 def test_stale_frames_of_a_recycled_file_do_not_replay() -> None:
-    """The file that is written again still holds whole valid rounds of its earlier life."""
+    """The file that is written again still holds whole valid group commits of its earlier life."""
     fs = disk()
     wal = filled(fs, 40)
     wal.stage_checkpoint(7, Checkpoint(position(40), b""))
@@ -296,7 +296,7 @@ def test_clean_close_needs_no_copy_and_keeps_spares() -> None:
     assert len(replayed(recovered)) == 4
 
 
-def test_more_records_than_a_round_holds(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_more_records_than_a_group_commit_holds(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(wal_module, "RECORDS_MAX", 10)
     fs = disk()
     wal = filled(fs, 1, size=10)
@@ -369,7 +369,7 @@ def test_no_write_begins_a_page_of_a_spare_without_filling_it(monkeypatch) -> No
         pwrite(file, buffers, offset)
 
     wal.stage_create(1, b"")
-    wal._synced_rounds.mark_used()
+    wal._witness.mark_used()
     monkeypatch.setattr(VirtualFile, "pwrite", checked)
     entries = [entry(index, bytes([index]) * 333 * index) for index in range(1, 16)]
     for each in entries:

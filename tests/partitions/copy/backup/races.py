@@ -2,7 +2,7 @@
 
     python -m tests.partitions.copy.backup.races [SEEDS [FIRST]]
 
-The source is a model, so that a seed has many rounds. Each step runs one process up to its next
+The source is a model, so that a seed has many cycles. Each step runs one process up to its next
 request, and every change of the bucket is checked.
 """
 
@@ -185,7 +185,7 @@ class World:
             self.counts["removed segments"] += key in self.segments
             for each in (self.objects, self.points, self.segments):
                 each.pop(key, None)
-        if not keys[0].startswith(layout.ROUNDS):
+        if not keys[0].startswith(layout.CYCLES):
             self.check()
 
     def check(self):
@@ -222,8 +222,8 @@ class World:
             ends = {id: span.end for id, span in self.topics.items()}
             is_full = writer.target.is_full and self.points
             before = [*self.points[max(self.points)].partitions()] if is_full else []
-            await writer.round()
-            assert not writer.target.rounds.damage, f"false alarm: {writer.target.rounds.damage}"
+            await writer.cycle()
+            assert not writer.target.cycles.damage, f"false alarm: {writer.target.cycles.damage}"
             self.counts["rounds"] += 1
             self.promised_ends |= {id: max(ends[id], self.promised_ends.get(id, 0)) for id in ends}
             self.replaced |= {(topic.id, copy.generation) for topic, _, copy, _ in before}
@@ -264,7 +264,7 @@ class World:
         }
         for owner in map(layout.owner_of, self.segments):
             assert owner.end > starts.get(owner[:2], owner.end), "garbage"
-        assert not [key for key in self.objects if key.startswith(layout.ROUNDS)], "garbage"
+        assert not [key for key in self.objects if key.startswith(layout.CYCLES)], "garbage"
 
     def start(self, work):
         self.waiting[work] = self.step

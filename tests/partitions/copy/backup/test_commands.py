@@ -49,7 +49,7 @@ async def point(site, clock_error_ms=0, **options):
     """Make a recovery point, and return its time."""
     process = site.process()
     process.clock_error_ms = clock_error_ms
-    return (await process.backup(**options).round()).survey.taken_ms
+    return (await process.backup(**options).cycle()).survey.taken_ms
 
 
 def times(site):
@@ -113,11 +113,11 @@ async def test_a_backup_of_another_topic_in_between_hides_no_accident(site):
 async def test_a_backup_of_another_topic_in_between_hides_no_missed_tombstone(site):
     await site.topic("other")
     writer = site.process().backup()
-    await writer.round()
-    rounds = writer.target.rounds
+    await writer.cycle()
+    cycles = writer.target.cycles
     fault = Fault(kind=Kind.TOMBSTONES, topic="t", partition=0, start=0, end=3, text="too slow")
-    await rounds.announce(rounds.point.survey.cluster_id)
-    await rounds.publish(replace(rounds.point, faults=[fault]))
+    await cycles.announce(cycles.point.survey.cluster_id)
+    await cycles.publish(replace(cycles.point, faults=[fault]))
     await point(site, topics=["other"])
     await point(site)
     assert (await site.restore()).differences == [str(fault)]
@@ -175,7 +175,7 @@ async def test_a_partition_that_was_never_copied_is_named_by_all(site, monkeypat
     writer = site.process().backup()
     with monkeypatch.context() as patched:
         patched.setattr(survey, "_spans", without_leaders)
-        created = writer.compare(await writer.round())
+        created = writer.compare(await writer.cycle())
     for found in (
         created,
         await verification.verify(site.process().repository),
@@ -215,7 +215,7 @@ async def test_missing_users_are_a_difference_if_they_were_wanted_and_could_be_s
         patched.setattr(users, "export_credentials", export)
         patched.setattr(survey, "user_names", names)
         writer = site.process().backup(passphrase=None if why == "no passphrase" else "secret")
-        assert writer.compare(await writer.round()).differences == []
+        assert writer.compare(await writer.cycle()).differences == []
     restore = await site.restore(options=Options(without_credentials=why == "as was asked"))
     (text,) = restore.differences + restore.plan.notices
     assert why in text and bool(restore.differences) == is_difference
@@ -292,16 +292,16 @@ async def test_only_the_first_cycle_of_a_follower_ends_at_an_error_of_the_store(
     fail(False)
     process, results = site.process(), []
     writer = process.backup()
-    await writer.round()
+    await writer.cycle()
     fail(True)
     site.source.spawn(writer.follow(0.1, results.append))
     await site.sleep(20 * SECOND_US)
     assert [str(each) for each in results] == [str(error)] * 5  # after 0, 1, 2, 4 and 8 s
-    assert writer.progress.failed_rounds == 5
+    assert writer.progress.failed_cycles == 5
     fail(False)
     await site.sleep(14 * SECOND_US)
     await process.kill()
-    assert writer.progress.rounds > 2
+    assert writer.progress.cycles > 2
 
 
 @simulated
@@ -339,10 +339,10 @@ async def test_a_point_that_leaves_out_every_topic_is_an_accident(site):
 @simulated
 async def test_a_follower_notices_that_objects_have_disappeared(site, lost):
     writer = site.process().backup()
-    await writer.round()
+    await writer.cycle()
     for key in [key for key in site.bucket.objects if key.startswith(lost)]:
         del site.bucket.objects[key]
-    await writer.round()
+    await writer.cycle()
     assert writer.progress.faults == 1 and layout.VERSION_KEY in site.bucket.objects
     await site.restore()
     assert await values(site.new, "t") == SAVED
@@ -452,14 +452,14 @@ async def test_a_late_request_of_the_interrupted_restore_is_no_fault(site):
 
 
 @simulated
-async def test_a_round_and_the_newest_point_cost_the_same_after_a_long_history(site, tmp_path):
+async def test_a_cycle_and_the_newest_point_cost_the_same_after_a_long_history(site, tmp_path):
     site.bucket.page_objects, costs = 10, []
-    for rounds in (35, 335):
-        await site.topic(name := f"t{rounds}")
-        await site.write(name, *[b"old"] * rounds)
+    for cycles in (35, 335):
+        await site.topic(name := f"t{cycles}")
+        await site.write(name, *[b"old"] * cycles)
         writer = site.process().backup(topics=[name])
-        await writer.round()
-        generate(root := tmp_path / name, writer.target.rounds.point)
+        await writer.cycle()
+        generate(root := tmp_path / name, writer.target.cycles.point)
         site.bucket.objects = {str(f.relative_to(root)): f.read_bytes() for f in root.rglob("*.*")}
         await site.write(name, b"new")
         site.bucket.requests.clear()
@@ -481,7 +481,7 @@ async def test_the_newest_points_of_version_1_are_found_without_listing_all(site
         site.bucket.requests.clear()
         assert await repository.newest_points(1) == keys[-1:]
         assert site.bucket.requests.total() <= requests_max
-        keys.append(f"{layout.round_prefix(layout.POINTS, 1)}_{0:015}_00000000.json.gz")
+        keys.append(f"{layout.cycle_prefix(layout.POINTS, 1)}_{0:015}_00000000.json.gz")
         site.bucket.objects[keys[-1]] = b""
         for count in (2, 19, 50, 5000):
             assert await repository.newest_points(count) == keys[-count:]

@@ -7,7 +7,7 @@ from collections import Counter
 import pytest
 
 from partitions.copy.backup import pruning
-from partitions.copy.backup.rounds import Rounds
+from partitions.copy.backup.cycles import BackupCycles
 from partitions.copy.backup.target import BackupTarget
 from tests.partitions.copy.backup.races import run_seed
 from tests.partitions.copy.kit import mutate
@@ -24,13 +24,18 @@ MUTANTS = {
     ),
     "drafts are not read": (PRUNE._read_drafts, "key >= oldest_key", "False", "lost"),
     "one segment too many": (pruning._Needs.can_spare, "end <= self", "0 <= self", "lost"),
-    "old decisions": (Rounds.publish, "await self._log.read()", "self.decided", "lost|full"),
-    "condemned records are used": (Rounds._check, "span.start < span.end", "False", "lost records"),
-    "files outlive their point": (Rounds._check, "if has_old_files", "if False", "lost file"),
-    "rounds are not announced": (Rounds.announce, "*notes, ", "", "stale"),
+    "old decisions": (BackupCycles.publish, "await self._log.read()", "self.decided", "lost|full"),
+    "condemned records are used": (
+        BackupCycles._check,
+        "span.start < span.end",
+        "False",
+        "lost records",
+    ),
+    "files outlive their point": (BackupCycles._check, "if has_old_files", "if False", "lost file"),
+    "cycles are not announced": (BackupCycles.announce, "*notes, ", "", "stale"),
     "a replaced copy is continued": (BackupTarget._is_usable, "max(full,", "max(0,", "full"),
     "a full copy is not handed over": (
-        Rounds.hand_over,
+        BackupCycles.hand_over,
         "return own",
         "return True or own",
         "full",

@@ -86,7 +86,7 @@ THRESHOLDS = sorted(
         seam.PART_BYTES,
     }
 )
-ROUND_BYTES = wal_format.ROUND_HEADER_BYTES + wal_format.ROW_BYTES
+GROUP_COMMIT_BYTES = wal_format.GROUP_COMMIT_HEADER_BYTES + wal_format.ROW_BYTES
 """What the write-ahead log adds to a batch. No other header is longer."""
 SETTINGS = {
     "wal.reference.min.bytes": str(REFERENCE_BYTES),
@@ -257,11 +257,11 @@ def test_thresholds_up_to_a_megabyte(kind):
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("threshold", [each for each in THRESHOLDS if each >= MIB])
 def test_larger_thresholds(kind, threshold):
-    Walk(kind, around([threshold], (0, -1, 1, ROUND_BYTES))).run()
+    Walk(kind, around([threshold], (0, -1, 1, GROUP_COMMIT_BYTES))).run()
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("threshold", [each for each in THRESHOLDS if each <= MIB])
 def test_every_size_that_a_header_takes_across_a_threshold(kind, threshold):
-    Walk(kind, around([threshold], range(ROUND_BYTES + 2, -3, -1))).run()
+    Walk(kind, around([threshold], range(GROUP_COMMIT_BYTES + 2, -3, -1))).run()

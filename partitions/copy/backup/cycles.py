@@ -1,4 +1,4 @@
-"""How a writer takes its place among others: it announces a round, and publishes its result."""
+"""How a writer takes its place among others: it announces a cycle, and publishes its result."""
 
 from __future__ import annotations
 
@@ -11,19 +11,19 @@ from partitions.copy.model import Refused, Unavailable
 
 
 class Outdated(Unavailable):
-    """The backup has changed under this round. The next one keeps what is still of use."""
+    """The backup has changed under this cycle. The next one keeps what is still of use."""
 
 
-class Rounds:
-    """The rounds of one writer. Methods raise CopyError."""
+class BackupCycles:
+    """The cycles of one writer. Methods raise CopyError."""
 
     def __init__(self, repository: Repository) -> None:
         self.number = 0
         self.key = ""
         self.point: Point | None = None
-        """This is the base of the round, and after `publish` its result. `key` is its key."""
+        """This is the base of the cycle, and after `publish` its result. `key` is its key."""
         self.decided = Decisions()
-        """These are the decisions as of the round's announcement."""
+        """These are the decisions as of the cycle's announcement."""
         self.damage: list[str] = []
         self.has_lost_objects = False
         """What this writer has written may be gone. The caller resets this."""
@@ -33,7 +33,7 @@ class Rounds:
         self._notes: list[str] = []
 
     async def announce(self, cluster_id: str) -> None:
-        """Find the newest recovery point, and take a higher number than all rounds so far."""
+        """Find the newest recovery point, and take a higher number than all cycles so far."""
         newest = self.key if layout.number_of(self.key) else await self._newest()
         notes, keys = await self._since(layout.number_of(newest))
         self.decided = await self._log.read()
@@ -55,7 +55,7 @@ class Rounds:
         return max(await self._repository.newest_points(1), default="")
 
     async def _since(self, number: int) -> tuple[Packed[str], list[str]]:
-        """List the notes and the points from a round on. A note stays until its point is there."""
+        """List the notes and the points from a cycle on. A note stays until its point is there."""
         notes = await self._repository.notes(number)
         return notes, [each.key for each in await self._repository.points(number or 1)]
 
@@ -101,12 +101,12 @@ class Rounds:
             self._cluster_id = cluster_id
 
     async def publish(self, point: Point) -> None:
-        """Write the round's recovery point, unless a prune may remove something that it needs."""
+        """Write the cycle's recovery point, unless a prune may remove something that it needs."""
         key, data = layout.encode_point(self.number, point)
         await self._repository.put(layout.draft_key(key), data)
         self._check(key, point, await self._log.read())
         if not await self._repository.exists(layout.VERSION_KEY):
-            self._forget("objects have disappeared during the round")
+            self._forget("objects have disappeared during the cycle")
             raise Outdated(self.damage[-1])
         await self._repository.put(key, data)
         self.key, self.point = key, point
@@ -119,14 +119,14 @@ class Rounds:
         # Files are not condemned one by one: those of the base stay as long as the base does.
         has_old_files = any(layout.number_of(f.key) != self.number for f in point.files.values())
         if (self.key if has_old_files else key) < decided.oldest_point:
-            raise Outdated("a prune has overtaken this round")
+            raise Outdated("a prune has overtaken this cycle")
         for topic, place, copy, span in point.partitions():
             if span.start < span.end and decided.condemns(place, copy.generation, span.start):
-                raise Outdated(f"a prune has condemned records of {topic.name} during this round")
+                raise Outdated(f"a prune has condemned records of {topic.name} during this cycle")
 
     async def hand_over(self) -> bool:
         """Make all writers continue the copies of this point. Returns whether it is the newest:
-        otherwise, only the points of later rounds are sure to have them."""
+        otherwise, only the points of later cycles are sure to have them."""
         assert self.point is not None
         copies = self.point.partitions()
         generations = {layout.name_of(place): copy.generation for _, place, copy, _ in copies}

@@ -1,18 +1,19 @@
-"""The `witness` file, which records the last round known to be durable.
+"""The `witness` file, which records the last group commit known to be durable.
 
-A round's header states that the rounds before it were durable. So if the end of the log is lost
-(the newest file removed, cut or zeroed), the rest of the log does not show it, but this file does:
-after each sync job, the last round that the job made durable is written here. That write is not
-synced. It survives the end of the process, and also a power loss if the kernel had written it back.
-The file is synced where that is rare: with the first round of each segment, at a clean shutdown,
-and after recovery from an unclean stop.
+A group commit's header states that the group commits before it were durable. So if the end of the
+log is lost (the newest file removed, cut or zeroed), the rest of the log does not show it, but this
+file does: after each sync job, the last group commit that the job made durable is written here.
+That write is not synced. It survives the end of the process, and also a power loss if the kernel
+had written it back. The file is synced where that is rare: with the first group commit of each
+segment, at a clean shutdown, and after recovery from an unclean stop.
 
-The recorded round may be too old, but is never too new. Records alternate between two pages, so
-that a torn write leaves the previous record readable. A missing or unfinished file claims nothing.
+The recorded group commit may be too old, but is never too new. Records alternate between two pages,
+so that a torn write leaves the previous record readable. A missing or unfinished file claims
+nothing.
 
 If the whole directory is removed, this file is lost too. So a marker file next to the directory
-records that there was a log. It is made when the first round is durable, before any promise is
-sent, and is never removed.
+records that there was a log. It is made when the first group commit is durable, before any promise
+is sent, and is never removed.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ _CLAIM: Final = Struct("<8sI4xQ")
 _CRC: Final = Struct("<I")
 
 
-class SyncedRounds:
+class Witness:
     """The open `witness` file of a log, created if missing. Raises OSError and CorruptLog.
 
     The caller syncs the directory to make a new file's name durable.
@@ -52,12 +53,12 @@ class SyncedRounds:
         self._fs = fs
         self._mark = directory + MARK_SUFFIX
         self.used = fs.exists(self._mark)
-        """True if the directory has ever held a durable round."""
+        """True if the directory has ever held a durable group commit."""
         self._file = fs.open(self.path, create=True)
         content = self._file.pread(SLOTS * SLOT_BYTES, 0)
         claims = _claims(self.path, content)
         self.round = max(claims)
-        """The last round recorded as durable; 0 if none."""
+        """The last group commit recorded as durable; 0 if none."""
         self._slot = claims.index(self.round)
         if len(content) < SLOTS * SLOT_BYTES:
             # Allocated now, so that later records need no disk space.
@@ -65,7 +66,7 @@ class SyncedRounds:
             self._file.sync()
 
     def record(self, number: int) -> None:
-        """Record that round `number` is durable, unless a later one is recorded already."""
+        """Record that group commit `number` is durable, unless a later one is recorded already."""
         if number <= self.round:
             return
         self.round = number
@@ -84,7 +85,7 @@ class SyncedRounds:
         self.used = True
 
     def record_sync(self, number: int, segments: Sequence[WalSegment]) -> None:
-        """Record a sync of `segments` up to round `number`, durably if one of them has no record
+        """Record a sync of `segments` up to `number`, durably if one of them has no record
         yet.
 
         Runs on a storage thread. Concurrent jobs may record in any order: each record is true, and
@@ -109,7 +110,7 @@ class SyncedRounds:
 
 
 def last_synced(fs: FileSystem, directory: str) -> int:
-    """The last round that is recorded as durable, or 0. It only reads."""
+    """The last group commit that is recorded as durable, or 0. It only reads."""
     path = f"{directory}/{NAME}"
     if not fs.exists(path):
         return 0
@@ -134,7 +135,7 @@ def _encode(number: int) -> bytes:
 
 
 def _decode(path: str, slot: bytes) -> int:
-    """The recorded round; 0 if the slot is empty, torn or damaged."""
+    """The recorded group commit; 0 if the slot is empty, torn or damaged."""
     if len(slot) < _CLAIM.size + _CRC.size:
         return 0
     magic, version, number = _CLAIM.unpack_from(slot)
