@@ -43,8 +43,8 @@ behind, and Kafka, which takes a connection's requests one by one, never catches
 SWITCH_S: Final = 0.0005
 """How long a thread may keep the others waiting. Python's 5 ms would show in the latencies."""
 _NUMBER: Final = struct.Struct(">q")
-_MARK_BYTES: Final = 4
-"""A key at the fixed rate is a mark of the run, and the record's number."""
+_MARKER_BYTES: Final = 4
+"""A key at the fixed rate is a marker of the run, and the record's number."""
 
 
 @dataclass(slots=True)
@@ -188,7 +188,7 @@ class _Measuring:
         return found
 
     def _pace(self, producer: Producer, per_second: float) -> Pacer:
-        plan, (name, partitions, _), mark = self.plan, self.topic, os.urandom(_MARK_BYTES)
+        plan, (name, partitions, _), marker = self.plan, self.topic, os.urandom(_MARKER_BYTES)
         watch = self._watch(f"at {per_second:,g} a second", 1 / per_second)
         counts = plan.warmup.at(per_second), max(plan.counted.at(per_second), 1)
 
@@ -196,7 +196,7 @@ class _Measuring:
             pacer.acknowledged(number, "" if error is None else clients.told(error))
 
         def send(number: int) -> bool:
-            value, key = plan.values[number % len(plan.values)], mark + _NUMBER.pack(number)
+            value, key = plan.values[number % len(plan.values)], marker + _NUMBER.pack(number)
             try:
                 producer.produce(
                     name, value, key, number % partitions, on_delivery=partial(report, number)
@@ -213,7 +213,7 @@ class _Measuring:
         with self._reader(self._offsets()) as reader, _switching_often():
             pacer = Pacer(per_second, *counts, time.perf_counter)
             ends = dict.fromkeys(range(partitions), sys.maxsize)
-            take = partial(_receive, pacer, mark, threading.Lock())
+            take = partial(_receive, pacer, marker, threading.Lock())
             reading = started(lambda: complete(reader.read(ends, take)))
             with _polled(producer):
                 pacer.run(send, time.sleep, look, self.target.timeout_s)
@@ -239,14 +239,14 @@ class _Measuring:
                 return
 
 
-def _receive(pacer: Pacer, mark: bytes, turn: threading.Lock, batches: Batches) -> None:
+def _receive(pacer: Pacer, marker: bytes, turn: threading.Lock, batches: Batches) -> None:
     """Others may write to the user's topic too."""
-    at_s, size = time.perf_counter(), len(mark) + _NUMBER.size
+    at_s, size = time.perf_counter(), len(marker) + _NUMBER.size
     records = (each for _, batch in batches for each in iter_records(batch, errors="replace"))
     keys = (record.key or b"" for record in records)
-    ours = (key for key in keys if len(key) == size and key[: len(mark)] == mark)
+    ours = (key for key in keys if len(key) == size and key[: len(marker)] == marker)
     with turn:
-        pacer.received((_NUMBER.unpack_from(key, len(mark))[0] for key in ours), at_s)
+        pacer.received((_NUMBER.unpack_from(key, len(marker))[0] for key in ours), at_s)
 
 
 def _cores(begin: float, cpu_begin: float) -> float:

@@ -129,13 +129,13 @@ def _json(result: Relation) -> Iterator[str]:
 
     DuckDB would round long numbers within values of the type JSON. So these pass it as marked text.
     """
-    mark = uuid4().hex
-    marked = re.compile(f'"{mark}([0-9A-F]*)"')
+    marker = uuid4().hex
+    marked = re.compile(f'"{marker}([0-9A-F]*)"')
 
     def protected(value: str, kind: Any, column: str) -> str:
         is_long, hidden = (
             f"regexp_matches({value}, '[0-9.]{{16}}')",
-            f"'{mark}' || hex({value}::varchar)",
+            f"'{marker}' || hex({value}::varchar)",
         )
         return f"if({is_long}, to_json({hidden}), {value})" if str(kind) == "JSON" else value
 

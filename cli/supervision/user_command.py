@@ -35,15 +35,15 @@ _BEYOND_HELP: Final = "BUS FPE ILL KILL SEGV SYS TRAP"
 _NO_PROCESS: Final = 2**31 - 1
 
 
-def _new_mark() -> int:
+def _new_marker() -> int:
     return (1 << 61) + secrets.randbits(60)
 
 
-class Marks:
+class ProcessMarkers:
     """Marks commands, so that one reaper finds them if this process is killed. Threads share it."""
 
     def __init__(self) -> None:
-        self._base = _new_mark()
+        self._base = _new_marker()
         self._reaper = Reaper(self._base)
         self._numbers = count()
         self._running: set[int] = set()
@@ -51,9 +51,9 @@ class Marks:
 
     @contextmanager
     def reaped(self) -> Iterator[int]:
-        """Give the mark for a command that is killed if the block fails, or if this process is
+        """Give the marker for a command that is killed if the block fails, or if this process is
         killed in it."""
-        number = _NO_PROCESS - next(self._numbers) % 2**30  # No group has it: only the mark counts.
+        number = _NO_PROCESS - next(self._numbers) % 2**30  # No group has it: the marker counts.
         self._tell(self._running.add, number)
         try:
             yield self._base + number
@@ -74,10 +74,10 @@ class Marks:
 
 
 @contextmanager
-def reaped_mark() -> Iterator[int]:
-    """Give the mark for a single command, as `Marks.reaped` does."""
-    with closing(Marks()) as marks, marks.reaped() as mark:
-        yield mark
+def reaped_marker() -> Iterator[int]:
+    """Give the marker for a single command, as `ProcessMarkers.reaped` does."""
+    with closing(ProcessMarkers()) as markers, markers.reaped() as marker:
+        yield marker
 
 
 @contextmanager
@@ -103,7 +103,7 @@ class UserCommand:
         lock_left: Callable[[], float],
         should_stop: Callable[[], bool],
         grace_s: float,
-        mark: int = 0,
+        marker: int = 0,
         is_urgent: Callable[[], bool] = lambda: False,
         **options: Any,
     ) -> None:
@@ -116,10 +116,10 @@ class UserCommand:
         self._is_urgent = is_urgent
         self._kill_at_s = inf
         self._was_told = False
-        mark = mark or _new_mark()
-        with marking(mark):
+        marker = marker or _new_marker()
+        with marking(marker):
             self.process: subprocess.Popen[bytes] = subprocess.Popen(command, **options)
-        self._tree = ProcessTree(self.process.pid, mark)
+        self._tree = ProcessTree(self.process.pid, marker)
         self._tree.include(self.process.pid)
         has_group = options.get("process_group") == 0
         self._poll = TerminalLoan(self.process).poll if has_group else self.process.poll

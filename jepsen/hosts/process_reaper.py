@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import IO, Final
 
 from jepsen.hosts import process_tree
-from jepsen.hosts.process_tree import MARK, ProcessTree
+from jepsen.hosts.process_tree import MARKER, ProcessTree
 
 _REAPER: Final = """
 while read -r what pids; do
@@ -22,7 +22,7 @@ while read -r what pids; do
 done
 [ -z "$nodes" ] || "$@" $nodes || for node in $nodes; do kill -9 "-$node"; done
 """
-_NODE: Final = f'mark=$(($1 + $$)); shift; {MARK}; echo "also $$" >&0; exec "$@" </dev/null'
+_NODE: Final = f'mark=$(($1 + $$)); shift; {MARKER}; echo "also $$" >&0; exec "$@" </dev/null'
 
 
 class Reaper:
@@ -34,7 +34,7 @@ class Reaper:
 
     def __init__(self, base: int = 0) -> None:
         self._base = base or (1 + secrets.randbits(29)) << 32
-        """A node's mark is this plus the id of its first process."""
+        """A node's marker is this plus the id of its first process."""
         kill = [sys.executable, "-I", process_tree.__file__, str(self._base)]
         self._process = subprocess.Popen(
             ["/bin/sh", "-c", _REAPER, "sh", *kill],

@@ -1,8 +1,9 @@
 """All processes of a node, also those in other groups and sessions, like PostgreSQL's.
 
 They are the process group of its first process, and all descendants. An orphan is found by its
-mark: the limit on file locks, which Linux ignores and hands down. Unlike the environment, it is not
-cleared or overwritten with a title. Without /proc, `ps` lists the processes, and there is no mark.
+marker: the limit on file locks, which Linux ignores and hands down. Unlike the environment, it is
+not cleared or overwritten with a title. Without /proc, `ps` lists the processes, and there is no
+marker.
 
 This module runs alone, when a run has been killed, so it only uses the standard library:
 
@@ -23,7 +24,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from typing import Final, Literal, NamedTuple
 
 State = Literal["running", "paused", "down"]
-MARK: Final = '{ ulimit -S -w "$mark" || ulimit -S -x "$mark"; } 2>/dev/null'
+MARKER: Final = '{ ulimit -S -w "$mark" || ulimit -S -x "$mark"; } 2>/dev/null'
 """Marks a shell, and all that it starts. dash and bash have different letters."""
 SIGNAL_S: Final = 5.0
 """How long to wait for the effect of a signal."""
@@ -37,13 +38,13 @@ _marking: Final = threading.Lock()
 
 
 @contextmanager
-def marking(mark: int) -> Iterator[None]:
+def marking(marker: int) -> Iterator[None]:
     """Like MARK, for the processes that this one starts in the block."""
     with _marking, ExitStack() as stack:
         if sys.platform == "linux":
             before = resource.getrlimit(_RLIMIT_LOCKS)
             with suppress(ValueError):  # There is a hard limit.
-                resource.setrlimit(_RLIMIT_LOCKS, (mark, before[1]))
+                resource.setrlimit(_RLIMIT_LOCKS, (marker, before[1]))
                 stack.callback(resource.setrlimit, _RLIMIT_LOCKS, before)
         yield
 
@@ -114,13 +115,13 @@ def _send(pids: Iterable[int], number: int) -> None:
 class ProcessTree:
     """The processes that descend from `root`, the leader of a process group. It may have ended."""
 
-    def __init__(self, root: int, mark: int) -> None:
+    def __init__(self, root: int, marker: int) -> None:
         self._root = root
-        self._mark = f" {mark} "
+        self._marker = f" {marker} "
         self._included: set[int] = set()
 
     def include(self, *pids: int) -> None:
-        """These belong to it for as long as they run, even without its group and mark."""
+        """These belong to it for as long as they run, even without its group and marker."""
         self._included.update(pids)
 
     def _members(self) -> dict[int, str]:
@@ -137,7 +138,9 @@ class ProcessTree:
         return found
 
     def _is_own(self, process: _Process, limits: str) -> bool:
-        return process.group == self._root or process.pid in self._included or self._mark in limits
+        return (
+            process.group == self._root or process.pid in self._included or self._marker in limits
+        )
 
     def state(self) -> State:
         """`running` if any process is."""

@@ -41,7 +41,7 @@ def go_on_before_the_target_commits(patch: Patch) -> None:
 
     def hasty(self: Deliveries, group: int, room_id: bytes, *rest: Any) -> None:
         batches, time_ms, done = rest
-        send(self, group, room_id, batches, time_ms, lambda mark: None)
+        send(self, group, room_id, batches, time_ms, lambda last_sequence: None)
         done(max(batches, default=0))
 
     patch.setattr(Deliveries, "send", hasty)

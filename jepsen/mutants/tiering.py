@@ -188,7 +188,7 @@ def never_upload_again(patch: Patch) -> None:
 
 @mutant()
 def take_not_found_for_lost(patch: Patch) -> None:
-    """An object counts as lost, although the cluster's mark is missing too."""
+    """An object counts as lost, although the cluster's marker is missing too."""
     patch.setattr(ClusterObjectStore, "_sure", lambda self, done: done)
 
 

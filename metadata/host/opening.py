@@ -19,7 +19,7 @@ from metadata.host.peers import Peers, checked_moves
 from metadata.host.protection import Protection
 from metadata.rpc import Rpc
 from metadata.store import arguments
-from metadata.store.level_mark import LevelMark
+from metadata.store.level_marker import LevelMarker
 from metadata.store.member import Member, StoreLimits, checked_limits, member_of
 from metadata.store.membership import check_address
 from metadata.store.state.machine import ENTRY_BYTES_MAX, GROUP, Objects, StoreMachine
@@ -64,7 +64,7 @@ class _Opened:
         machine = StoreMachine(objects)
         machine.on_allocated = Heap().tidy
         self._replica = MachineReplica(machine, command_bytes_max=ENTRY_BYTES_MAX)
-        self._mark = LevelMark(peers.fs, self._replica)
+        self._marker = LevelMarker(peers.fs, self._replica)
         host.add_replica(GROUP, self._replica)
         self.member: Member
         self.connections: Connections
@@ -77,7 +77,7 @@ class _Opened:
         engine.on_peer_lost = lambda peer: rpc.disconnected(peer.node)
         properties = self._peers.properties
         self.member = member_of(engine, rpc, self._replica, properties, self._limits)
-        self.member.upgrades.on_raised = self._mark.applied
+        self.member.upgrades.on_raised = self._marker.applied
         self._addresses = PeriodicTask(
             reactor, "store addresses", lambda: self._peers.changed(*self._present)
         )

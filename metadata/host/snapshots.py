@@ -16,7 +16,7 @@ import trio
 
 from metadata.etcd.bbolt.reader import is_database
 from metadata.input.files import MIB, InvalidFile, Kind, read_bytes
-from metadata.store import arguments, level_mark
+from metadata.store import arguments, level_marker
 from metadata.store.membership import check_address
 from metadata.store.snapshots import MAGIC, RESTORED, read, sealed, successor
 from metadata.store.stale_snapshots import STALE, WARNING
@@ -42,7 +42,7 @@ from raftlog.host.service import WAL_SEGMENT_BYTES
 from raftlog.logs import get_logger
 from raftlog.seams import FileSystem
 from raftlog.types import Configuration, ReplicaId
-from raftlog.wal.witness import MARK_SUFFIX
+from raftlog.wal.witness import MARKER_SUFFIX
 
 log = get_logger()
 
@@ -52,7 +52,7 @@ DRAFT = ".restoring"
 NO_DATA = ("lost+found", LOCK_NAME, DRAFT)
 """What an empty directory may have: of a new file system, and of a restore that was interrupted."""
 _DRAFTED = f"{DRAFT}/{PROPERTIES}"
-_WAL_MARK = f"wal{MARK_SUFFIX}"
+_WAL_MARKER = f"wal{MARKER_SUFFIX}"
 _RULE = "a store can only be restored to a new or an empty directory"
 
 
@@ -145,7 +145,7 @@ def _leftovers(fs: FileSystem) -> list[str]:
     """What an interrupted restore has made, in the order for its removal."""
     if not fs.exists(_DRAFTED) or fs.exists(PROPERTIES):
         return []
-    return [name for name in (f"group-{GROUP}", _WAL_MARK, "wal") if fs.exists(name)]
+    return [name for name in (f"group-{GROUP}", _WAL_MARKER, "wal") if fs.exists(name)]
 
 
 def restore_into(
@@ -158,11 +158,11 @@ def restore_into(
     """
     _check_empty(fs, name)
     for each in _leftovers(fs):
-        (fs.unlink if each == _WAL_MARK else fs.rmtree)(each)
+        (fs.unlink if each == _WAL_MARKER else fs.rmtree)(each)
         fs.sync_directory("")
     me = ReplicaId(1, os.urandom(DIRECTORY_ID_BYTES))
     properties = Properties(f"{RESTORED}{uuid4()}", *me, (Voter(*me, *split(address)),))._replace(
-        formatting=os.urandom(FORMATTING_BYTES), upgraded=level_mark.VERSION - FORMATTING_VERSION
+        formatting=os.urandom(FORMATTING_BYTES), upgraded=level_marker.VERSION - FORMATTING_VERSION
     )
     fs.mkdir(DRAFT)
     replace_file(fs, _DRAFTED, encode_properties(properties))

@@ -1,7 +1,7 @@
 """Before tiering is turned on, every live broker proves that it sees what another has written.
 
 The controller asks all of them to take one `Step` after the other. A broker that is down, or joins
-later, uploads nothing until it sees the mark that the last step has left.
+later, uploads nothing until it sees the marker that the last step has left.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ class Step(Enum):
     """Read that of the other broker, and find it in a listing."""
     REMOVE = "remove"
     """Remove its own."""
-    MARK = "mark"
+    MARKER = "mark"
     """Write the object which says that this is the cluster's store. One broker does it."""
 
 
@@ -65,7 +65,7 @@ class ObjectStoreProofs:
         if len(waiting) == 1:
             live = [each for each in self._image().unfenced() if self._hears(each.replica)]
             nodes = [broker.node for broker in live]
-            steps = [step for step in Step if marks or step is not Step.MARK]
+            steps = [step for step in Step if marks or step is not Step.MARKER]
             token = self._reactor.random.randbytes(16)
             _Proof(self._rpc, url, token, nodes, steps, partial(self._ended, url, marks)).go_on()
 
@@ -107,7 +107,7 @@ class _Proof:
             self._done("")
 
     def _ask(self, step: Step, told: Callable[[int, Answer], None]) -> None:
-        nodes = self._nodes[:1] if step is Step.MARK else self._nodes
+        nodes = self._nodes[:1] if step is Step.MARKER else self._nodes
         self._asked = set(nodes)
         for at, node in enumerate(nodes):
             arguments = [step.value, *self._about, nodes[at - 1]]

@@ -31,7 +31,7 @@ from partitions.broker.component_settings import (
 from partitions.broker.control_plane import Addresses, ControlPlane
 from partitions.broker.directory import STALE_DIRECTORY_CURE, OnPeers, PeerAddresses, open_wal
 from partitions.broker.group_settings import coordinator_settings
-from partitions.broker.level_mark import LevelMark
+from partitions.broker.level_marker import LevelMarker
 from partitions.broker.log_cleaning import LogUpkeep
 from partitions.broker.login_rules import login_rules
 from partitions.broker.metadata_keeper import MetadataKeeper
@@ -179,9 +179,9 @@ class Broker:
         engine.on_app_frame = rpc.receive
         between = settings.integer("metadata.log.max.record.bytes.between.snapshots")
         metadata = self.metadata = MetadataReplica(self._metadata_offline, between)
-        self._mark = LevelMark(fs, properties, engine, rpc)
-        self._mark.when_usable(TIMELINES, self.identities.keep_timelines)
-        metadata.before_level(self._mark.use)
+        self._marker = LevelMarker(fs, properties, engine, rpc)
+        self._marker.when_usable(TIMELINES, self.identities.keep_timelines)
+        metadata.before_level(self._marker.use)
         live = self.live = LiveSettings(live_static(settings, properties), me.node, image)
         self.objects = ClusterObjectStore(
             reactor, live, properties.cluster_id, host.open_object_store
@@ -330,7 +330,7 @@ class Broker:
         # A new log has no partitions: it does not show that a directory is orphaned.
         if recovered.last_round:
             self.manager.remove_orphans(recovered.groups)
-        self._recovered, self._mark.is_opening = True, False
+        self._recovered, self._marker.is_opening = True, False
         self._use_level(self.metadata.image)
         # Subscribed after the metadata's snapshot is loaded: its partitions are open already.
         self.metadata.watch(self._image_changed)
@@ -516,7 +516,7 @@ class Broker:
     def peer_connected(self, replica: ReplicaId) -> None:
         """Both connections to another broker are up."""
         self.engine.peer_connected(replica)
-        self._mark.connected(replica.node)
+        self._marker.connected(replica.node)
         self.control.reconciler.connected(replica.node)
         self.leader_notices.connected(replica.node)
         self._isr.connected(replica.node)

@@ -24,12 +24,12 @@ from partitions.object_stores.seam import (
     OnListing,
     Upload,
 )
-from partitions.storage.remote.folders import mark_key
+from partitions.storage.remote.folders import marker_key
 from raftlog.seams import Reactor
 
 T = TypeVar("T")
-MARK_US: Final = 60_000_000
-"""A bucket's mark is not looked for again within this time, unless something is missing."""
+MARKER_US: Final = 60_000_000
+"""A bucket's marker is not looked for again within this time, unless something is missing."""
 OpenObjectStore = Callable[[ObjectStoreUrl, LiveSettings, Reactor], ObjectStore]
 """The host's stores. It neither blocks nor fails: requests do. Callbacks use the reactor."""
 
@@ -71,10 +71,10 @@ class _Counted:
 class ClusterObjectStore:
     """An `ObjectStore` for the life of a broker.
 
-    It writes only where it sees the cluster's mark. Otherwise a broker whose share is not mounted,
-    or whose endpoint is wrong, would upload to a place that the others cannot read, and all
-    replicas would then delete their copies. For the same reason, a missing object or an empty
-    listing is only reported if the mark is seen afterwards.
+    It writes only where it sees the cluster's marker. Otherwise a broker whose share is not
+    mounted, or whose endpoint is wrong, would upload to a place that the others cannot read, and
+    all replicas would then delete their copies. For the same reason, a missing object or an empty
+    listing is only reported if the marker is seen afterwards.
     """
 
     def __init__(
@@ -89,7 +89,7 @@ class ClusterObjectStore:
         self._reactor = reactor
         self._live = live
         self._open_store = open_object_store
-        self._mark = mark_key(cluster_id)
+        self._marker = marker_key(cluster_id)
         self._url = ""
         self._store: ObjectStore | None = None
         self._marked: ObjectStore | None = None
@@ -101,7 +101,7 @@ class ClusterObjectStore:
         return self._live.optional_text(URL)
 
     def at(self, url: str) -> ObjectStore:
-        """The store at this URL, without the check of the mark. Raises ValueError."""
+        """The store at this URL, without the check of the marker. Raises ValueError."""
         if url == self._url and self._store is not None:
             return self._store
         store = _Counted(self._open_store(parse_url(url), self._live, self._reactor), self.requests)
@@ -172,7 +172,7 @@ class ClusterObjectStore:
         def found(result: bytes | ObjectStoreError) -> None:
             if isinstance(result, ObjectMissing):
                 self._marked = None
-                failed(_unmarked(url, self._mark))
+                failed(_unmarked(url, self._marker))
             elif isinstance(result, ObjectStoreError):
                 failed(result)
             else:
@@ -183,15 +183,15 @@ class ClusterObjectStore:
         if (
             store is self._marked
             and not anew
-            and self._reactor.now_us() < self._marked_us + MARK_US
+            and self._reactor.now_us() < self._marked_us + MARKER_US
         ):
             then(store)
         else:
-            store.get(self._mark, 0, 1, found, background=True)
+            store.get(self._marker, 0, 1, found, background=True)
 
 
-def _unmarked(url: str, mark: str) -> ObjectStoreDenied:
+def _unmarked(url: str, marker: str) -> ObjectStoreDenied:
     return ObjectStoreDenied(
-        f"this broker does not see {url}/{mark}, so it may not have the cluster's store: check its "
-        f"mount or its endpoint. If the object was deleted, set {URL} again to the same value"
+        f"this broker does not see {url}/{marker}, so it may not have the cluster's store: check "
+        f"its mount or its endpoint. If the object was deleted, set {URL} again to the same value"
     )

@@ -16,13 +16,13 @@ from partitions.object_stores.seam import (
     ObjectStore,
     ObjectStoreError,
 )
-from partitions.storage.remote.folders import cluster_prefix, mark_key
+from partitions.storage.remote.folders import cluster_prefix, marker_key
 from partitions.storage.remote.segments import RemoteList
 from partitions.tiering.moving import MoveCheck
 from raftlog.seams import Reactor
 from raftlog.types import ReplicaId
 
-_MARK = b"The brokers of this cluster upload only where they see this object. Do not delete it.\n"
+_MARKER = b"The brokers of this cluster upload only where they see this object. Do not delete it.\n"
 
 
 def serve_proofs(
@@ -68,7 +68,7 @@ def serve_proofs(
                 [own], lambda error: reply.tell(f"cannot delete: {error}" if error else "")
             )
         else:
-            store.put(mark_key(cluster_id), BytesContent(_MARK), reply.wrote)
+            store.put(marker_key(cluster_id), BytesContent(_MARKER), reply.wrote)
 
     rpc.serve(PROVE_STORE, ARGUMENTS, take)
 

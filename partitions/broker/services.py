@@ -199,7 +199,7 @@ class ConfigAccess:
         return broker_entries(layers)
 
     def stored(self) -> ObjectStore | None:
-        """The object store at the cluster's URL, which need not have this cluster's mark yet."""
+        """The object store at the cluster's URL, which need not have this cluster's marker yet."""
         url = self._objects.url
         return None if url is None else self._objects.at(url)
 

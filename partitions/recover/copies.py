@@ -36,7 +36,7 @@ from raftlog.types import (
     ReplicaId,
 )
 from raftlog.wal.wal import WAL_SEGMENT_BYTES, RecoveredGroup, Wal
-from raftlog.wal.witness import MARK_SUFFIX
+from raftlog.wal.witness import MARKER_SUFFIX
 
 WAL_DIRECTORY = "wal"
 
@@ -139,7 +139,7 @@ def examine(
     """
     properties = read_properties(fs)
     overlay = OverlayFileSystem(fs)
-    if not overlay.exists(WAL_DIRECTORY) and not overlay.exists(WAL_DIRECTORY + MARK_SUFFIX):
+    if not overlay.exists(WAL_DIRECTORY) and not overlay.exists(WAL_DIRECTORY + MARKER_SUFFIX):
         return Directory(properties, ())
     found = opened(overlay, properties, part_bytes, None, Random(0))
     for group in verified:

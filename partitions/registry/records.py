@@ -5,7 +5,7 @@ Compaction compares the bytes of keys, so ours have Confluent's fields in Conflu
 One record is our own. A hard deletion leaves only a tombstone, and after compaction nothing would
 tell that the schema's id has been used. So it also writes the highest id, as the value of a NOOP,
 which other registries skip. Its key has the fields in the other order, and is therefore not
-replaced by their NOOPs. Each context has such a mark.
+replaced by their NOOPs. Each context has such a marker.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from partitions.registry import names
 
 NUMBER_MAX: Final = 2**31 - 1
 """Of ids and versions."""
-ID_MARK_START: Final = b'{"magic":0,"keytype":"NOOP"'
+ID_MARKER_START: Final = b'{"magic":0,"keytype":"NOOP"'
 _TENANT: Final = "default"
 
 Id = Annotated[int, Meta(ge=0, le=NUMBER_MAX)]
@@ -154,7 +154,7 @@ class DeleteSubjectValue(Struct):
     version: Id = NUMBER_MAX
 
 
-class IdMark(Struct, rename="camel"):
+class IdMarker(Struct, rename="camel"):
     """No id up to this one is free."""
 
     max_id: Id
@@ -205,12 +205,12 @@ def delete_subject(subject: str, up_to: int) -> Record:
     return _of_subject("DELETE_SUBJECT", subject, {"version": up_to})
 
 
-def id_mark(context_name: str, max_id: int) -> Record:
+def id_marker(context_name: str, max_id: int) -> Record:
     """See the top of this module."""
     key: dict[str, object] = {"magic": 0, "keytype": "NOOP"}
     if context_name != names.DEFAULT:
         key["subject"] = names.joined(context_name)
-    return Record(key=msgspec.json.encode(key), value=msgspec.json.encode(IdMark(max_id)))
+    return Record(key=msgspec.json.encode(key), value=msgspec.json.encode(IdMarker(max_id)))
 
 
 def _of_subject(kind: str, subject: str | None, value: dict[str, Any] | None) -> Record:

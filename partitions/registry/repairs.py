@@ -52,9 +52,9 @@ def _present(state: State, entity: Entity) -> list[Record]:
 
 
 def completed(state: State, written: Sequence[Record], *, deletes: bool) -> list[Record]:
-    """With the marks of the highest ids, and each tombstone in all spellings of its key."""
+    """With the markers of the highest ids, and each tombstone in all spellings of its key."""
     found = [
-        records.id_mark(context.name, context.max_id)
+        records.id_marker(context.name, context.max_id)
         for context in state.contexts.values()
         if context.max_id > context.marked_id and (deletes or context.max_id not in context.schemas)
     ]

@@ -32,7 +32,7 @@ _schema: Final = Decoder(SchemaValue).decode
 _config: Final = Decoder(Config).decode
 _mode: Final = Decoder(records.ModeValue).decode
 _deletion: Final = Decoder(records.DeleteSubjectValue).decode
-_mark: Final = Decoder(records.IdMark).decode
+_marker: Final = Decoder(records.IdMarker).decode
 
 
 class Schema(Struct, eq=False):
@@ -413,9 +413,9 @@ class State:
             self._clear(key.subject or None)
         elif key.keytype != "NOOP":
             raise ValueError(f"records of the kind {key.keytype[:40]!r} are not supported")
-        elif spelling.startswith(records.ID_MARK_START):
+        elif spelling.startswith(records.ID_MARKER_START):
             context = self._context_of(key.subject)
-            context.marked_id = _mark(value).max_id
+            context.marked_id = _marker(value).max_id
             context.max_id = max(context.max_id, context.marked_id)
 
     def _delete_softly(self, subject: str, up_to: int) -> None:
@@ -441,8 +441,8 @@ def _scopes(subject: str | None) -> list[str | None]:
 
 
 def _may_have_an_id(key: Key | None, record: Record) -> bool:
-    is_mark = (record.key or b"").startswith(records.ID_MARK_START)
-    return key is None or key.keytype == "SCHEMA" or is_mark
+    is_marker = (record.key or b"").startswith(records.ID_MARKER_START)
+    return key is None or key.keytype == "SCHEMA" or is_marker
 
 
 def _settings(value: bytes) -> Config:

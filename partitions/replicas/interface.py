@@ -287,9 +287,10 @@ class Replica(Protocol):
     def append_delivered(
         self, batches: Sequence[memoryview], on_done: Callable[[AppendOutcome], None]
     ) -> int:
-        """Append those of a waiting room's batches whose numbers are above its mark. Returns the
-        new mark; `on_done` runs later, when that is committed. Raises KafkaError. A batch with the
-        number 0 can be refused like a new one, but is never appended."""
+        """Append those of a waiting room's batches whose numbers are above its last sequence.
+        Returns the new last sequence; `on_done` runs later, when that is committed. Raises
+        KafkaError. A batch with the number 0 can be refused like a new one, but is never
+        appended."""
 
     def append_imported(
         self, batches: Sequence[bytearray], on_done: Callable[[AppendOutcome], None]

@@ -280,8 +280,8 @@ class PartitionReplica:
         headers = [parse_header(batch) for batch in batches]
         numbers = [step_of(each.producer_epoch, each.base_sequence) for each in headers]
         producer_id = headers[0].producer_id
-        mark = self.log.producers.delivered(producer_id)
-        new = batches[bisect_right(numbers, mark) :]
+        last_sequence = self.log.producers.delivered(producer_id)
+        new = batches[bisect_right(numbers, last_sequence) :]
         if offered := (batches if numbers == [0] else new):
             self._guard.take(sum(map(len, offered)))
             if self.room is not None or self.config.message_timestamp_type == "LogAppendTime":
@@ -293,7 +293,7 @@ class PartitionReplica:
             self.traffic.came(header.records_count, len(batch))
         outcome = AppendOutcome(ErrorCode.NONE, NO_OFFSET, NO_TIMESTAMP, NO_OFFSET)
         self._answer_when_committed(self.last_batch_of(producer_id) + 1, wanted, outcome, on_done)
-        return max(mark, numbers[-1])
+        return max(last_sequence, numbers[-1])
 
     def write_note(self, kind: int, data: bytes, on_done: Callable[[bool], None] | None) -> None:
         """Propose a note. `on_done` runs once, later: True if it is committed. Raises

@@ -26,7 +26,7 @@ READ_BYTES = 1024 * 1024
 ENDS_MAX = threshold(256, tiny=(1,))
 
 
-class _Mark(NamedTuple):
+class _ChecksumPoint(NamedTuple):
     """A position, and the running checksum of the bytes before it."""
 
     position: int
@@ -51,7 +51,7 @@ class ClosedWrites:
         self._is_forgotten = False
         file = borrow(path)
         size = file.size()
-        self._synced = _Mark(max(0, size - recent_bytes), 0)
+        self._synced = _ChecksumPoint(max(0, size - recent_bytes), 0)
         self._written = _read(file, self._synced, size)
         self._ends = deque([self._written], ENDS_MAX)
         """After the last buffers: a truncation to one of these needs no read."""
@@ -60,15 +60,15 @@ class ClosedWrites:
         if offset != self._written.position:  # the checksum is of one run of bytes
             self.sync()
             with self._lock:
-                self._synced = self._written = _Mark(offset, 0)
+                self._synced = self._written = _ChecksumPoint(offset, 0)
             self._ends.clear()
         self._borrow(self.path).pwrite(buffers, offset)
         crc = self._written.crc
         for buffer in buffers:
             crc = crc32c(buffer, crc)
             offset += len(buffer)
-            self._ends.append(_Mark(offset, crc))
-        self._written = _Mark(offset, crc)
+            self._ends.append(_ChecksumPoint(offset, crc))
+        self._written = _ChecksumPoint(offset, crc)
 
     def truncate(self, size: int) -> None:
         file = self._borrow(self.path)
@@ -76,7 +76,7 @@ class ClosedWrites:
             self._ends.pop()
         with self._lock:
             if size <= self._synced.position:
-                self._synced = self._written = _Mark(size, 0)
+                self._synced = self._written = _ChecksumPoint(size, 0)
                 self._ends.clear()
             elif self._ends and self._ends[-1].position == size:
                 self._written = self._ends[-1]
@@ -103,7 +103,7 @@ class ClosedWrites:
                 file.close()
             self._synced = written
 
-    def _compare(self, file: File, start: _Mark, end: _Mark) -> None:
+    def _compare(self, file: File, start: _ChecksumPoint, end: _ChecksumPoint) -> None:
         if _read(file, start, end.position) != end and not self._is_forgotten:
             text = f"bytes {start.position} to {end.position} differ from what was written"
             raise OSError(errno.EIO, text, self.path)
@@ -121,9 +121,9 @@ class ClosedWrites:
         self._is_forgotten = True  # without the lock: the loop must not wait for a sync
 
 
-def _read(file: File, start: _Mark, end: int) -> _Mark:
+def _read(file: File, start: _ChecksumPoint, end: int) -> _ChecksumPoint:
     """Continue a checksum with the file's bytes up to `end`, or up to its end."""
     position, crc = start
     while position < end and (data := file.pread(min(READ_BYTES, end - position), position)):
         position, crc = position + len(data), crc32c(data, crc)
-    return _Mark(position, crc)
+    return _ChecksumPoint(position, crc)

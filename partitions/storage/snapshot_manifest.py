@@ -6,7 +6,7 @@ compacted files, if the topic is compacted. The manifest includes the state that
 left: producers and open transactions.
 
 Layout: 8 bytes of magic and version, u32 CRC32C and u32 length (little-endian) of a CBOR list
-whose schema is `_MANIFEST`. Version 2 has transactions, and version 3 the marks of the leader's
+whose schema is `_MANIFEST`. Version 2 has transactions, and version 3 the samples of the leader's
 clock. The lowest version that holds the data is written, so that earlier releases can read it.
 
 Version 4 is version 3 with a remote tier. The pages of its list (`remote.segments`) follow the CBOR
@@ -27,8 +27,8 @@ from partitions.storage.compaction.job import CompactedSegment
 from partitions.storage.compaction.names import check_segments
 from partitions.storage.remote.segments import PAGE_BYTES_MAX, Page, RemoteList
 from partitions.storage.remote.tier import NO_TIER, Tier
-from partitions.storage.states.controls import MARKS_MAX
-from partitions.storage.states.expiry import Mark
+from partitions.storage.states.controls import CLOCK_SAMPLES_MAX
+from partitions.storage.states.expiry import ClockSample
 from partitions.storage.states.log_states import StatesSnapshot
 from partitions.storage.states.producers import BATCHES_KEPT, KeptBatch, ProducerState
 from raftlog.cbor_schema import (
@@ -76,7 +76,7 @@ _FIELDS_1: dict[str, Kind] = {
     "producers": Items(_PRODUCER, high=2**31),
 }
 _FIELDS_2 = _FIELDS_1 | {"transactions": Items(_TRANSACTION, high=2**31)}
-_FIELDS_3 = _FIELDS_2 | {"marks": Items(tuple_of(offset=_INT, time_ms=_INT), MARKS_MAX)}
+_FIELDS_3 = _FIELDS_2 | {"marks": Items(tuple_of(offset=_INT, time_ms=_INT), CLOCK_SAMPLES_MAX)}
 _NOTHING = Items(ANYTHING, high=0)
 _TIER = tuple_of(
     pages=Items(Int(1, PAGE_BYTES_MAX), high=2**20),
@@ -289,8 +289,8 @@ def _pack(snapshot: StatesSnapshot, *, in_full: bool = False) -> tuple[int, list
     ]
     states = [snapshot.offset, -1, rows]
     transactions = [list(pair) for pair in sorted(snapshot.transactions.items())]
-    if snapshot.marks or in_full:
-        return 3, [*states, transactions, [list(mark) for mark in snapshot.marks]]
+    if snapshot.samples or in_full:
+        return 3, [*states, transactions, [list(sample) for sample in snapshot.samples]]
     if transactions or any(state.coordinator_epoch for _, state in producers):
         return 2, [*states, transactions]
     return 1, states
@@ -301,7 +301,7 @@ def _unpack(
     _unused: int,
     rows: tuple[Any, ...],
     transactions: tuple[tuple[int, int], ...] | None = None,
-    marks: tuple[tuple[int, int], ...] = (),
+    samples: tuple[tuple[int, int], ...] = (),
 ) -> StatesSnapshot:
     """Version 1 has no `transactions`, and an unused number in place of coordinators' epochs."""
     first_offsets = dict(transactions or ())
@@ -316,4 +316,6 @@ def _unpack(
         )
         for producer, epoch, coordinator_epoch, timestamp, base, batches in rows
     }
-    return StatesSnapshot(offset, producers, first_offsets, tuple([Mark(*each) for each in marks]))
+    return StatesSnapshot(
+        offset, producers, first_offsets, tuple([ClockSample(*each) for each in samples])
+    )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
-from partitions.storage.remote.folders import cluster_prefix, mark_key
+from partitions.storage.remote.folders import cluster_prefix, marker_key
 from partitions.testing.broker import CLUSTER_ID
 from partitions.testing.cluster import SimCluster
 
@@ -49,7 +49,7 @@ class Clone:
             clock.post_at(clock.now_us() + _STEP_US, self._keep_pace)
 
     def _changed(self, key: str, data: bytes | None) -> None:
-        if key != mark_key(CLUSTER_ID) and not key.startswith(
+        if key != marker_key(CLUSTER_ID) and not key.startswith(
             f"{cluster_prefix(CLUSTER_ID)}/proofs/"
         ):
             self.changes.append(key)

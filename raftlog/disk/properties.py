@@ -17,11 +17,11 @@ and, since format.version=3, drawn anew by each formatting (see `raftlog.disk.kn
 
     formatting=<32 hexadecimal digits>
 
-format.version=4 to 7 have the same keys. They are marks (`mark_directory`): an application sets
+format.version=4 to 7 have the same keys. They are markers (`mark_directory`): an application sets
 one before it writes formats that earlier releases would take for damage, so that these refuse the
 directory and leave it intact.
 
-It is written by formatting, and again for a mark or by a forced recovery (`quorate cluster
+It is written by formatting, and again for a marker or by a forced recovery (`quorate cluster
 recover`); a directory's id is never given to another directory. A start with a file that is
 missing, of another version or of another node is Misconfigured.
 
@@ -57,7 +57,7 @@ RECOVERED_VERSION: Final = 2
 FORMATTING_VERSION: Final = 3
 """The version of a directory with a `formatting`, which all new directories have."""
 UPGRADED_VERSION: Final = 4
-"""The first of the marks."""
+"""The first of the markers."""
 VERSION_MAX: Final = 7
 DIRECTORY_ID_BYTES: Final = 16
 FILE_BYTES_MAX: Final = 256 * 1024
@@ -105,7 +105,7 @@ class Properties(NamedTuple):
     formatting: bytes = b""
     """16 random bytes; empty for a directory of a former release."""
     upgraded: int = 0
-    """By how much a mark has raised the version above 3; 0 without a mark."""
+    """By how much a marker has raised the version above 3; 0 without a marker."""
 
     @property
     def format_version(self) -> int:
@@ -271,7 +271,7 @@ def write_properties(fs: FileSystem, properties: Properties) -> None:
 def replace_properties(fs: FileSystem, properties: Properties) -> None:
     """Replace the file of a formatted directory, atomically and durably.
 
-    ValueError if that would change its directory, node or cluster id. A mark is never lowered.
+    ValueError if that would change its directory, node or cluster id. A marker is never lowered.
     """
     present = read_properties(fs)
     if present[:3] != properties[:3]:
@@ -285,7 +285,7 @@ def mark_directory(fs: FileSystem, version: int) -> None:
 
     Raises OSError, DiskFailed and Misconfigured.
     """
-    assert UPGRADED_VERSION <= version <= VERSION_MAX, f"format.version={version} is no mark"
+    assert UPGRADED_VERSION <= version <= VERSION_MAX, f"format.version={version} is no marker"
     present = read_properties(fs)
     if present.format_version < version:
         replace_properties(fs, present._replace(upgraded=version - FORMATTING_VERSION))

@@ -1,7 +1,7 @@
-"""The mark of a directory that was found to be stale: an earlier copy of itself.
+"""The marker of a directory that was found to be stale: an earlier copy of itself.
 
-Not every peer may know that (`raftlog.engine.network.identities`), so the mark keeps the directory
-from starting again. It is a text file with the reason.
+Not every peer may know that (`raftlog.engine.network.identities`), so the marker keeps the
+directory from starting again. It is a text file with the reason.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ _BYTES_MAX: Final = 4096
 
 
 def mark_stale(fs: FileSystem, reason: str) -> None:
-    """Write the mark durably. Raises OSError and DiskFailed."""
+    """Write the marker durably. Raises OSError and DiskFailed."""
     replace_file(fs, FILE_NAME, f"{reason}\n".encode())
 
 
@@ -30,7 +30,7 @@ def remove_marker(fs: FileSystem) -> None:
 
 
 def refuse_stale_directory(fs: FileSystem) -> None:
-    """Raise CorruptLog if the directory has the mark."""
+    """Raise CorruptLog if the directory has the marker."""
     if fs.exists(FILE_NAME):
         with closing(fs.open(FILE_NAME)) as file:
             reason = bytes(file.pread(_BYTES_MAX, 0)).decode(errors="replace").strip()

@@ -7,25 +7,25 @@ allows for any length of time. So these are the rules:
 
 1. **The vote** is in the write-ahead log, which carries it forward, and is kept by the return. A
    log that ends in a later term than the vote's does not belong to it.
-2. **The whole log.** The mark has the last index, and `raftlog.wal.kept_entries` has the entries
-   after the checkpoint. The files must reach the checkpoint, as at any start, and the entries go on
-   from there. If the first of them are gone, the files must have one of the others, with its term:
-   then they have all before it too (log matching). A replica with less could elect a leader that
-   lacks a committed entry, so it stays offline.
+2. **The whole log.** The offline record has the last index, and `raftlog.wal.kept_entries` has the
+   entries after the checkpoint. The files must reach the checkpoint, as at any start, and the
+   entries go on from there. If the first of them are gone, the files must have one of the others,
+   with its term: then they have all before it too (log matching). A replica with less could elect a
+   leader that lacks a committed entry, so it stays offline.
 3. **Earlier releases** drop these entries and the last index. What they have recorded is then the
    checkpoint, and the rest is in the files alone. Such a replica returns with all that its files
    have, if they reach the checkpoint, nothing at their end is torn or left over, and it did not go
    offline during a replay, which cuts them. This cannot reveal files that had lost whole entries
-   at their end before the mark, by a power loss just before the start that made it.
+   at their end before the offline record, by a power loss just before the start that made it.
 4. **Some never return.** A log that differs from its leader's may do so in entries of the same
    index and term, which no election or append would notice. One that a forced recovery has retired
-   still has the former voters, and could elect a second leader with them. The mark's `Cause`
-   tells.
+   still has the former voters, and could elect a second leader with them. The offline record's
+   `Cause` tells.
 5. **The fault is gone.** A start reads little, so a replica with rot would return, lead, and go
    offline again. Unless its files were only out of reach, all of them are read first.
 6. **Durable first.** The proof runs over an overlay, and writes nothing. Then the entries are
-   saved, the files completed and synced, and one group commit lifts the mark, with a new
-   checkpoint.
+   saved, the files completed and synced, and one group commit puts the replica in service, with a
+   new checkpoint.
 """
 
 from __future__ import annotations

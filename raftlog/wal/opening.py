@@ -19,7 +19,7 @@ from raftlog.wal.replay import Recovered, RecoveredGroup, recovered_groups
 from raftlog.wal.spare_files import Spares
 from raftlog.wal.state import WalSegment
 from raftlog.wal.tail_copy import copy_tail
-from raftlog.wal.witness import MARK_SUFFIX, NAME, Witness, last_synced
+from raftlog.wal.witness import MARKER_SUFFIX, NAME, Witness, last_synced
 
 Check = Callable[[Mapping[int, RecoveredGroup], int], None]
 """Gets the groups of a log and the number of its last group commit, before anything is written."""
@@ -122,7 +122,7 @@ def _remove_dead(fs: FileSystem, directory: str, listing: Listing, live: set[str
 def _refuse_lost(fs: FileSystem, directory: str, synced: int, result: Scan) -> None:
     """Raise CorruptLog when the log ends before a group commit that was known to be durable."""
     if result.last_round >= synced:
-        if fs.exists(directory + MARK_SUFFIX) and not result.last_round:
+        if fs.exists(directory + MARKER_SUFFIX) and not result.last_round:
             raise CorruptLog(
                 f"{directory}/: the write-ahead log of this directory is missing or empty. It held "
                 "votes and entries that other replicas rely on, so this replica must not start as "

@@ -11,7 +11,7 @@ from raftlog.errors import CorruptLog
 from raftlog.storage import Checkpoint
 from raftlog.types import HardState, LogPosition, ReplicaId
 from raftlog.wal.format import FLAG_HAS_CHECKPOINT, FLAG_HAS_END, RecordKind
-from raftlog.wal.marks import read_mark
+from raftlog.wal.offline_reasons import offline_reason
 from raftlog.wal.scan import GroupCommit, Row
 from raftlog.wal.state import Fact, GroupState, WalSegment
 
@@ -107,7 +107,7 @@ class ScannedGroups:
         elif kind == RecordKind.RESET:
             self._reset(segment, number, scanned, row)
         elif kind == RecordKind.OFFLINE:
-            state.offline = read_mark(row.term, payload.decode(errors="replace"))
+            state.offline = offline_reason(row.term, payload.decode(errors="replace"))
             state.held[Fact.OFFLINE] = number
             state.is_marked_with_end = bool(row.flags & FLAG_HAS_END)
             if state.is_marked_with_end:

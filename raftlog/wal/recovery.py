@@ -85,12 +85,12 @@ class Scan:
 
     @property
     def last_round(self) -> int:
-        """Number of the last valid group commit, not counting the mark of a clean shutdown; 0 if
+        """Number of the last valid group commit, without a clean shutdown's marker; 0 if
         none."""
         return self.last.round - self.clean if self.last else 0
 
-    def drop_mark(self) -> None:
-        """Drop the mark of a clean shutdown, whose own sync may have failed or never started.
+    def drop_shutdown_marker(self) -> None:
+        """Drop the marker of a clean shutdown, whose own sync may have failed or never started.
 
         Its claim is still true: every group commit before it was durable when it was written. The
         next group commit reuses its number.
@@ -191,7 +191,7 @@ def scan(listing: Listing, directory: str) -> Scan:
         if _begins_too_late(found, result, low):
             _refuse_missing(directory, found, result, low)
             return Scan(useless=[item.segment for item in listing.found])
-        result.drop_mark()
+        result.drop_shutdown_marker()
         result.scanned_groups.finish(result.segments)
         return result
 

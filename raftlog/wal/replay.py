@@ -53,7 +53,7 @@ class RecoveredGroup(NamedTuple):
     has_end: bool = True
     """False if `last_index` is only the checkpoint's: an earlier release took the group offline."""
     is_marked_with_end: bool = False
-    """False if it is in service, or if an earlier release has written its mark."""
+    """False if it is in service, or if an earlier release has written its offline record."""
 
 
 @dataclass(slots=True)

@@ -945,9 +945,9 @@ class Wal:
         )
 
     def close(self, *, clean: bool = True) -> None:
-        """Close the files. With `clean`, first write and sync all staged records and a clean mark.
+        """Close the files. With `clean`, first write and sync all staged records, and a marker.
 
-        Blocks. Background jobs must have ended. A Wal that failed is closed without a mark.
+        Blocks. Background jobs must have ended. A Wal that failed is closed without a marker.
         """
         try:
             if clean and self._failed is None:
@@ -958,7 +958,7 @@ class Wal:
                 self.synced(last)
                 self._witness.sync()
                 self._write(FLAG_CLEAN)
-                # The next run reuses the mark's number for a group commit, so the mark is not
+                # The next run reuses the marker's number for a group commit, so the marker is not
                 # recorded.
                 self._sync_job(last)()
         finally:

@@ -30,8 +30,8 @@ from raftlog.seams import FileSystem
 from raftlog.wal.state import WalSegment
 
 NAME: Final = "witness"
-MARK_SUFFIX: Final = ".used"
-MARK_TEXT: Final = b"There is a write-ahead log in the directory beside this file.\n"
+MARKER_SUFFIX: Final = ".used"
+MARKER_TEXT: Final = b"There is a write-ahead log in the directory beside this file.\n"
 SLOT_BYTES: Final = 4096
 """One page per record, so that a torn write never damages both."""
 SLOTS: Final = 2
@@ -51,8 +51,8 @@ class Witness:
     def __init__(self, fs: FileSystem, directory: str) -> None:
         self.path = f"{directory}/{NAME}"
         self._fs = fs
-        self._mark = directory + MARK_SUFFIX
-        self.used = fs.exists(self._mark)
+        self._marker = directory + MARKER_SUFFIX
+        self.used = fs.exists(self._marker)
         """True if the directory has ever held a durable group commit."""
         self._file = fs.open(self.path, create=True)
         content = self._file.pread(SLOTS * SLOT_BYTES, 0)
@@ -77,11 +77,11 @@ class Witness:
         """Durably make the marker file that records that the directory holds a log."""
         if self.used:
             return
-        mark = self._fs.open(self._mark, create=True)
-        mark.pwrite([MARK_TEXT], 0)
-        mark.sync()
-        mark.close()
-        self._fs.sync_directory("/".join(self._mark.split("/")[:-1]))
+        marker = self._fs.open(self._marker, create=True)
+        marker.pwrite([MARKER_TEXT], 0)
+        marker.sync()
+        marker.close()
+        self._fs.sync_directory("/".join(self._marker.split("/")[:-1]))
         self.used = True
 
     def record_sync(self, number: int, segments: Sequence[WalSegment]) -> None:

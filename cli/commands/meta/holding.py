@@ -160,7 +160,7 @@ async def _run(command: Sequence[str], held: Held, signals: list[int]) -> int:
     """Run the command to its end; returns its exit code as a shell does."""
     import trio
 
-    from cli.supervision.user_command import UserCommand, reaped_mark
+    from cli.supervision.user_command import UserCommand, reaped_marker
 
     lease, environment = held.lease, {**os.environ, TOKEN_VARIABLE: str(held.token)}
 
@@ -172,9 +172,9 @@ async def _run(command: Sequence[str], held: Held, signals: list[int]) -> int:
 
     with trio.CancelScope(shield=True), ExitStack() as stack:
         try:
-            mark = stack.enter_context(reaped_mark())
+            marker = stack.enter_context(reaped_marker())
             running = UserCommand(
-                command, left, lambda: bool(signals), lease.ttl, mark, is_urgent, env=environment
+                command, left, lambda: bool(signals), lease.ttl, marker, is_urgent, env=environment
             )
         except OSError as error:
             raise PreconditionFailed(f"cannot run {command[0]}: {error.strerror}") from error

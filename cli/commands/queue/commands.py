@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, suppress
 
 from cli.commands.queue.starting import CannotStart, cannot_start, obstacle
-from cli.supervision.user_command import LOOK_S, UserCommand, reaped_mark
+from cli.supervision.user_command import LOOK_S, UserCommand, reaped_marker
 from cli.terminal.output import note
 from partitions.client.groups.share_consumer import ACCEPT, REJECT, RELEASE, Message
 
@@ -34,19 +34,19 @@ class CommandRunner:
         command: Sequence[str],
         deliveries_max: Callable[[], int],
         lock_left: Callable[[Message], float] = lambda message: 1.0,
-        new_mark: Callable[[], AbstractContextManager[int]] = reaped_mark,
+        new_marker: Callable[[], AbstractContextManager[int]] = reaped_marker,
     ) -> None:
-        """`lock_left` is as `MessageLocks.left`, and `new_mark` as `Marks.reaped`."""
+        """`lock_left` is as `MessageLocks.left`, and `new_marker` as `ProcessMarkers.reaped`."""
         self._command = command
         self._deliveries_max = deliveries_max
         self._lock_left = lock_left
-        self._new_mark = new_mark
+        self._new_marker = new_marker
         self._is_ending = False
 
     def run(self, message: Message) -> int:
         """The type of acknowledgement. Raises CannotStart."""
-        with self._new_mark() as mark:
-            result = self._result(message, mark)
+        with self._new_marker() as marker:
+            result = self._result(message, marker)
         where = f"message {message.record.offset} of partition {message.source.partition}"
         if result is None:
             note(f"quorate: {where}: its lock could not be renewed, so its command was ended")
@@ -61,7 +61,7 @@ class CommandRunner:
         note(f"quorate: {where}: {why}, delivery {message.deliveries} of {limit}: {then}")
         return kind
 
-    def _result(self, message: Message, mark: int) -> int | None:
+    def _result(self, message: Message, marker: int) -> int | None:
         """Exit code, or the negative number of a signal; None if the lock was lost."""
         program, variables = self._command[0], environment(message, self._command)
         # In its own process group: Ctrl-C in a terminal is for the worker, which waits for it.
@@ -71,7 +71,7 @@ class CommandRunner:
                 lambda: self._lock_left(message),
                 lambda: self._is_ending,
                 GRACE_S,
-                mark,
+                marker,
                 stdin=subprocess.PIPE,
                 env=variables,
                 process_group=0,

@@ -17,7 +17,7 @@ from cli.commands.queue.starting import obstacle
 from cli.commands.queue.worker import QUIET_S, Worker
 from cli.input.completion import complete_topics
 from cli.shared_options import Target, target_options
-from cli.supervision.user_command import Marks, on_ending_signals
+from cli.supervision.user_command import ProcessMarkers, on_ending_signals
 from cli.terminal.output import note
 from metadata.input.text import hint
 from partitions.client import Client, ClientError
@@ -90,11 +90,11 @@ def work(
     locks, interrupts = MessageLocks(), Signals()
     deliveries_max = DeliveriesMax(queue.group, target).ask
     with (
-        closing(Marks()) as marks,
+        closing(ProcessMarkers()) as markers,
         on_ending_signals(interrupts.receive),
         connected(target) as client,
     ):
-        runner = CommandRunner(command, deliveries_max, locks.left, marks.reaped)
+        runner = CommandRunner(command, deliveries_max, locks.left, markers.reaped)
         member = ShareConsumer(client, queue.group, str(uuid4()), queue.topic, Failures().tell)
         try:
             counts = run_worker(

@@ -11,7 +11,7 @@ from starlette.responses import Response
 
 Data = Mapping[str, Any]
 """The variables of a template, and the page's JSON."""
-_MARK: Final = "~"
+_MARKER: Final = "~"
 """Before a name in a path that browsers would remove: an empty one, `.` and `..`."""
 
 
@@ -109,10 +109,10 @@ def url(pattern: str, /, *names: object, **query: object) -> str:
 
 def name_in(segment: str) -> str:
     """The name that `url` has put into a path."""
-    return unquote(segment).removeprefix(_MARK)
+    return unquote(segment).removeprefix(_MARKER)
 
 
 def _segment(name: object) -> str:
     text = str(name)
-    is_marked = text in ("", ".", "..") or text.startswith(_MARK)
-    return quote(_MARK + text if is_marked else text, safe="", errors="replace")
+    is_marked = text in ("", ".", "..") or text.startswith(_MARKER)
+    return quote(_MARKER + text if is_marked else text, safe="", errors="replace")

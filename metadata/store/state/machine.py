@@ -4,7 +4,7 @@ An entry of the log is a byte with the feature level and a CBOR list of writes, 
 arrived, operation]`; one entry has all writes that a leader got in one pass of its loop. An answer
 is `[revision, error or None, value]`: plain data, because the session stores it.
 
-A write may have a fifth field, its actor: a user, or the mark of a member. Members add it.
+A write may have a fifth field, its actor: a user, or the marker of a member. Members add it.
 
 An entry with a number in place of the list skips to that revision (`encode_skip`).
 """

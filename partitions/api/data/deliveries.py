@@ -3,8 +3,8 @@
     deliver  [topic id, partition, batches]  ->  [error, message, mark]
 
 The room's leader applies the target's rules before it commits a step, so that every repetition of
-the step has the same records. The target's leader only compares the batches' numbers with its mark.
-Below feature level 9, a call has one batch.
+the step has the same records. The target's leader only compares the batches' numbers with its last
+sequence. Below feature level 9, a call has one batch.
 """
 
 from __future__ import annotations
@@ -217,11 +217,13 @@ class Deliveries:
             raise KafkaError(ErrorCode.CORRUPT_MESSAGE, "the call has no whole batch")
         if (first.producer_epoch, first.base_sequence) == (0, 0):
             reply = partial(_reply_as_leader, replica, reply)
-        mark: int = replica.append_delivered(batches, lambda end: reply(appended(end, mark)))
+        last_sequence: int = replica.append_delivered(
+            batches, lambda end: reply(appended(end, last_sequence))
+        )
 
 
 def _reply_as_leader(replica: Replica, reply: Reply, result: Sequence[int] | KafkaError) -> None:
-    """A deposed leader would name a mark that is too low."""
+    """A deposed leader would name a last sequence that is too low."""
     deposed = KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "its leader has changed")
     replica.confirm(lambda leads: reply(result if leads else deposed))
 

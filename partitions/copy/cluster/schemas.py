@@ -212,7 +212,7 @@ class Additions:
         yield from _lacking(self.modes, state.modes, records.mode, differs)
         for name, max_id in self.max_ids.items():
             if not versions and max_id > state.context(name).max_id:
-                yield records.id_mark(name, max_id)
+                yield records.id_marker(name, max_id)
 
     def _lacking_versions(self, state: State, differs: Callable[[str], None]) -> Iterator[Record]:
         """A subject that has gone another way there keeps its latest version: it only gets the

@@ -44,12 +44,12 @@ _PLAIN_NAME: Final = re.compile(r"""(["'])([^"'\\\n]*)\1\s*""")
 # Confluent's Java clients spell out the entries of maps, which protoc forbids. A reserved name
 # takes the option's place while protoc runs.
 _MAP_ENTRY: Final = re.compile(rf"{STRING}|(\boption\s++map_entry\s*+=\s*+true\s*+;)")
-_MAP_MARK: Final = "quorate_map_entry"
+_MAP_MARKER: Final = "quorate_map_entry"
 # In editions, the features that the entry's key and value may have depend on the option. So
 # protoc also gets it there, by its full name, which it does not forbid.
 _EDITION: Final = re.compile(r"\s*edition\s*=")
 _EDITION_MAP_ENTRY: Final = (
-    f"reserved {_MAP_MARK}; option (.google.protobuf.MessageOptions.map_entry) = true;"
+    f"reserved {_MAP_MARKER}; option (.google.protobuf.MessageOptions.map_entry) = true;"
 )
 # Kafka Connect's converter gives defaults to fields of proto3, which protoc forbids. An option that
 # means nothing there takes their place while it runs.
@@ -135,8 +135,8 @@ class Source:
             return f'import {(found["how"] or "").strip()} "{aliases[_name(found)]}"{lines}'
 
         text = _IMPORT.sub(aliased, self._text)
-        mark = _EDITION_MAP_ENTRY if self._is_edition else f'reserved "{_MAP_MARK}";'
-        text = _MAP_ENTRY.sub(lambda one: mark if one[1] else one[0], text)
+        marker = _EDITION_MAP_ENTRY if self._is_edition else f'reserved "{_MAP_MARKER}";'
+        text = _MAP_ENTRY.sub(lambda one: marker if one[1] else one[0], text)
         if is_proto3 := bool(_PROTO3.match(text)):
             text = _DEFAULT.sub(_hidden_default, text)
         file = _run_leniently(text, dependencies, names, budget)
@@ -146,13 +146,13 @@ class Source:
         for message in _all_messages(file.message_type):
             # Confluent's clients count only the messages that the text shows.
             message.nested_type.sort(
-                key=lambda one: one.options.map_entry and _MAP_MARK not in one.reserved_name
+                key=lambda one: one.options.map_entry and _MAP_MARKER not in one.reserved_name
             )
             _restore_features_of_maps(message)
             for field in message.field if is_proto3 else ():
                 _restore_default(field)
-            if _MAP_MARK in message.reserved_name:
-                message.reserved_name.remove(_MAP_MARK)
+            if _MAP_MARKER in message.reserved_name:
+                message.reserved_name.remove(_MAP_MARKER)
                 message.options.map_entry = True
         return file
 

@@ -16,8 +16,8 @@ from raftlog.thresholds import threshold
 
 STREAMS_MAX = threshold(8192, tiny=(2,))
 """Ends of blocks that are remembered, to notice who reads on."""
-MARK_CHUNKS = threshold(16, tiny=(1,))
-MARKS_MAX = threshold(1024, tiny=(2,))
+SAMPLE_CHUNKS = threshold(16, tiny=(1,))
+SAMPLES_MAX = threshold(1024, tiny=(2,))
 """Every so many chunks are remembered, and so many of them, to notice what is read twice."""
 
 
@@ -66,7 +66,7 @@ class ReadBuffer(Eviction[Block]):
         super().__init__()
         self.files: dict[str, dict[int, Block]] = {}
         self._ends: OrderedDict[tuple[str, int], int] = OrderedDict()
-        self._marks: OrderedDict[tuple[str, int], None] = OrderedDict()
+        self._samples: OrderedDict[tuple[str, int], None] = OrderedDict()
 
     def add(self, path: str, first: int, stop: int, chunk_bytes: int) -> Block:
         """A new block from chunk `first` on. It ends early at another one."""
@@ -98,12 +98,12 @@ class ReadBuffer(Eviction[Block]):
 
     def was_read_before(self, block: Block) -> bool:
         """Did the same bytes come from the disk not long ago? Notes that they do now."""
-        first = -(-block.first // MARK_CHUNKS) * MARK_CHUNKS
-        marks = [(block.path, number) for number in range(first, block.stop, MARK_CHUNKS)]
-        found = any(mark in self._marks for mark in marks)
-        self._marks.update(dict.fromkeys(marks))
-        while len(self._marks) > MARKS_MAX:
-            self._marks.popitem(last=False)
+        first = -(-block.first // SAMPLE_CHUNKS) * SAMPLE_CHUNKS
+        samples = [(block.path, number) for number in range(first, block.stop, SAMPLE_CHUNKS)]
+        found = any(sample in self._samples for sample in samples)
+        self._samples.update(dict.fromkeys(samples))
+        while len(self._samples) > SAMPLES_MAX:
+            self._samples.popitem(last=False)
         return found
 
     def finished(self) -> Iterator[Block]:

@@ -45,6 +45,6 @@ def keep_key(prefix: str) -> str:
     return f"{topic}/{KEEP}{partition}"
 
 
-def mark_key(cluster_id: str) -> str:
+def marker_key(cluster_id: str) -> str:
     """The object which says that the brokers have proven to share this store."""
     return f"{cluster_prefix(cluster_id)}/cluster"

@@ -22,7 +22,7 @@ _TRIM = Struct(">BBQ")
 _CLOCK = Struct(">BBqQ")
 _VERSION = 1
 _TRIM_KIND, _CLOCK_KIND, _UPLOADED_KIND, _LOCAL_TRIM_KIND, _DROP_KIND, _NOTE_KIND = range(1, 7)
-MARKS_MAX = 64
+CLOCK_SAMPLES_MAX = 64
 """Clock entries that are remembered until they expire."""
 
 
@@ -113,8 +113,13 @@ def spent_controls(controls: Sequence[tuple[int, int, Buffer]]) -> set[int]:
     trims = [(each.log_start, index) for index, _, each in found if isinstance(each, Trim)]
     clocks = [(each.expired_below, at, base) for at, base, each in found if isinstance(each, Clock)]
     expired_below, expiring, _ = max(clocks, default=(0, 0, 0))
-    marks = [index for _, index, offset in clocks if offset > expired_below or index > expiring]
-    needed = {max(trims, default=(0, 0))[1], expiring, *marks[-MARKS_MAX:], *notes.values()}
+    samples = [index for _, index, offset in clocks if offset > expired_below or index > expiring]
+    needed = {
+        max(trims, default=(0, 0))[1],
+        expiring,
+        *samples[-CLOCK_SAMPLES_MAX:],
+        *notes.values(),
+    }
     return {index for index, _, _ in controls} - needed
 
 

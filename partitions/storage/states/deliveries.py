@@ -1,9 +1,9 @@
-"""The marks by which a target's log knows how far each waiting room has delivered.
+"""The last sequences by which a target's log knows how far each waiting room has delivered.
 
 A room gives rising numbers to the batches that it delivers. A batch's producer id stands for the
-room, and its epoch and sequence are the number. So the table of producers has the mark together
-with the batch, and keeps it through truncations, retention, compaction and snapshots. These
-producers never expire, and clients cannot use their ids.
+room, and its epoch and sequence are the number. So the table of producers has the last sequence
+together with the batch, and keeps it through truncations, retention, compaction and snapshots.
+These producers never expire, and clients cannot use their ids.
 """
 
 from __future__ import annotations

@@ -2,9 +2,9 @@
 
 Timestamps of batches are the clients' choice, and say nothing about when they were written. So the
 leader puts its own time into the log now and then, as a CONTROL entry: all batches before it were
-written by then. When such a mark is older than `producer.id.expiration.ms`, the next entry says so,
-and every replica forgets the producers whose last batch is before the mark. No replica looks at its
-own clock, and producing costs nothing.
+written by then. When such a sample is older than `producer.id.expiration.ms`, the next entry says
+so, and every replica forgets the producers whose last batch is before the sample. No replica looks
+at its own clock, and producing costs nothing.
 """
 
 from __future__ import annotations
@@ -12,13 +12,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from partitions.storage.states.controls import MARKS_MAX, Clock
+from partitions.storage.states.controls import CLOCK_SAMPLES_MAX, Clock
 
-MARKS_PER_EXPIRATION = 8
+SAMPLES_PER_EXPIRATION = 8
 """A producer is forgotten late by this part of its expiration."""
 
 
-class Mark(NamedTuple):
+class ClockSample(NamedTuple):
     """The batches below `offset` were written at or before `time_ms`."""
 
     offset: int
@@ -26,26 +26,28 @@ class Mark(NamedTuple):
 
 
 class ProducerExpiry:
-    """The committed marks of one log that have not expired yet."""
+    """The committed samples of one log that have not expired yet."""
 
-    __slots__ = ("marks",)
+    __slots__ = ("samples",)
 
-    def __init__(self, marks: Iterable[Mark] = ()) -> None:
-        self.marks = list(marks)
+    def __init__(self, samples: Iterable[ClockSample] = ()) -> None:
+        self.samples = list(samples)
         """In the order of their offsets."""
 
     def wanted(self, now_ms: int, end_offset: int, expiration_ms: int) -> Clock | None:
         """The entry that the leader of a log with producers should propose now."""
-        expired = [mark.offset for mark in self.marks if now_ms - mark.time_ms >= expiration_ms]
-        if expired or not self.marks:
+        expired = [
+            sample.offset for sample in self.samples if now_ms - sample.time_ms >= expiration_ms
+        ]
+        if expired or not self.samples:
             return Clock(now_ms, max(expired, default=0))
-        last = self.marks[-1]
-        is_due = abs(now_ms - last.time_ms) >= expiration_ms // MARKS_PER_EXPIRATION
+        last = self.samples[-1]
+        is_due = abs(now_ms - last.time_ms) >= expiration_ms // SAMPLES_PER_EXPIRATION
         return Clock(now_ms, 0) if is_due and end_offset > last.offset else None
 
     def committed(self, clock: Clock, offset: int) -> None:
         """An entry at `offset` is committed. After a restart, that is repeated."""
-        marks = [mark for mark in self.marks if mark.offset > clock.expired_below]
-        if offset > (marks[-1].offset if marks else clock.expired_below):
-            marks.append(Mark(offset, clock.time_ms))
-        self.marks = marks[-MARKS_MAX:]
+        samples = [sample for sample in self.samples if sample.offset > clock.expired_below]
+        if offset > (samples[-1].offset if samples else clock.expired_below):
+            samples.append(ClockSample(offset, clock.time_ms))
+        self.samples = samples[-CLOCK_SAMPLES_MAX:]

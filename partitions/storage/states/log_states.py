@@ -10,7 +10,7 @@ from partitions.records.header import CONTROL, TRANSACTIONAL
 from partitions.storage.config import LogConfig
 from partitions.storage.remote.tier import TierControl
 from partitions.storage.states.controls import Clock, Note, PendingControls, Trim
-from partitions.storage.states.expiry import Mark, ProducerExpiry
+from partitions.storage.states.expiry import ClockSample, ProducerExpiry
 from partitions.storage.states.producers import ProducerState, ProducerTable
 from partitions.storage.states.transactions import (
     AbortedTransaction,
@@ -28,8 +28,8 @@ class StatesSnapshot(NamedTuple):
     producers: dict[int, ProducerState]
     transactions: dict[int, int]
     """`Transactions.open`."""
-    marks: tuple[Mark, ...] = ()
-    """`ProducerExpiry.marks`."""
+    samples: tuple[ClockSample, ...] = ()
+    """`ProducerExpiry.samples`."""
 
 
 class LogStates:
@@ -107,8 +107,8 @@ class LogStates:
 
     def snapshot(self, offset: int) -> StatesSnapshot:
         """The states of a log that ends at `offset`."""
-        marks = tuple(self.expiry.marks)
-        return StatesSnapshot(offset, self.producers.written(), self.transactions.open, marks)
+        samples = tuple(self.expiry.samples)
+        return StatesSnapshot(offset, self.producers.written(), self.transactions.open, samples)
 
     def copy(self, offset: int) -> StatesSnapshot:
         """The same, unaffected by later changes."""
@@ -119,8 +119,8 @@ class LogStates:
 
     def restore(self, saved: StatesSnapshot, others: Iterable[Entry] = ()) -> None:
         """Restore the states; `others` are the CONTROL entries in the log."""
-        offset, producers, transactions, marks = saved
+        offset, producers, transactions, samples = saved
         self.producers.restore(offset, producers)
         self.transactions.restore(offset, transactions)
-        self.expiry = ProducerExpiry(marks)
+        self.expiry = ProducerExpiry(samples)
         self.controls = PendingControls(others)

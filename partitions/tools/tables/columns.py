@@ -75,7 +75,7 @@ class Column:
         self._would_change = lru_cache(maxsize=64)(self._changes_with)
         self.sampled = 0
         self.whole_type = pa.null()
-        """Its marks say what is special about some fields."""
+        """Its tags say what is special about some fields."""
 
     # --- the sample
 

@@ -9,13 +9,13 @@ import pyarrow as pa
 
 from partitions.tools.errors import Invalid
 from partitions.tools.tables.formats.arrow_types import (
-    Mark,
     Path,
+    TypeTag,
     detail_of,
     folded,
     item_of,
     leaves,
-    mark_of,
+    tag_of,
 )
 from partitions.tools.tables.formats.merging import alike
 from partitions.tools.tables.formats.selection import Selection, is_selected, selected
@@ -29,13 +29,13 @@ _NAMES_MAX: Final = 20
 def warnings(table: TopicTable, usage: Usage) -> Iterator[str]:
     """A sentence for each kind of column that the query uses, and that needs care."""
     topic = table.topic
-    if mixed := _marked(table, usage.selection, Mark.MIXED):
+    if mixed := _tagged(table, usage.selection, TypeTag.MIXED):
         text = _as_text(table.outline, next(iter(mixed)), "$")
         yield (
             f"values of several types make JSON of {_listed(mixed)} in {topic}, so text has quotes "
             f"there; {text} gives it without"
         )
-    for path, kind in _marked(table, usage.selection, Mark.ALIKE).items():
+    for path, kind in _tagged(table, usage.selection, TypeTag.ALIKE).items():
         name, text = ".".join(path), _as_text(table.outline, path, "NAME")
         yield (
             f"the fields {detail_of(kind)} of {name} in {topic} differ only in case, so {name} is "
@@ -54,7 +54,7 @@ def warnings(table: TopicTable, usage: Usage) -> Iterator[str]:
 
 def require_numbers(table: TopicTable, usage: Usage) -> None:
     """Raises Invalid if the query may compare numbers that SQL has only as JSON, by their text."""
-    if wide := _marked(table, usage.computed, Mark.NUMBER):
+    if wide := _tagged(table, usage.computed, TypeTag.NUMBER):
         cast = _as_double(table.outline, next(iter(wide)))
         raise Invalid(
             f"no type of SQL holds all numbers of {_listed(wide)} in {table.topic} exactly, so "
@@ -70,7 +70,7 @@ def computes_with_unknown_types(table: TopicTable, usage: Usage) -> bool:
     JSON holds anything.
     """
     found = leaves(selected(table.outline, usage.computed))
-    return any(pa.types.is_null(kind) or mark_of(kind) is Mark.EMPTY for _, kind in found)
+    return any(pa.types.is_null(kind) or tag_of(kind) is TypeTag.EMPTY for _, kind in found)
 
 
 def lacks_names(tables: Iterable[TopicTable], usage: Usage) -> bool:
@@ -123,9 +123,9 @@ def _has(kind: pa.DataType, path: Path) -> bool:
     return any(folded(x.name) == folded(path[0]) and _has(x.type, path[1:]) for x in kind)
 
 
-def _marked(table: TopicTable, selection: Selection, mark: Mark) -> dict[Path, pa.DataType]:
+def _tagged(table: TopicTable, selection: Selection, tag: TypeTag) -> dict[Path, pa.DataType]:
     found = leaves(selected(table.outline, selection))
-    return {path: kind for path, kind in found if mark_of(kind) is mark}
+    return {path: kind for path, kind in found if tag_of(kind) is tag}
 
 
 def _listed(fields: dict[Path, pa.DataType]) -> str:

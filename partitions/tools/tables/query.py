@@ -19,7 +19,7 @@ from partitions.tools.admin.topic_partitions import why_unlisted
 from partitions.tools.errors import Failed, Invalid
 from partitions.tools.notices import Progress, note
 from partitions.tools.tables import doubts
-from partitions.tools.tables.formats.arrow_types import Mark, marked, settled, with_leaves
+from partitions.tools.tables.formats.arrow_types import TypeTag, settled, tagged, with_leaves
 from partitions.tools.tables.formats.merging import alike
 from partitions.tools.tables.options import SAMPLE_ALL, Options, SampleTooSmall
 from partitions.tools.tables.table import TopicTable
@@ -245,4 +245,4 @@ class _Query:
 def _without_unit(kind: pa.DataType) -> pa.DataType:
     """Arrow gives `timestamp` and `timestamptz` a unit that the user has not named."""
     is_plain = pa.types.is_timestamp(kind) and kind.unit == "us"
-    return marked(kind, Mark.NO_UNIT) if is_plain else kind
+    return tagged(kind, TypeTag.NO_UNIT) if is_plain else kind

@@ -14,14 +14,14 @@ from partitions.tools.tables.columns import Column, Misfit
 from partitions.tools.tables.fetching import Gap, Records, Unused
 from partitions.tools.tables.formats.arrow_types import (
     JSON_TEXT,
-    Mark,
     Path,
+    TypeTag,
     children_of,
     fields_of,
     folded,
     leaves,
-    mark_of,
-    marked,
+    tag_of,
+    tagged,
     with_leaves,
 )
 from partitions.tools.tables.formats.selection import Selection, is_selected, selected, within
@@ -118,7 +118,7 @@ class TopicTable:
 
     @property
     def outline(self) -> pa.StructType:
-        """All columns, with marks on their types. Those outside of the selection may be null."""
+        """All columns, with tags on their types. Those outside of the selection may be null."""
         return self._outline
 
     @property
@@ -159,7 +159,7 @@ class TopicTable:
     def _lost_digits(self, selection: Selection) -> str | None:
         """A sentence that names the selected fields whose times are cut, if there are any."""
         found = leaves(selected(self._outline, selection))
-        if names := [".".join(path) for path, kind in found if mark_of(kind) is Mark.CUT]:
+        if names := [".".join(path) for path, kind in found if tag_of(kind) is TypeTag.CUT]:
             return (
                 f"the times in {', '.join(names)} of {self.topic} are cut to microseconds, because "
                 "no type holds all of them exactly"
@@ -309,7 +309,7 @@ def _given_type(schema: Any) -> pa.DataType:
 
 def _own_text_type(given: pa.DataType) -> pa.DataType:
     if isinstance(given, pa.JsonType):
-        return marked(JSON_TEXT, Mark.AS_TEXT)
+        return tagged(JSON_TEXT, TypeTag.AS_TEXT)
     return pa.string() if given in (pa.large_string(), pa.string_view()) else given
 
 

@@ -236,7 +236,7 @@ class Identities:
         raise PeerFault(reason)
 
     def _end_if_alone(self, reason: str) -> None:
-        """No mark is left, since the other side may be the wrong one."""
+        """No marker is left, since the other side may be the wrong one."""
         assert self._engine is not None
         if self._is_alone() and not self._given_up:
             self._given_up = reason

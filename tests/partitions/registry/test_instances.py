@@ -211,7 +211,7 @@ MUTANTS = {
     a_read_by_id_after_a_deletion: (writer, "RECENT_S", 0),
     an_id_after_deletion_and_compaction: (
         records,
-        "id_mark",
+        "id_marker",
         lambda name, number: records.config(None, {}),
     ),
     a_deletion_of_what_others_have_spelled_otherwise: (

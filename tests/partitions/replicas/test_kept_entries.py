@@ -12,7 +12,7 @@ from partitions.replicas.reopening import RECOVERY_LOG
 from partitions.storage import PartitionLog
 from partitions.testing import Violation
 from raftlog.errors import Cause, DiskFailed, Diverged, Reason
-from raftlog.wal import marks, recovered_groups, references
+from raftlog.wal import offline_reasons, recovered_groups, references
 from raftlog.wal.kept_entries import Tail
 from tests.interruptions import Recovery, interrupt_everywhere
 from tests.partitions.replicas.test_returning import (
@@ -183,7 +183,11 @@ def refer_to_a_file_without_a_durable_name(patch):
 
 
 def decide_by_the_text(patch):
-    patch.setattr(recovered_groups, "read_mark", lambda code, text: marks.read_mark(0, text))
+    patch.setattr(
+        recovered_groups,
+        "offline_reason",
+        lambda code, text: offline_reasons.offline_reason(0, text),
+    )
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ from raftlog.testing.disk import PowerCut
 from tests.soak import first
 
 CALLS_OF_MARK = 7
-"""Of the disk, to make the mark of a used log durable, and the first group commit's number."""
+"""Of the disk, to make the marker of a used log durable, and the first group commit's number."""
 
 
 @pytest.mark.parametrize("node", [1, 4], ids=["voter", "observer"])

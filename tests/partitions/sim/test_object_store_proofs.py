@@ -8,7 +8,7 @@ from metadata.settings.tiering import ENABLE, URL
 from partitions.client import ClientError, configs
 from partitions.client.configs import ResourceType
 from partitions.object_stores.seam import BytesContent, ObjectStoreDenied, ObjectStoreError
-from partitions.storage.remote.folders import mark_key
+from partitions.storage.remote.folders import marker_key
 from partitions.testing import SimCluster
 from partitions.testing.broker import CLUSTER_ID
 from partitions.testing.object_store import Fate, MemoryBucket
@@ -40,7 +40,7 @@ def test_tiering_is_only_turned_on_with_a_store_that_all_brokers_share() -> None
     assert "no response from the store" in alter(ResourceType.BROKER, "", {URL: "s3://b"})
     bucket.fail(None)
     assert not alter(ResourceType.BROKER, "", {URL: "s3://b"})
-    assert list(bucket.objects) == [mark_key(CLUSTER_ID)]
+    assert list(bucket.objects) == [marker_key(CLUSTER_ID)]
 
     bucket.fail(ObjectStoreDenied("the key has expired"))
     assert "has expired" in alter(ResourceType.TOPIC, "t", {ENABLE: "true"})
@@ -60,7 +60,7 @@ def test_a_broker_whose_folder_is_no_longer_the_shared_one_writes_nothing() -> N
     for key in ("before", "after"):
         cluster.brokers[1].broker.objects.put(key, BytesContent(b"x"), results.append)
         cluster.run(_moment(cluster))
-        objects.pop(mark_key(CLUSTER_ID), None)
+        objects.pop(marker_key(CLUSTER_ID), None)
     assert results[0] is None and "check its mount" in str(results[1])
     assert "before" in objects and "after" not in objects
 

@@ -15,7 +15,7 @@ from metadata.cluster.feature_levels import OBJECT_STORE_OWNER
 from metadata.quorum import controller
 from partitions.client import ClientError, configs, tiering, topics
 from partitions.client.configs import ResourceType
-from partitions.storage.remote.folders import mark_key
+from partitions.storage.remote.folders import marker_key
 from partitions.storage.remote.manifest import Manifest
 from partitions.testing.broker import CLUSTER_ID
 from partitions.testing.copies import Violation
@@ -298,7 +298,9 @@ def the_store_is_not_mounted(rig: Rig) -> None:
         await rig.cluster.sleep(US // 2)
         (reason,) = await rig.reasons()
         require(not rig.cluster.brokers[1].broker.manager.remote.damage, "it counts as lost")
-        assert f"does not see s3://bucket/{mark_key(CLUSTER_ID)}" in reason and "trim" not in reason
+        assert (
+            f"does not see s3://bucket/{marker_key(CLUSTER_ID)}" in reason and "trim" not in reason
+        )
         await rig.write(2)
         await rig.cluster.sleep(US // 2)
         assert not rig.bucket.objects

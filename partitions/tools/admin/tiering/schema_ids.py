@@ -17,7 +17,7 @@ from partitions.errors import ErrorCode, KafkaError
 from partitions.records import build_batch, iter_records, split_batches
 from partitions.registry import names, review, topic
 from partitions.registry.codes import Refusal
-from partitions.registry.records import NUMBER_MAX, id_mark
+from partitions.registry.records import NUMBER_MAX, id_marker
 from partitions.registry.state import State
 from partitions.tools.errors import Failed
 from partitions.tools.notices import note
@@ -96,7 +96,7 @@ def _ids_in(data: bytes | memoryview) -> set[int]:
 
 
 async def _mark(client: Client, max_id: int) -> None:
-    mark = [id_mark(names.DEFAULT, max_id)]
+    mark = [id_marker(names.DEFAULT, max_id)]
     batch = bytes(build_batch(mark, base_timestamp=client.network.wall_ms()))
     await records.produce(client, TopicPartition(topic.DEFAULT, 0), batch, idempotent=True)
 

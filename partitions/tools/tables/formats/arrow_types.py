@@ -1,6 +1,6 @@
-"""Arrow's types, and marks on them for what a sample has shown beyond the type.
+"""Arrow's types, and tags on them for what a sample has shown beyond the type.
 
-Marks guide merging, conversions and warnings. Users never get one: `settled` removes them.
+Tags guide merging, conversions and warnings. Users never get one: `settled` removes them.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ Path = tuple[str, ...]
 """The names that lead to a field. Lists and maps add none."""
 
 
-class Mark(StrEnum):
+class TypeTag(StrEnum):
     """What is known about the values of a type."""
 
     MIXED = auto()
@@ -52,14 +52,14 @@ class Mark(StrEnum):
     """It is SQL's `timestamp`, which does not say what a number counts."""
 
 
-def marked(kind: pa.DataType, mark: Mark, detail: str = "") -> pa.DataType:
-    """The type with a mark. Arrays can have such a type too."""
-    return pa.opaque(kind, mark.value, detail)
+def tagged(kind: pa.DataType, tag: TypeTag, detail: str = "") -> pa.DataType:
+    """The type with a tag. Arrays can have such a type too."""
+    return pa.opaque(kind, tag.value, detail)
 
 
-def mark_of(kind: pa.DataType) -> Mark | None:
-    """The mark of this type itself, and not of its fields."""
-    return Mark(kind.type_name) if isinstance(kind, pa.OpaqueType) else None
+def tag_of(kind: pa.DataType) -> TypeTag | None:
+    """The tag of this type itself, and not of its fields."""
+    return TypeTag(kind.type_name) if isinstance(kind, pa.OpaqueType) else None
 
 
 def detail_of(kind: pa.DataType) -> str:
@@ -68,16 +68,16 @@ def detail_of(kind: pa.DataType) -> str:
 
 
 def bare(kind: pa.DataType) -> pa.DataType:
-    """The type without its own mark. All JSON is JSON_TEXT then."""
+    """The type without its own tag. All JSON is JSON_TEXT then."""
     if isinstance(kind, pa.JsonType):
         return JSON_TEXT
-    return kind.storage_type if mark_of(kind) else kind
+    return kind.storage_type if tag_of(kind) else kind
 
 
 JSON_TEXT: Final = pa.large_string()
 """This type holds JSON until it is settled. Other text is `pa.string()`."""
-MIXED: Final = marked(JSON_TEXT, Mark.MIXED)
-NUMBER: Final = marked(JSON_TEXT, Mark.NUMBER)
+MIXED: Final = tagged(JSON_TEXT, TypeTag.MIXED)
+NUMBER: Final = tagged(JSON_TEXT, TypeTag.NUMBER)
 
 
 @lru_cache(maxsize=1024)
@@ -87,9 +87,9 @@ def settled(kind: pa.DataType) -> pa.DataType:
 
 
 def _settled_leaf(kind: pa.DataType) -> pa.DataType:
-    if mark_of(kind) is Mark.MEASURED:
+    if tag_of(kind) is TypeTag.MEASURED:
         return pa.decimal128(DIGITS_MAX, bare(kind).scale)
-    is_json = bare(kind) == JSON_TEXT and mark_of(kind) is not Mark.AS_TEXT
+    is_json = bare(kind) == JSON_TEXT and tag_of(kind) is not TypeTag.AS_TEXT
     return pa.json_() if is_json else bare(kind)
 
 

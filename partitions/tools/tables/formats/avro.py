@@ -18,9 +18,9 @@ from partitions.tools.tables.formats.arrow_types import (
     DEPTH_MAX,
     DIGITS_MAX,
     JSON_TEXT,
-    Mark,
+    TypeTag,
     bare,
-    marked,
+    tagged,
     with_leaves,
 )
 from partitions.tools.tables.formats.conversion import converted, json_text, observed
@@ -154,7 +154,7 @@ def _scalar(one: Type) -> pa.DataType:
     if one.decimal and one.decimal[0] <= DIGITS_MAX:
         return pa.decimal128(*one.decimal)
     if one.decimal:
-        return marked(JSON_TEXT, Mark.NUMBER, str(one.decimal[1]))
+        return tagged(JSON_TEXT, TypeTag.NUMBER, str(one.decimal[1]))
     if avro_data.is_uuid(one):
         return pa.string()
     logical = one.source.get("logicalType") or one.source.get("connect.name")

@@ -16,15 +16,15 @@ from partitions.registry.formats import InvalidData
 from partitions.tools.tables.formats import numbers, times
 from partitions.tools.tables.formats.arrow_types import (
     JSON_TEXT,
-    Mark,
     Path,
+    TypeTag,
     bare,
     children_of,
     detail_of,
     item_of,
-    mark_of,
     settled,
     struct_of,
+    tag_of,
     with_item,
     with_leaves,
 )
@@ -55,7 +55,7 @@ def observed(array: pa.Array) -> pa.DataType:
         return pa.struct({name: observed(each) for name, each in children_of(array).items()})
     if types.is_list(kind) or types.is_map(kind):
         return with_item(kind, observed(array.items if types.is_map(kind) else array.values))
-    if mark_of(kind) is Mark.NUMBER:
+    if tag_of(kind) is TypeTag.NUMBER:
         texts = array.storage.drop_null().to_pylist()
         return numbers.of_decimals(map(Decimal, texts), int(detail_of(kind) or 0))
     return times.observed(array) if types.is_timestamp(kind) or types.is_duration(kind) else kind
@@ -115,18 +115,18 @@ def _converted_children(
 
 
 def _converted_leaves(array: pa.Array, wanted: pa.DataType, path: Path) -> pa.Array:
-    final, may_cut = settled(wanted), mark_of(wanted) is Mark.CUT
+    final, may_cut = settled(wanted), tag_of(wanted) is TypeTag.CUT
     rounds = InvalidData(f"{place_of(path)} has a value that {final} would round.")
     if array.type == pa.string() and types.is_timestamp(final):
         array = times.parsed(array, final.tz)
-    mark = mark_of(array.type)
-    if mark is Mark.CUT and not may_cut:
+    tag = tag_of(array.type)
+    if tag is TypeTag.CUT and not may_cut:
         raise rounds
     if isinstance(array, pa.ExtensionArray):
         array = array.storage
-    if mark is Mark.NUMBER and types.is_decimal(final):
+    if tag is TypeTag.NUMBER and types.is_decimal(final):
         return pa.array([x and numbers.shortest(Decimal(x)) for x in array.to_pylist()], final)
-    if mark_of(wanted) is Mark.NO_UNIT and types.is_integer(array.type):
+    if tag_of(wanted) is TypeTag.NO_UNIT and types.is_integer(array.type):
         for number in array.unique().to_pylist():
             times.require_microseconds(number, place_of(path))
     if {array.type, final} & {pa.string(), JSON_TEXT}:

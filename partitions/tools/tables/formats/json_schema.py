@@ -12,8 +12,8 @@ from partitions.tools.tables.formats.arrow_types import (
     DEPTH_MAX,
     DIGITS_MAX,
     JSON_TEXT,
-    Mark,
-    marked,
+    TypeTag,
+    tagged,
 )
 from partitions.tools.tables.formats.decoding import FieldCount
 from partitions.tools.tables.formats.merging import completed, merged
@@ -66,7 +66,7 @@ def _scalar(node: Node) -> pa.DataType:
     name = node.get("format" if node.kind == "string" else "title", str) or ""
     scale = str((node.get("connect.parameters", dict) or {}).get("scale"))
     if name == f"{_CONNECT}Decimal" and scale.isdecimal() and int(scale) <= DIGITS_MAX:
-        return marked(pa.decimal128(DIGITS_MAX, int(scale)), Mark.BASE64)
+        return tagged(pa.decimal128(DIGITS_MAX, int(scale)), TypeTag.BASE64)
     if name in _TIMES and (node.kind == "string") != name.startswith(_CONNECT):
         return _TIMES[name]
     return _PLAIN[node.kind]

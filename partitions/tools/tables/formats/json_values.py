@@ -20,14 +20,14 @@ from partitions.registry.formats import InvalidData
 from partitions.tools.tables.formats import times
 from partitions.tools.tables.formats.arrow_types import (
     JSON_TEXT,
-    Mark,
     Path,
+    TypeTag,
     bare,
     fields_of,
     item_of,
     joined,
-    mark_of,
     settled,
+    tag_of,
     with_item,
     with_leaves,
 )
@@ -99,7 +99,7 @@ def _as_declared(wanted: pa.DataType, declared: pa.DataType) -> pa.DataType:
         return pa.struct({x.name: _as_declared(x.type, own.get(x.name, pa.null())) for x in wanted})
     if wanted.id == declared.id and (types.is_list(wanted) or types.is_map(wanted)):
         return with_item(wanted, _as_declared(item_of(wanted), item_of(declared)))
-    if mark_of(declared) is Mark.BASE64 and is_number(wanted):
+    if tag_of(declared) is TypeTag.BASE64 and is_number(wanted):
         return declared
     if declared in (_CONNECT_TIMESTAMP, pa.date32()) and types.is_temporal(bare(wanted)):
         return declared
@@ -239,12 +239,12 @@ def _nested_ways(kind: pa.DataType, path: Path) -> Ways:
     return {dict: struct}
 
 
-def _scalar_ways(marked: pa.DataType, path: Path) -> Ways:
-    kind, mark = settled(marked), mark_of(marked)
+def _scalar_ways(tagged_type: pa.DataType, path: Path) -> Ways:
+    kind, tag = settled(tagged_type), tag_of(tagged_type)
 
     def time(number: int | Decimal) -> str | None:
         """A number counts the column's unit."""
-        if mark is Mark.NO_UNIT:
+        if tag is TypeTag.NO_UNIT:
             times.require_microseconds(number, place_of(path))
         return pa.scalar(number, kind).cast(pa.string()).as_py() if type(number) is int else None
 
@@ -257,7 +257,7 @@ def _scalar_ways(marked: pa.DataType, path: Path) -> Ways:
         return {int: real, Decimal: real, NotFinite: lambda raw: float(bytes(raw))}
     if types.is_decimal(kind):
         ways: Ways = dict.fromkeys((int, Decimal, str), partial(_decimal, kind))
-        return ways | {str: partial(_of_base64, kind)} if mark is Mark.BASE64 else ways
+        return ways | {str: partial(_of_base64, kind)} if tag is TypeTag.BASE64 else ways
     if types.is_timestamp(kind) or types.is_date(kind):
         return {str: str, int: time, Decimal: time}
     if types.is_time(kind):

@@ -13,11 +13,11 @@ from partitions.tools.tables.formats.arrow_types import (
     FIELDS_MAX,
     JSON_TEXT,
     MIXED,
-    Mark,
+    TypeTag,
     fields_of,
     folded,
     item_of,
-    marked,
+    tagged,
     with_item,
 )
 from partitions.tools.tables.formats.selection import Selection, is_selected, within
@@ -102,10 +102,10 @@ def usable(
     if not types.is_struct(kind):
         return kind
     if not kind.num_fields:
-        return marked(JSON_TEXT, Mark.EMPTY)
+        return tagged(JSON_TEXT, TypeTag.EMPTY)
     used = {name: within(selection, name) for name in kind.names if is_selected(selection, name)}
     if for_sql and is_nested and (names := alike(used)):
-        return marked(JSON_TEXT, Mark.ALIKE, ", ".join(names))
+        return tagged(JSON_TEXT, TypeTag.ALIKE, ", ".join(names))
     if for_sql and is_nested and "" in used:
         return JSON_TEXT
     return pa.struct({x.name: usable(x.type, used.get(x.name), for_sql=for_sql) for x in kind})

@@ -12,15 +12,15 @@ from pyarrow import types
 from partitions.tools.tables.formats.arrow_types import (
     DIGITS_MAX,
     NUMBER,
-    Mark,
+    TypeTag,
     bare,
-    mark_of,
-    marked,
+    tag_of,
+    tagged,
 )
 
 EXACT_MAX: Final = 2**53
 """A double holds every integer up to this one."""
-_LARGE: Final = marked(pa.int64(), Mark.LARGE)
+_LARGE: Final = tagged(pa.int64(), TypeTag.LARGE)
 _ZEROS_MAX: Final = 18
 """Zeros at the end count for the scale up to this place. More would leave few whole digits."""
 _EXACT: Final = Context(MAX_PREC, Emin=MIN_EMIN, Emax=MAX_EMAX)
@@ -29,7 +29,7 @@ _EXACT: Final = Context(MAX_PREC, Emin=MIN_EMIN, Emax=MAX_EMAX)
 def is_number(kind: pa.DataType) -> bool:
     """Whether all values of the type are numbers."""
     ways = types.is_integer, types.is_floating, types.is_decimal
-    return mark_of(kind) is Mark.NUMBER or any(is_kind(bare(kind)) for is_kind in ways)
+    return tag_of(kind) is TypeTag.NUMBER or any(is_kind(bare(kind)) for is_kind in ways)
 
 
 def of_integers(integers: list[int]) -> pa.DataType:
@@ -63,21 +63,21 @@ def _scale(number: Decimal) -> int:
 def _measured(whole: int, scale: int) -> pa.DataType:
     if whole + scale > DIGITS_MAX:
         return NUMBER
-    return marked(pa.decimal128(whole + scale, scale), Mark.MEASURED)
+    return tagged(pa.decimal128(whole + scale, scale), TypeTag.MEASURED)
 
 
 def merged(one: pa.DataType, other: pa.DataType) -> pa.DataType:
     """A type for two different types of numbers."""
-    marks, both = {mark_of(one), mark_of(other)}, (bare(one), bare(other))
-    if Mark.NUMBER in marks:
+    tags, both = {tag_of(one), tag_of(other)}, (bare(one), bare(other))
+    if TypeTag.NUMBER in tags:
         return NUMBER
     if any(map(types.is_floating, both)):
-        return NUMBER if Mark.LARGE in marks or any(map(types.is_decimal, both)) else pa.float64()
+        return NUMBER if TypeTag.LARGE in tags or any(map(types.is_decimal, both)) else pa.float64()
     scale = max(getattr(each, "scale", 0) for each in both)
-    if marks == {Mark.MEASURED}:
+    if tags == {TypeTag.MEASURED}:
         return _measured(max(each.precision - each.scale for each in both), scale)
     if all(map(types.is_unsigned_integer, both)):
         return pa.uint64()
     if any(map(types.is_decimal, both)) or pa.uint64() in both:
         return pa.decimal128(DIGITS_MAX, scale)
-    return _LARGE if Mark.LARGE in marks else pa.int64()
+    return _LARGE if TypeTag.LARGE in tags else pa.int64()

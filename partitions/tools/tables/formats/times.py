@@ -9,7 +9,7 @@ import pyarrow.compute as pc
 from pyarrow import types
 
 from partitions.registry.formats import InvalidData
-from partitions.tools.tables.formats.arrow_types import MIXED, Mark, bare, mark_of, marked
+from partitions.tools.tables.formats.arrow_types import MIXED, TypeTag, bare, tag_of, tagged
 
 _NANOSECONDS: Final = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
 _SURELY_MICROSECONDS: Final = range(10**14, 25 * 10**16)
@@ -29,14 +29,14 @@ def _with_unit(kind: pa.DataType, unit: str) -> pa.DataType:
 
 def cut(kind: pa.DataType) -> pa.DataType:
     """The same kind of time in microseconds, for values that have further digits."""
-    return marked(_with_unit(bare(kind), "us"), Mark.CUT)
+    return tagged(_with_unit(bare(kind), "us"), TypeTag.CUT)
 
 
 def for_duckdb(kind: pa.DataType) -> pa.DataType:
     """DuckDB's intervals have microseconds, and it would cut finer durations silently."""
     if not types.is_duration(bare(kind)) or bare(kind).unit != "ns":
         return kind
-    return cut(kind) if mark_of(kind) is Mark.FINE else pa.duration("us")
+    return cut(kind) if tag_of(kind) is TypeTag.FINE else pa.duration("us")
 
 
 def observed(array: pa.Array) -> pa.DataType:
@@ -46,22 +46,22 @@ def observed(array: pa.Array) -> pa.DataType:
         return kind
     if kind.unit == "ns":
         is_whole = pc.equal(pc.multiply(pc.divide(counts, 1000), 1000), counts)
-        return marked(kind, Mark.FINE) if is_whole.false_count else kind
+        return tagged(kind, TypeTag.FINE) if is_whole.false_count else kind
     largest = max(map(abs, pc.min_max(counts).as_py().values()))
-    return marked(kind, Mark.FAR) if largest * _NANOSECONDS[kind.unit] >= 2**63 else kind
+    return tagged(kind, TypeTag.FAR) if largest * _NANOSECONDS[kind.unit] >= 2**63 else kind
 
 
 def merged(one: pa.DataType, other: pa.DataType) -> pa.DataType:
     """The finer unit. Where no unit holds the values of both, it is the microsecond."""
-    marks, both = {mark_of(one), mark_of(other)}, (bare(one), bare(other))
+    tags, both = {tag_of(one), tag_of(other)}, (bare(one), bare(other))
     if _with_unit(both[0], "us") != _with_unit(both[1], "us"):
         return MIXED
-    if Mark.CUT in marks or marks == {Mark.FAR, Mark.FINE}:
+    if TypeTag.CUT in tags or tags == {TypeTag.FAR, TypeTag.FINE}:
         return cut(one)
     finer = min(both, key=lambda each: _NANOSECONDS[each.unit])
-    if Mark.FAR in marks:
-        return marked(_with_unit(finer, "us") if finer.unit == "ns" else finer, Mark.FAR)
-    return marked(finer, Mark.FINE) if Mark.FINE in marks else finer
+    if TypeTag.FAR in tags:
+        return tagged(_with_unit(finer, "us") if finer.unit == "ns" else finer, TypeTag.FAR)
+    return tagged(finer, TypeTag.FINE) if TypeTag.FINE in tags else finer
 
 
 def parsed(texts: pa.StringArray, zone: str | None) -> pa.Array:

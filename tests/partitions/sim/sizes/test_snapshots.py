@@ -13,8 +13,8 @@ from partitions.storage.snapshot_manifest import (
     encode_manifest,
     manifest_bytes,
 )
-from partitions.storage.states.controls import MARKS_MAX
-from partitions.storage.states.expiry import Mark
+from partitions.storage.states.controls import CLOCK_SAMPLES_MAX
+from partitions.storage.states.expiry import ClockSample
 from partitions.storage.states.log_states import StatesSnapshot
 from partitions.storage.states.producers import BATCHES_KEPT, KeptBatch, ProducerState
 from raftlog.engine import snapshot_transfer
@@ -52,7 +52,10 @@ def test_the_most_producers_with_the_largest_numbers_fit():
     state = ProducerState(2**15 - 1, batches, -most, most, 2**31 - 1, True)
     producers = dict.fromkeys(range(most - count, most), state)
     states = StatesSnapshot(
-        most, producers, dict.fromkeys(producers, most), (Mark(most, most),) * MARKS_MAX
+        most,
+        producers,
+        dict.fromkeys(producers, most),
+        (ClockSample(most, most),) * CLOCK_SAMPLES_MAX,
     )
     meta = SnapshotMeta(LogPosition(most, most, most), Configuration((ReplicaId(1, bytes(16)),)))
     manifest = Manifest((most, most), meta, most, ((1, most),), states)

@@ -8,7 +8,7 @@ import pytest
 
 from partitions.storage.snapshot_manifest import decode_states, encode_states
 from partitions.storage.states.controls import Clock, decode_control, encode_clock
-from partitions.storage.states.expiry import MARKS_PER_EXPIRATION, Mark, ProducerExpiry
+from partitions.storage.states.expiry import SAMPLES_PER_EXPIRATION, ClockSample, ProducerExpiry
 from partitions.storage.states.log_states import StatesSnapshot
 
 EXPIRATION, INTERVAL = 8000, 100
@@ -28,21 +28,21 @@ def test_batches_expire_neither_early_nor_much_later_with_few_entries(seed):
             for _ in range(random.randint(1, 2)):  # a restart repeats it
                 expiry.committed(clock, len(written))
             expired_below, entries = max(expired_below, clock.expired_below), entries + 1
-        late = EXPIRATION + EXPIRATION // MARKS_PER_EXPIRATION + 2 * INTERVAL
+        late = EXPIRATION + EXPIRATION // SAMPLES_PER_EXPIRATION + 2 * INTERVAL
         assert not expired_below or now - written[expired_below - 1] >= EXPIRATION
         assert all(now - at < late for at in written[expired_below:][:1])
-    assert 0 < entries <= 20 * 2 * MARKS_PER_EXPIRATION
+    assert 0 < entries <= 20 * 2 * SAMPLES_PER_EXPIRATION
 
 
 def test_a_leader_whose_clock_was_far_ahead_does_not_stop_expiry():
-    expiry = ProducerExpiry([Mark(5, 10**15)])
+    expiry = ProducerExpiry([ClockSample(5, 10**15)])
     clock = expiry.wanted(1000, 6, EXPIRATION)
     expiry.committed(clock, 6)
     assert expiry.wanted(1000 + EXPIRATION, 6, EXPIRATION) == Clock(1000 + EXPIRATION, 6)
 
 
-@pytest.mark.parametrize(("marks", "version"), [((), 1), ((Mark(3, 77),), 3)])
-def test_only_states_with_marks_have_the_new_version(marks, version):
-    states = StatesSnapshot(9, {}, {}, marks)
+@pytest.mark.parametrize(("samples", "version"), [((), 1), ((ClockSample(3, 77),), 3)])
+def test_only_states_with_clock_samples_have_the_new_version(samples, version):
+    states = StatesSnapshot(9, {}, {}, samples)
     data = encode_states(states)
     assert (data[7], decode_states(data, "file")) == (version, states)

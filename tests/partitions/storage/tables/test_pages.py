@@ -124,7 +124,7 @@ def test_the_control_entries_that_are_kept_have_the_effect_of_all(seed):
         states = LogStates(model.config)
         states.restore(states.snapshot(0), controls)
         trims = states.committed(model.last.index, model.last.offset)
-        return max(trim for _, trim in trims), states.expiry.marks
+        return max(trim for _, trim in trims), states.expiry.samples
 
     controls, kept = [each for each in model.entries if not each.span], model.log.controls()
     assert effect(kept) == effect(controls)

@@ -25,7 +25,7 @@ _FORMER_TEXTS: Final = {
 """Releases up to feature level 8 record only a text, and decide by these parts of it."""
 
 
-def read_mark(code: int, text: str) -> Reason:
+def offline_reason(code: int, text: str) -> Reason:
     """`code` is 0 if an earlier release has written the record, or carried it forward. A replica
     with the code of a later release does not return."""
     if code:

@@ -1,11 +1,11 @@
 """Marks the data directory, so that releases without the cluster's feature level refuse it.
 
-Such a release would take the later formats for damage. So the mark is durable before anything of
+Such a release would take the later formats for damage. So the marker is durable before anything of
 the level is written here. The metadata log gives the occasion: an entry or a snapshot with the
 level arrives. But this broker's metadata may lag, while leaders of partitions already use the
-level. So each broker also sends its mark to the others, ahead of all appends and snapshots.
+level. So each broker also sends its marker to the others, ahead of all appends and snapshots.
 
-A mark stays, also if the entry that was to raise the level is never committed.
+A marker stays, also if the entry that was to raise the level is never committed.
 """
 
 from __future__ import annotations
@@ -26,10 +26,10 @@ from raftlog.types import ReplicaId
 log = structlog.get_logger()
 
 TOPIC: Final = "directory_version"
-"""A notice with the sender's mark. Releases of level 7 and below ignore it."""
+"""A notice with the sender's marker. Releases of level 7 and below ignore it."""
 
 
-class LevelMark:
+class LevelMarker:
     """The `format.version` of this broker's `meta.properties`."""
 
     def __init__(self, fs: FileSystem, properties: Properties, engine: Engine, rpc: Rpc) -> None:
@@ -42,7 +42,7 @@ class LevelMark:
         rpc.listen(TOPIC, Int(UPGRADED_VERSION), self._receive)
 
     def use(self, level: int) -> None:
-        """Return once formats of `level` may be written. Blocks for two syncs if the mark rises.
+        """Return once formats of `level` may be written. Blocks for two syncs if the marker rises.
         Raises OSError and DiskFailed, which end the process."""
         self._raise(directory_version(level))
 
@@ -54,7 +54,7 @@ class LevelMark:
             self._waiting.append((level, callback))
 
     def connected(self, node: int) -> None:
-        """Send the mark to `node`, on the connection that appends and snapshots take."""
+        """Send the marker to `node`, on the connection that appends and snapshots take."""
         if self._version:
             self._engine.send_app_frame(node, encode_notice(TOPIC, self._version), bulk=True)
 

@@ -1,6 +1,6 @@
 """Marks the directory of an embedded store, so that releases of its level 1 refuse it.
 
-They would take a later entry for damage, and take the member out of service for good. So the mark
+They would take a later entry for damage, and take the member out of service for good. So the marker
 is durable before an entry or a snapshot of level 2 is written. A broker's store needs none of its
 own: the cluster's feature level covers it.
 """
@@ -24,8 +24,8 @@ _SNAPSHOT_LEVEL: Final = slice(5, 6)
 """A snapshot begins with the length of its header, CBOR's head of a list, and the level."""
 
 
-class LevelMark:
-    """Create it before the replica starts. A mark that cannot be written ends the member, as any
+class LevelMarker:
+    """Create it before the replica starts. A marker that cannot be written ends the member, as any
     failed write does."""
 
     def __init__(self, fs: FileSystem, replica: MachineReplica[None]) -> None:
@@ -40,7 +40,7 @@ class LevelMark:
             self._is_marked = True
 
     def applied(self) -> None:
-        """A higher level was applied, which an earlier release may have written without a mark."""
+        """A higher level was applied, which an earlier release may have left unmarked."""
         try:
             self._use(LEVEL_MIN + 1)
         except (OSError, Misconfigured) as error:  # The next write or start tries again.
