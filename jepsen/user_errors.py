@@ -129,8 +129,8 @@ def explained(classes: Iterable[Any], directory: Path) -> Iterator[None]:
             ]
             if frames:
                 (directory / TRACEBACK).write_text("".join(format_exception(leaf)))
-                place = f"{Path(frames[-1].filename).name}:{frames[-1].lineno}"
-                said = f"{place}: {frames[-1].name} raised {type(leaf).__name__}: {leaf}"
+                location = f"{Path(frames[-1].filename).name}:{frames[-1].lineno}"
+                said = f"{location}: {frames[-1].name} raised {type(leaf).__name__}: {leaf}"
                 if any(each.name == "invoke" for each in frames):
                     said += ". A client raises Failed if it certainly had no effect, else Unknown"
                 raise Unsuitable(f"{said}. See {directory / TRACEBACK}") from error

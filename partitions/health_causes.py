@@ -73,11 +73,11 @@ def told(
         yield cause, f"broker {node} finds {cause.value} for {not_described(len(topics), 'topic')}"
 
 
-def of_partitions(cause: Cause, what: str, places: Sequence[tuple[str, int]]) -> HealthWarning:
+def of_partitions(cause: Cause, what: str, partitions: Sequence[tuple[str, int]]) -> HealthWarning:
     """Make a warning that ends with a list of these partitions."""
 
     def text(allows: Callable[[str], bool]) -> str:
-        names = [f"{topic if allows(topic) else HIDDEN}-{number}" for topic, number in places]
+        names = [f"{topic if allows(topic) else HIDDEN}-{number}" for topic, number in partitions]
         return f"{what}: {some_of(names)}"
 
     return HealthWarning(cause, text(lambda _: True), reworded=text)

@@ -239,13 +239,13 @@ class Struct:
         return self.make(*values)
 
 
-def _located(items: Sequence[Any], places: list[tuple[str, _Convert]]) -> SchemaError:
+def _located(items: Sequence[Any], locations: list[tuple[str, _Convert]]) -> SchemaError:
     """The first error among the items, with the path to it. Only errors take the time for paths."""
-    for item, (place, convert) in zip(items, places, strict=True):
+    for item, (location, convert) in zip(items, locations, strict=True):
         try:
             convert(item)
         except SchemaError as error:
-            error.path = f"{place}{error.path}"
+            error.path = f"{location}{error.path}"
             return error
     raise AssertionError("the same items had an error before")
 

@@ -137,8 +137,8 @@ def _over_time(
     for side, colour in zip(sides, COLOURS, strict=False):
         for number, (step_s, values) in enumerate(side):
             points = [
-                (chart.across((number * round_s + (place + 0.5) * step_s) * 1e9), up(value))
-                for place, value in enumerate(values)
+                (chart.across((number * round_s + (position + 0.5) * step_s) * 1e9), up(value))
+                for position, value in enumerate(values)
                 if value or not without_zeros
             ]
             marks.append(_curve(points, colour))
@@ -153,11 +153,11 @@ def _by_percentile(histograms: Sequence[Histogram], axis: Axis) -> Element:
     for y, name in levels:
         marks.append(line(LEFT, y, RIGHT, y))
         marks.append(element("text", name, x=LEFT - 6, y=y + 4, text_anchor="end"))
-    for place in (0, log10(2), *range(1, nines + 1)):
-        x, name = across(place), f"{100 - 100 / 10**place:.6g}%"
+    for position in (0, log10(2), *range(1, nines + 1)):
+        x, name = across(position), f"{100 - 100 / 10**position:.6g}%"
         marks.append(line(x, TOP, x, TOP + HEIGHT))
         marks.append(element("text", name, x=x, y=TOP + HEIGHT + 17, text_anchor="middle"))
-    places = [step / POINTS_A_NINE for step in range(nines * POINTS_A_NINE + 1)]
+    positions = [step / POINTS_A_NINE for step in range(nines * POINTS_A_NINE + 1)]
     for histogram, colour in zip(histograms, COLOURS, strict=False):
-        marks.append(_curve([(across(x), up(histogram.at(1 - 10**-x))) for x in places], colour))
+        marks.append(_curve([(across(x), up(histogram.at(1 - 10**-x))) for x in positions], colour))
     return element("svg", *marks, viewBox=f"0 0 {WIDTH} {TOP + HEIGHT + 32}", width="100%")

@@ -54,17 +54,17 @@ class Timeline:
 
     def add(self, at_s: float, value: float) -> None:
         """Count a value, at a time from 0 on."""
-        while (place := int(at_s / self.interval_s)) >= INTERVALS_MAX:
+        while (position := int(at_s / self.interval_s)) >= INTERVALS_MAX:
             pairs = range(0, len(self.sums), 2)
             self.sums = [sum(self.sums[first : first + 2]) for first in pairs]
             self.peaks = [max(self.peaks[first : first + 2]) for first in pairs]
             self.interval_s *= 2
-        while len(self.sums) <= place:
+        while len(self.sums) <= position:
             self.sums.append(0)
             self.peaks.append(0)
-        self.sums[place] += value
-        if value > self.peaks[place]:
-            self.peaks[place] = value
+        self.sums[position] += value
+        if value > self.peaks[position]:
+            self.peaks[position] = value
 
     def rates(self) -> list[float]:
         """The sums per second, without the last interval, which is not complete."""

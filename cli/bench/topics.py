@@ -86,9 +86,9 @@ async def offsets(client: Client, topic: Topic, time: int) -> dict[int, int]:
     async def attempt() -> dict[int, int]:
         times = {TopicPartition(topic.name, number): time for number in range(topic.partitions)}
         found = {}
-        for place, each in (await list_offsets(client, times)).items():
+        for topic_partition, each in (await list_offsets(client, times)).items():
             if not isinstance(each, ClientError):
-                found[place.partition] = each.offset
+                found[topic_partition.partition] = each.offset
             elif each.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:  # its leader learns it later
                 raise ClientError.of(ErrorCode.LEADER_NOT_AVAILABLE, each.reason)
             else:

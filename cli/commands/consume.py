@@ -47,7 +47,11 @@ from cli.terminal.output import note
 from cli.terminal.progress import Reachability
 from metadata.input.text import hint
 from metadata.input.units import MILLISECONDS
-from partitions.tools.admin.topic_partitions import PartitionSelection, Place, existing_in
+from partitions.tools.admin.topic_partitions import (
+    PartitionSelection,
+    TopicAndPartition,
+    existing_in,
+)
 from partitions.tools.errors import Failed, Invalid, TimedOut
 from partitions.tools.librdkafka import clients
 from partitions.tools.librdkafka.messages import arrived
@@ -349,9 +353,9 @@ def consume_partitions(
         found = clients.metadata(client, target, interrupts.check)
         try:
             there.also(Address(str(each.host), each.port) for each in found.brokers.values())
-            places = places_of(found, wanted, target)
+            partitions = partitions_in(found, wanted, target)
             interrupts.check()
-            source = until_idle(selected(client, places, wanted, checked, target), idle_ms)
+            source = until_idle(selected(client, partitions, wanted, checked, target), idle_ms)
             source = matching(within_times(source, wanted), wants)
             told = wanted.ends or count is not None
             return copy(source, count, printer, sys.stdout.buffer, told=told)
@@ -361,7 +365,7 @@ def consume_partitions(
 
 def selected(
     client: Consumer,
-    places: list[Place],
+    partitions: list[TopicAndPartition],
     wanted: Selection,
     checked: Callable[[Iterator[list[Message]]], Iterator[list[Message]]],
     target: Target,
@@ -375,12 +379,12 @@ def selected(
 
     if not wanted.ends:
         if wanted.since_ms is None and not str(wanted.offset).startswith("-"):
-            starts = dict.fromkeys(places, _start(wanted.offset))
+            starts = dict.fromkeys(partitions, _start(wanted.offset))
         else:
-            starts = {p: r.start for p, r in ranges_of(client, places, wanted, target).items()}
-        client.assign([TopicPartition(*place, start) for place, start in starts.items()])
+            starts = {p: r.start for p, r in ranges_of(client, partitions, wanted, target).items()}
+        client.assign([TopicPartition(*partition, start) for partition, start in starts.items()])
         return checked(batches(client, None, target))
-    ranges = ranges_of(client, places, wanted, target)
+    ranges = ranges_of(client, partitions, wanted, target)
     if wanted.last is not None:
         ranges = last_records(ranges, wanted.last, records)
         if wanted.last <= RECORDS_PER_POLL:
@@ -405,7 +409,7 @@ def read_ranges(
     """Batches of the records in `ranges`. `from_log_start`: retention may move their starts."""
     from confluent_kafka import OFFSET_BEGINNING, TopicPartition
 
-    ends = {place: offsets.stop for place, offsets in ranges.items() if offsets}
+    ends = {partition: offsets.stop for partition, offsets in ranges.items() if offsets}
     client.assign(
         [TopicPartition(*p, OFFSET_BEGINNING if from_log_start else ranges[p].start) for p in ends]
     )
@@ -464,7 +468,9 @@ def watched(
         there.look()
 
 
-def places_of(cluster: ClusterMetadata, wanted: Selection, target: Target) -> list[Place]:
+def partitions_in(
+    cluster: ClusterMetadata, wanted: Selection, target: Target
+) -> list[TopicAndPartition]:
     """The partitions to read; fails when a topic or one of them does not exist."""
     clients.require_topics(cluster, wanted.topics, target)
     counts = {name: len(topic.partitions) for name, topic in cluster.topics.items()}
@@ -472,7 +478,7 @@ def places_of(cluster: ClusterMetadata, wanted: Selection, target: Target) -> li
 
 
 def batches(
-    client: Consumer, ends: dict[Place, int] | None, target: Target
+    client: Consumer, ends: dict[TopicAndPartition, int] | None, target: Target
 ) -> Iterator[list[Message]]:
     """Batches of records as they arrive; stops when all `ends` are reached, if there are any."""
     from confluent_kafka import TopicPartition
@@ -500,7 +506,11 @@ def batches(
 
 
 def is_record(
-    event: Message, ends: dict[Place, int] | None, target: Target, *, in_group: bool = False
+    event: Message,
+    ends: dict[TopicAndPartition, int] | None,
+    target: Target,
+    *,
+    in_group: bool = False,
 ) -> bool:
     """True for a record to print; removes partitions whose end is reached from `ends`."""
     error = event.error()
@@ -516,13 +526,13 @@ def is_record(
         return False
     if ends is None:
         return error is None
-    place, offset = (event.topic() or "", event.partition() or 0), event.offset() or 0
-    end = ends.get(place)
+    partition, offset = (event.topic() or "", event.partition() or 0), event.offset() or 0
+    end = ends.get(partition)
     if end is None:
         return False
     # Control records take offsets but are never delivered: the end may show as EOF only.
     if offset + (error is None) >= end:
-        del ends[place]
+        del ends[partition]
     return error is None and offset < end
 
 

@@ -229,11 +229,11 @@ def _list_rooms(output: str, target: Target) -> None:
     emit_rows(output, rows if output == "json" else _with_times(rows), columns)
 
 
-async def _places(
+async def _topic_partitions(
     client: Client, name: str, partition: int | None, *, for_offsets: bool = False
 ) -> list[tuple[str, int]]:
     rooms = await delays.required_rooms(client, name)
-    found = [each for each in delays.places_of(rooms) if partition in (None, each[1])]
+    found = [each for each in delays.partitions_in(rooms) if partition in (None, each[1])]
     if partition is not None and not found:
         raise no_partition(rooms[0].name, partition, rooms[0].partitions)
     if for_offsets and len(found) > 1:
@@ -246,17 +246,17 @@ async def _places(
 async def _refused(
     client: Client, name: str, partition: int | None, limit: int
 ) -> list[refused_records.Kept]:
-    places = await _places(client, name, partition)
+    partitions = await _topic_partitions(client, name, partition)
     with doing(f"listing the refused records of {name!r}", LEADERS):
-        return await refused_records.listed(client, places, limit)
+        return await refused_records.listed(client, partitions, limit)
 
 
 async def _next_due(
     client: Client, name: str, partition: int | None, key: bytes | None, limit: int
 ) -> list[Waiting]:
-    places = await _places(client, name, partition)
+    partitions = await _topic_partitions(client, name, partition)
     with doing(f"listing what waits for {name!r}", LEADERS):
-        return await delays.next_due(client, places, limit, key)
+        return await delays.next_due(client, partitions, limit, key)
 
 
 def _as_json(record: Waiting) -> dict[str, Any]:
@@ -348,7 +348,7 @@ async def _cancel(
     rows: list[dict[str, Any]],
 ) -> None:
     """Adds the outcome of each record to `rows`."""
-    for room, number in await _places(client, name, partition, for_offsets=bool(offsets)):
+    for room, number in await _topic_partitions(client, name, partition, for_offsets=bool(offsets)):
         with doing(f"cancelling records in partition {number} of {room!r}", LEADERS):
             chosen = offsets
             if key is not None or dry_run:
@@ -451,7 +451,9 @@ def _decide(
     rows: list[dict[str, Any]] = []
 
     async def work(client: Client) -> None:
-        for room, number in await _places(client, name, partition, for_offsets=bool(offsets)):
+        for room, number in await _topic_partitions(
+            client, name, partition, for_offsets=bool(offsets)
+        ):
             with doing(f"handling refused records in partition {number} of {room!r}", LEADERS):
                 chosen = offsets or await refused_records.offsets_in(client, room, number)
                 for at in range(0, len(chosen), PAGE_RECORDS):

@@ -225,10 +225,10 @@ def data_directory(data: Path | None) -> Iterator[Path]:
 
     from cli.dev import temporary
 
-    place = str(data.resolve() if data else gettempdir())
-    if not is_utf8(place):
+    folder = str(data.resolve() if data else gettempdir())
+    if not is_utf8(folder):
         raise Invalid(
-            f"{place} is not UTF-8, which a broker's log.dirs must be; give another --data-dir"
+            f"{folder} is not UTF-8, which a broker's log.dirs must be; give another --data-dir"
         )
     if data is not None:
         try:

@@ -101,7 +101,7 @@ def _emit_tables(rows: list[dict[str, Any]], partitions: bool) -> None:
 )
 @click.option(
     "--topic",
-    "places",
+    "partitions",
     type=PartitionSelectionType(),
     multiple=True,
     help="Only the files of a topic, or of some of its partitions. May be repeated.",
@@ -118,7 +118,7 @@ def _emit_tables(rows: list[dict[str, Any]], partitions: bool) -> None:
 def dump(
     path: Path,
     records: bool,
-    places: tuple[PartitionSelection, ...],
+    partitions: tuple[PartitionSelection, ...],
     areas: tuple[str, ...],
     damage: bool,
     output: str,
@@ -140,8 +140,8 @@ def dump(
         note("quorate: not in a broker's directory: everything invalid counts as damage")
     else:
         _warn_if_running(root.path)
-    question = Selection(records, areas or (("partitions",) if places else AREAS), places)
-    found = _told_if_none(_progress(lines(path, root, question)), of_topics=bool(places))
+    question = Selection(records, areas or (("partitions",) if partitions else AREAS), partitions)
+    found = _told_if_none(_progress(lines(path, root, question)), of_topics=bool(partitions))
     count, first = _show(found, output, only_damage=damage)
     if first is not None:
         raise PreconditionFailed(

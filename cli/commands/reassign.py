@@ -24,7 +24,7 @@ from cli.terminal.output import emit_json, emit_record, emit_rows, note
 from partitions.tools.errors import Failed, Invalid, NotFound, TimedOut, Unavailable
 
 if TYPE_CHECKING:
-    from metadata.cluster.decisions.balance import Place
+    from metadata.cluster.decisions.balance import TopicAndPartition
     from partitions.tools.admin.reassignments.moving import Layout
 
 COLUMNS = {
@@ -129,8 +129,10 @@ def reassign(
     there = run(target, moving.layout)
     _require_topics([name] if name is not None else [x for x, _ in plan or ()], there, target)
     if plan is None:
-        places = _places(name, partitions, there)
-        plan = {p: _turned(nodes, p[1]) if nodes else [*there.replicas[p]] for p in places}
+        topic_partitions = _topic_partitions(name, partitions, there)
+        plan = {
+            p: _turned(nodes, p[1]) if nodes else [*there.replicas[p]] for p in topic_partitions
+        }
     else:
         _require_existing(plan, there, with_brokers=moves)
     if moves:
@@ -158,13 +160,18 @@ def _count_hidden(there: Layout, *, is_wanted: bool) -> None:
 
 
 def _changes(
-    plan: Mapping[Place, Sequence[int]], there: Layout, *, cancel: bool
-) -> Mapping[Place, Sequence[int] | None]:
+    plan: Mapping[TopicAndPartition, Sequence[int]], there: Layout, *, cancel: bool
+) -> Mapping[TopicAndPartition, Sequence[int] | None]:
     return dict.fromkeys(plan.keys() & there.leaving.keys()) if cancel else plan
 
 
 def _preview(
-    plan: dict[Place, list[int]], there: Layout, target: Target, output: str, *, cancel: bool
+    plan: dict[TopicAndPartition, list[int]],
+    there: Layout,
+    target: Target,
+    output: str,
+    *,
+    cancel: bool,
 ) -> None:
     from partitions.tools.admin.connecting import run
     from partitions.tools.admin.reassignments import moving, wishes
@@ -180,17 +187,19 @@ def _preview(
             note(f"quorate: warning: broker {broker} would get a replica, which ends `{command}`")
 
 
-def _gaining(changes: Mapping[Place, Sequence[int] | None], there: Layout) -> set[int]:
+def _gaining(changes: Mapping[TopicAndPartition, Sequence[int] | None], there: Layout) -> set[int]:
     """The brokers that get a replica, or keep one that was to leave."""
     return {
         node
-        for place, nodes in changes.items()
-        for node in (there.leaving[place] if nodes is None else nodes)
-        if node not in there.replicas[place]
+        for partition, nodes in changes.items()
+        for node in (there.leaving[partition] if nodes is None else nodes)
+        if node not in there.replicas[partition]
     }
 
 
-def _begin(changes: Mapping[Place, Sequence[int] | None], there: Layout, target: Target) -> None:
+def _begin(
+    changes: Mapping[TopicAndPartition, Sequence[int] | None], there: Layout, target: Target
+) -> None:
     """Send the reassignments, and say which of the brokers' wishes they have ended."""
     from partitions.tools.admin.connecting import run
     from partitions.tools.admin.reassignments import moving, wishes
@@ -210,7 +219,7 @@ def _begin(changes: Mapping[Place, Sequence[int] | None], there: Layout, target:
             )
 
 
-def _warn_of_two_replicas(plan: Mapping[Place, Sequence[int]], target: Target) -> None:
+def _warn_of_two_replicas(plan: Mapping[TopicAndPartition, Sequence[int]], target: Target) -> None:
     from partitions.tools.admin import two_replicas
     from partitions.tools.admin.connecting import run
 
@@ -236,29 +245,39 @@ def _require_topics(names: list[str], there: Layout, target: Target) -> None:
 
 
 def _show_moves(
-    plan: Mapping[Place, Sequence[int]], there: Layout, output: str, *, unchanged: bool = False
+    plan: Mapping[TopicAndPartition, Sequence[int]],
+    there: Layout,
+    output: str,
+    *,
+    unchanged: bool = False,
 ) -> None:
     """The result of a dry run. `unchanged`: also the partitions that keep their brokers."""
     rows = [
-        {"topic": place[0], "partition": place[1], "before": before, "after": [*nodes]}
-        for place, nodes in sorted(plan.items())
-        if (before := [*there.replicas[place]]) != [*nodes] or unchanged
+        {"topic": partition[0], "partition": partition[1], "before": before, "after": [*nodes]}
+        for partition, nodes in sorted(plan.items())
+        if (before := [*there.replicas[partition]]) != [*nodes] or unchanged
     ]
     emit_rows(output, rows, {key: key.upper() for key in ("topic", "partition", "before", "after")})
 
 
-def _places(name: str | None, partitions: tuple[int, ...], there: Layout) -> list[Place]:
+def _topic_partitions(
+    name: str | None, partitions: tuple[int, ...], there: Layout
+) -> list[TopicAndPartition]:
     """The given partitions of a topic, or those of all topics."""
     if name is None:
         return sorted(there.replicas)
-    places = [place for place in sorted(there.replicas) if place[0] == name]
-    wanted = [place for place in places if not partitions or place[1] in partitions]
+    topic_partitions = [partition for partition in sorted(there.replicas) if partition[0] == name]
+    wanted = [
+        partition for partition in topic_partitions if not partitions or partition[1] in partitions
+    ]
     if not wanted or len(wanted) < len(set(partitions)):
-        raise NotFound(f"topic {name} has {len(places)} partitions, not those")
+        raise NotFound(f"topic {name} has {len(topic_partitions)} partitions, not those")
     return wanted
 
 
-def _require_existing(plan: dict[Place, list[int]], there: Layout, *, with_brokers: bool) -> None:
+def _require_existing(
+    plan: dict[TopicAndPartition, list[int]], there: Layout, *, with_brokers: bool
+) -> None:
     """Checked first, because the controller takes each partition by itself."""
     from partitions.tools.admin.configs import no_broker
 
@@ -270,12 +289,12 @@ def _require_existing(plan: dict[Place, list[int]], there: Layout, *, with_broke
                 raise no_broker(node, there.nodes)
 
 
-def _verify(plan: dict[Place, list[int]], there: Layout, output: str) -> None:
+def _verify(plan: dict[TopicAndPartition, list[int]], there: Layout, output: str) -> None:
     rows = []
-    for place, nodes in sorted(plan.items()):
-        state = "moving" if place in there.leaving else "done"
-        now = [*there.replicas[place]]
-        row = {"topic": place[0], "partition": place[1], "planned": nodes, "replicas": now}
+    for partition, nodes in sorted(plan.items()):
+        state = "moving" if partition in there.leaving else "done"
+        now = [*there.replicas[partition]]
+        row = {"topic": partition[0], "partition": partition[1], "planned": nodes, "replicas": now}
         rows.append(row | {"state": state if now == nodes else "different"})
     emit_rows(output, rows, {key: key.upper() for key in rows[0]})
     left = sum(row["state"] != "done" for row in rows)
@@ -297,21 +316,23 @@ def _turned(nodes: list[int], by: int) -> list[int]:
     return nodes[start:] + nodes[:start]
 
 
-def _finish(places: set[Place], target: Target, wait_s: float, output: str) -> None:
+def _finish(
+    topic_partitions: set[TopicAndPartition], target: Target, wait_s: float, output: str
+) -> None:
     from partitions.tools.admin.connecting import run
     from partitions.tools.admin.reassignments import moving
 
-    left = run(target, moving.wait, places, wait_s)
+    left = run(target, moving.wait, topic_partitions, wait_s)
     rows = _show_left(left, target, output)
     if left:
         problems = (f"{x['topic']}-{x['partition']}: {x['problem']}" for x in rows if x["problem"])
         raise TimedOut(
-            f"{len(left)} of {len(places)} partitions have not moved after {wait_s:g} s",
+            f"{len(left)} of {len(topic_partitions)} partitions have not moved after {wait_s:g} s",
             next(problems, "they keep moving"),
         )
 
 
-def _show_left(left: set[Place], target: Target, output: str) -> list[dict[str, Any]]:
+def _show_left(left: set[TopicAndPartition], target: Target, output: str) -> list[dict[str, Any]]:
     from partitions.tools.admin.connecting import run
     from partitions.tools.admin.reassignments import moving
 
@@ -448,7 +469,7 @@ def refill(
     there = run(target, moving.layout_with, broker)
     if advice := lost_replicas.advice(broker, there):
         raise Unavailable(f"broker {broker} has to run for a refill", advice)
-    plan = {place: nodes for place, nodes in there.replicas.items() if broker in nodes}
+    plan = {partition: nodes for partition, nodes in there.replicas.items() if broker in nodes}
     offline = run(target, moving.replicas_on, broker)
     for at in sorted(there.held_by(broker) - offline.keys()):
         if there.holders(at) == {broker}:
@@ -456,7 +477,7 @@ def refill(
             note(f"quorate: {at[0]}-{at[1]} has lost its only replica; {way_out}")
     if dry_run:
         _show_moves(plan, there, output, unchanged=True)
-        for topic, number in sorted(place for place in offline if offline[place]):
+        for topic, number in sorted(partition for partition in offline if offline[partition]):
             note(f"quorate: the files of the offline replica {topic}-{number} would be deleted")
         return
     if recreate_lost:

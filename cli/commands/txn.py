@@ -320,8 +320,8 @@ def abort(
     if name is not None and (topic, partition, start_offset) == (None, None, None):
         row = run(target, _abort_id, name, yes=yes, dry_run=dry_run)
     elif name is None and topic and partition is not None and start_offset is not None:
-        place = TopicPartition(topic, partition)
-        row = run(target, _abort_hanging, place, start_offset, yes=yes, dry_run=dry_run)
+        topic_partition = TopicPartition(topic, partition)
+        row = run(target, _abort_hanging, topic_partition, start_offset, yes=yes, dry_run=dry_run)
     else:
         raise Invalid(
             "give TOPIC, PARTITION and --start-offset, or --id; `quorate txn list --hanging` and "
@@ -368,15 +368,17 @@ async def _abort_id(client: Client, name: str, *, yes: bool, dry_run: bool) -> d
 
 
 async def _abort_hanging(
-    client: Client, place: TopicPartition, start_offset: int, *, yes: bool, dry_run: bool
+    client: Client, topic_partition: TopicPartition, start_offset: int, *, yes: bool, dry_run: bool
 ) -> dict[str, Any]:
     client.retry = NO_RETRY
 
     async def find() -> OpenTransaction:
-        hanging = await _find_hanging(client, [place])
-        if error := hanging.failures.get(place):
+        hanging = await _find_hanging(client, [topic_partition])
+        if error := hanging.failures.get(topic_partition):
             if error.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-                text = f"there is no partition {place.partition} of {place.topic}"
+                text = (
+                    f"there is no partition {topic_partition.partition} of {topic_partition.topic}"
+                )
                 raise BadReference(text, "`quorate topic list` lists the topics")
             (reason,) = _unsearched(client, hanging.failures)
             advice = "" if isinstance(reason, Denied) else "; see `quorate cluster status`"
@@ -384,26 +386,35 @@ async def _abort_hanging(
         for each in hanging.found:
             if each.start_offset == start_offset:
                 return each
-        known = sorted({x.transactional_id for x in hanging.coordinated if place in x.partitions})
+        known = sorted(
+            {x.transactional_id for x in hanging.coordinated if topic_partition in x.partitions}
+        )
         raise NotFound(
-            f"no transaction that hangs begins at offset {start_offset} of {place[0]} {place[1]}"
+            f"no transaction that hangs begins at offset {start_offset} of "
+            f"{topic_partition.topic} {topic_partition.partition}"
             + (f"; coordinators know those of {', '.join(known)}: see --id" if known else "")
         )
 
     if dry_run:
         await find()
-        return place._asdict() | {"start_offset": start_offset, "outcome": "would be aborted"}
+        return topic_partition._asdict() | {
+            "start_offset": start_offset,
+            "outcome": "would be aborted",
+        }
     found = await _confirmed(
         find,
         lambda found: (
-            f"Abort the transaction of producer {found.producer_id} in {place[0]} "
-            f"{place[1]} from offset {start_offset} on?"
+            f"Abort the transaction of producer {found.producer_id} in {topic_partition[0]} "
+            f"{topic_partition[1]} from offset {start_offset} on?"
         ),
         yes,
     )
-    with doing(f"aborting the transaction in {place.topic} {place.partition}", "its leader"):
+    with doing(
+        f"aborting the transaction in {topic_partition.topic} {topic_partition.partition}",
+        "its leader",
+    ):
         await transactions.abort_hanging(client, found)
-    return place._asdict() | {"start_offset": start_offset, "outcome": "aborted"}
+    return topic_partition._asdict() | {"start_offset": start_offset, "outcome": "aborted"}
 
 
 async def _confirmed(

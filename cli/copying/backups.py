@@ -361,8 +361,9 @@ def _reached(work: Restore, topic: Topic) -> Topic:
     """Return the topic with the offsets that the cluster has got."""
     positions = work.copier.positions
     spans = [
-        span and Span(span.start, positions[place].offset if place in positions else span.start)
-        for place, span in topic.spans()
+        span
+        and Span(span.start, positions[partition].offset if partition in positions else span.start)
+        for partition, span in topic.spans()
     ]
     return replace(topic, partitions=spans)
 
@@ -377,8 +378,8 @@ def _restored(work: Restore, topic: Topic) -> Document:
         "offsets": offsets_of(topic),
         "bytes": sum(
             each.size
-            for place, span in topic.spans()
-            for each in work.plan.segments[place]
+            for partition, span in topic.spans()
+            for each in work.plan.segments[partition]
             if span and each.start < span.end
         ),
         "ranges": msgspec.to_builtins(topic.partitions),

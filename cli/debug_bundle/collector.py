@@ -11,7 +11,7 @@ from typing import Any
 from cli.debug_bundle import groups, local, locations
 from cli.debug_bundle.brokers import ask_all
 from cli.debug_bundle.contents import Contents
-from cli.debug_bundle.locations import Place
+from cli.debug_bundle.locations import LocalBroker
 from cli.debug_bundle.metrics import scrape
 from cli.terminal.output import note
 from partitions.client import Client, ClientError
@@ -58,19 +58,19 @@ def collect(contents: Contents, wish: BundleRequest) -> Found:
     with connecting.connected(wish.target) as client:
         found = connecting.complete(_brokers(client, contents, here))
     _admin_ports(contents, wish, here)
-    for place in here:
-        note(f"quorate: reading {place.data or place.config}")
-        local.describe(contents, place)
+    for broker in here:
+        note(f"quorate: reading {broker.data or broker.config}")
+        local.describe(contents, broker)
     # Logs come last: a full bundle only lacks logs.
-    for place in here:
-        if place.log is not None:
-            local.add_log(contents, f"local/{place.name}", place.log)
+    for broker in here:
+        if broker.log is not None:
+            local.add_log(contents, f"local/{broker.name}", broker.log)
     for log in wish.logs:
         local.add_log(contents, "local/logs", log)
     return found
 
 
-async def _brokers(client: Client, contents: Contents, here: list[Place]) -> Found:
+async def _brokers(client: Client, contents: Contents, here: list[LocalBroker]) -> Found:
     known = [*client.routes.bootstrap, *(each.kafka for each in here if each.kafka is not None)]
     all_s = ALL_BROKERS_TIMES * client.timeout_s
     until_s = client.network.now_s() + all_s
@@ -142,9 +142,9 @@ def _miss_silent(contents: Contents, found: Found) -> None:
             contents.miss(f"broker at {address}", f"unreachable, {connecting.told(answer)}")
 
 
-def _admin_ports(contents: Contents, wish: BundleRequest, here: list[Place]) -> None:
+def _admin_ports(contents: Contents, wish: BundleRequest, here: list[LocalBroker]) -> None:
     """Scrape the given admin ports, and those in settings files."""
-    named = [*wish.admin, *(place.admin for place in here if place.admin is not None)]
+    named = [*wish.admin, *(broker.admin for broker in here if broker.admin is not None)]
     tls = connecting.security(wish.target).tls
     for page in scrape(dict.fromkeys(named), wish.target.timeout_s, tls):
         name = f"admin/{page.address}/{page.path}.txt"

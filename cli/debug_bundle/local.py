@@ -11,7 +11,7 @@ from typing import Any
 
 from cli.debug_bundle import redaction
 from cli.debug_bundle.contents import Contents
-from cli.debug_bundle.locations import Place, read_settings
+from cli.debug_bundle.locations import LocalBroker, read_settings
 from cli.offline.dump.directory import Selection
 from cli.offline.dump.directory import dump as lines
 from cli.offline.dump.readonly import ReadOnlyFile
@@ -35,18 +35,18 @@ IDENTITY = (FILE_NAME, ACQUAINTANCES)
 IDENTITY_BYTES_MAX = 1 << 20
 
 
-def describe(contents: Contents, place: Place) -> None:
+def describe(contents: Contents, broker: LocalBroker) -> None:
     """Add everything of one broker except its log."""
-    below = f"local/{place.name}"
-    if place.config is not None:
+    below = f"local/{broker.name}"
+    if broker.config is not None:
         try:
             known = {**BROKER_CONFIGS, **ALIASES}
-            found = redaction.settings(read_settings(place.config), known, place.config.name)
-            contents.add_json(f"{below}/settings.json", {"file": str(place.config), **found})
+            found = redaction.settings(read_settings(broker.config), known, broker.config.name)
+            contents.add_json(f"{below}/settings.json", {"file": str(broker.config), **found})
         except (OSError, ValueError) as error:
-            contents.miss(f"{below}/settings.json", _reason(place.config, error))
-    if place.data is not None:
-        _directory(contents, below, place.data)
+            contents.miss(f"{below}/settings.json", _reason(broker.config, error))
+    if broker.data is not None:
+        _directory(contents, below, broker.data)
 
 
 def _directory(contents: Contents, below: str, data: Path) -> None:

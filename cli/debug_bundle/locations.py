@@ -22,7 +22,7 @@ BESIDE = ("broker.toml", "broker.log")
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class LocalBroker:
     """The files and the admin port of one broker; None: not known."""
 
     name: str
@@ -36,21 +36,21 @@ class Place:
 
 def find(
     directories: Iterable[Path], configs: Iterable[Path], bootstrap: Iterable[Address]
-) -> list[Place]:
+) -> list[LocalBroker]:
     """The files that are given, and those of a `quorate dev` that runs on one of the addresses."""
-    found = [place for directory in directories for place in of_directory(directory)]
+    found = [broker for directory in directories for broker in of_directory(directory)]
     for config in configs:
         _merge(found, of_config(config))
     wanted = set(bootstrap)
     for root in temporary.running():
-        places = of_directory(root)
-        if any(place.kafka in wanted for place in places):
-            for place in places:
-                _merge(found, place)
+        brokers_here = of_directory(root)
+        if any(broker.kafka in wanted for broker in brokers_here):
+            for broker in brokers_here:
+                _merge(found, broker)
     return found
 
 
-def of_directory(directory: Path) -> list[Place]:
+def of_directory(directory: Path) -> list[LocalBroker]:
     """The broker of a data directory, or all brokers of a `quorate dev` directory."""
     plan_file = directory / plans.PLAN_FILE
     if plan_file.is_file() and not (directory / FILE_NAME).exists():
@@ -60,25 +60,26 @@ def of_directory(directory: Path) -> list[Place]:
             brokers = ()
         if brokers:
             return [
-                Place(f"broker-{b.id}", b.data, b.config, b.log, b.admin, b.kafka) for b in brokers
+                LocalBroker(f"broker-{b.id}", b.data, b.config, b.log, b.admin, b.kafka)
+                for b in brokers
             ]
     config, log = (directory.absolute().parent / name for name in BESIDE)
-    place = Place(directory.absolute().name or "data", directory)
+    broker = LocalBroker(directory.absolute().name or "data", directory)
     if config.is_file():
-        place = replace(of_config(config), name=place.name, data=directory)
-    return [replace(place, log=log if log.is_file() else None)]
+        broker = replace(of_config(config), name=broker.name, data=directory)
+    return [replace(broker, log=log if log.is_file() else None)]
 
 
-def of_config(config: Path) -> Place:
+def of_config(config: Path) -> LocalBroker:
     """The broker of a settings file, which has the data directory and the admin port."""
-    place = Place(config.stem, config=config)
+    broker = LocalBroker(config.stem, config=config)
     try:
         table = settings_files.parse_settings(read_settings(config), str(config)).values
     except (OSError, ValueError):
-        return place
+        return broker
     data = table.get("log.dirs", table.get("log.dir"))
     return replace(
-        place,
+        broker,
         data=files.expanded(data) if isinstance(data, str) and data else None,
         admin=address_of(table.get("admin.listener")),
     )
@@ -95,20 +96,20 @@ def read_settings(config: Path) -> str:
     return settings_files.read_settings(data)
 
 
-def _merge(found: list[Place], place: Place) -> None:
-    """Add `place`, or merge it into the one with the same data directory."""
+def _merge(found: list[LocalBroker], broker: LocalBroker) -> None:
+    """Add `broker`, or merge it into the one with the same data directory."""
     for number, there in enumerate(found):
-        if _same(there.data, place.data):
-            found[number] = Place(
+        if _same(there.data, broker.data):
+            found[number] = LocalBroker(
                 there.name,
                 there.data,
-                place.config or there.config,
-                there.log or place.log,
-                there.admin or place.admin,
-                there.kafka or place.kafka,
+                broker.config or there.config,
+                there.log or broker.log,
+                there.admin or broker.admin,
+                there.kafka or broker.kafka,
             )
             return
-    found.append(place)
+    found.append(broker)
 
 
 def _same(one: Path | None, other: Path | None) -> bool:

@@ -50,14 +50,14 @@ def client_settings(plan: Plan, user: str) -> dict[str, str]:
 def prepare(plan: Plan) -> tuple[FirstUser, ...]:
     """Make the files if there are none. Returns the records of the users, for voters that are
     formatted now."""
-    place = directory(plan)
-    if not place.exists():
+    folder = directory(plan)
+    if not folder.exists():
         if any(broker.formatted for broker in plan.brokers):
             raise PreconditionFailed(
-                f"{place} is gone, which had the certificates and passwords of this cluster: put "
+                f"{folder} is gone, which had the certificates and passwords of this cluster: put "
                 "it back, or use another --data-dir"
             )
-        _make(plan, place)
+        _make(plan, folder)
     for user in USERS:
         _set_addresses(client_config(plan, user), plan.bootstrap)
     passwords = {user: client_settings(plan, user)["sasl.password"] for user in USERS}
@@ -93,7 +93,7 @@ def _set_addresses(file: Path, bootstrap: str) -> None:
         draft.replace(file)
 
 
-def _make(plan: Plan, place: Path) -> None:
+def _make(plan: Plan, folder: Path) -> None:
     """Create the directory with all its files at once: a run that is killed leaves none."""
     from cli.dev.certificates import Authority
     from raftlog.host.mesh import node_uri
@@ -107,7 +107,7 @@ def _make(plan: Plan, place: Path) -> None:
     for user in USERS:
         settings = {
             "security.protocol": "SASL_SSL",
-            "ssl.ca.location": place / "ca.pem",
+            "ssl.ca.location": folder / "ca.pem",
             "sasl.mechanism": MECHANISM,
             "sasl.username": user,
             "sasl.password": secrets.token_urlsafe(PASSWORD_BYTES),
@@ -115,23 +115,23 @@ def _make(plan: Plan, place: Path) -> None:
         contents[f"{user}.properties"] = "".join(
             [f"{name}={value}\n" for name, value in settings.items()]
         ).encode()
-    draft = Path(tempfile.mkdtemp(prefix=".security-", dir=place.parent))  # for this user only
+    draft = Path(tempfile.mkdtemp(prefix=".security-", dir=folder.parent))  # for this user only
     for name, content in contents.items():
         (draft / name).write_bytes(content)
-    draft.rename(place)
+    draft.rename(folder)
 
 
 def broker_settings(broker: BrokerPlan) -> dict[str, str]:
     """The settings of a broker that differ from those of an open cluster."""
-    place = broker.root / "security"
+    folder = broker.root / "security"
     of_store = {"listener.security.protocol.map": "SASL_SSL:SASL_SSL,STORE:SSL"}
     return {
         **(of_store if broker.store else {}),
         "listeners": f"SASL_SSL://{broker.kafka}",
         "advertised.listeners": f"SASL_SSL://{broker.kafka}",
         "security.inter.broker.protocol": "SSL",
-        "ssl.keystore.location": str(place / f"broker-{broker.id}.pem"),
-        "ssl.truststore.location": str(place / "ca.pem"),
+        "ssl.keystore.location": str(folder / f"broker-{broker.id}.pem"),
+        "ssl.truststore.location": str(folder / "ca.pem"),
         "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         "super.users": f"User:{ADMIN}",
     }

@@ -61,13 +61,13 @@ def _parsed(text: str) -> tuple[str, dict[str, str]]:
     """The mechanism and the options of one user. Errors never show the text: it has a password."""
     found = _FORM.fullmatch(text)
     options: dict[str, str] = {}
-    place = 0
-    while found is not None and (option := _OPTION.match(found[2], place)) is not None:
+    position = 0
+    while found is not None and (option := _OPTION.match(found[2], position)) is not None:
         if option[1] in options:
             raise _unusable("", f"{option[1]} is given twice")
         options[option[1]] = option[3] if option[2] is None else option[2]
-        place = option.end()
-    if found is None or place < len(found[2]) or not options.get("name"):
+        position = option.end()
+    if found is None or position < len(found[2]) or not options.get("name"):
         raise _unusable("", f"the form is {FORM}")
     if options.get("password") == "":
         raise _unusable(options["name"], "the password is empty")

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from cli.terminal.output import note
-from partitions.tools.admin.topic_partitions import Place
+from partitions.tools.admin.topic_partitions import TopicAndPartition
 from partitions.tools.librdkafka import clients
 from partitions.tools.librdkafka.messages import arrived
 from partitions.tools.notices import SILENT_S, waiting
@@ -45,14 +45,14 @@ class GroupReader:
         self._wants = wants
         self._until_end = until_end
         self._commits = commit
-        self._assigned: set[Place] | None = None
-        self._at_end: set[Place] = set()
-        self._yielded: dict[Place, int] = {}
-        self._printed: dict[Place, int] = {}
+        self._assigned: set[TopicAndPartition] | None = None
+        self._at_end: set[TopicAndPartition] = set()
+        self._yielded: dict[TopicAndPartition, int] = {}
+        self._printed: dict[TopicAndPartition, int] = {}
         """Partition -> next offset."""
-        self._sent: dict[Place, int] = {}
+        self._sent: dict[TopicAndPartition, int] = {}
         """Offsets of the last asynchronous commit, whose result is unknown."""
-        self._committed: dict[Place, int] = {}
+        self._committed: dict[TopicAndPartition, int] = {}
         self._when = time.monotonic()
 
     def settings(self) -> dict[str, Any]:
@@ -82,13 +82,13 @@ class GroupReader:
                 wanted = min(wanted, self._left)
             batch = []
             for event in arrived(client, wanted):
-                place = (event.topic() or "", event.partition() or 0)
+                partition = (event.topic() or "", event.partition() or 0)
                 if is_record(event):
                     batch.append(event)
-                    self._at_end.discard(place)
-                    self._yielded[place] = (event.offset() or 0) + 1
+                    self._at_end.discard(partition)
+                    self._yielded[partition] = (event.offset() or 0) + 1
                 elif event.error() is not None and self._is_end(event):
-                    self._at_end.add(place)
+                    self._at_end.add(partition)
             if self._left is not None:
                 self._left -= len(batch)
             if self._assigned is None and not told and time.monotonic() - began > SILENT_S:
@@ -120,13 +120,13 @@ class GroupReader:
         """Commit the remaining offsets, and wait for the result; fails if it fails."""
         from confluent_kafka import KafkaException
 
-        places = self._places()
-        if not places or not self._commits:
+        partitions = self._topic_partitions()
+        if not partitions or not self._commits:
             return
         doing = f"the last records were printed; committing them in group {self.group!r}"
         try:
             with waiting(f"waiting for group {self.group!r} to commit the printed records"):
-                results = client.commit(offsets=places, asynchronous=False)
+                results = client.commit(offsets=partitions, asynchronous=False)
         except KafkaException as error:
             clients.fail(error.args[0], target, doing)
         for each in results or ():
@@ -136,18 +136,18 @@ class GroupReader:
 
     def _commit_some(self, client: Consumer) -> None:
         """Commit asynchronously: the next commit repeats a failed one."""
-        places = self._places()
+        partitions = self._topic_partitions()
         self._when = time.monotonic()
-        if places and self._printed != self._sent:
+        if partitions and self._printed != self._sent:
             self._sent = dict(self._printed)
-            client.commit(offsets=places, asynchronous=True)
+            client.commit(offsets=partitions, asynchronous=True)
 
-    def _on_commit(self, error: KafkaError | None, places: list[TopicPartition]) -> None:
-        for each in places if error is None else ():
+    def _on_commit(self, error: KafkaError | None, partitions: list[TopicPartition]) -> None:
+        for each in partitions if error is None else ():
             if each.error is None and (each.topic, each.partition) in self._printed:
                 self._committed[each.topic, each.partition] = each.offset
 
-    def _places(self) -> list[TopicPartition]:
+    def _topic_partitions(self) -> list[TopicPartition]:
         """Offsets of printed records that are not known to be committed, for assigned
         partitions."""
         from confluent_kafka import TopicPartition
@@ -169,30 +169,32 @@ class GroupReader:
         error = event.error()
         return error is not None and error.code() == KafkaError._PARTITION_EOF
 
-    def _assign(self, client: Consumer, places: list[TopicPartition]) -> None:
-        self._assigned = {(place.topic, place.partition) for place in places}
+    def _assign(self, client: Consumer, partitions: list[TopicPartition]) -> None:
+        self._assigned = {
+            (topic_partition.topic, topic_partition.partition) for topic_partition in partitions
+        }
         self._at_end.clear()
-        if not places:
+        if not partitions:
             note(
                 f"quorate: group {self.group!r} has more members than partitions: this member "
                 "has none"
             )
 
-    def _revoke(self, client: Consumer, places: list[TopicPartition]) -> None:
+    def _revoke(self, client: Consumer, partitions: list[TopicPartition]) -> None:
         """Commit before other members take over. Exceptions must not leave a librdkafka
         callback."""
         from confluent_kafka import KafkaException
 
         try:
-            if self._commits and self._places():
-                client.commit(offsets=self._places(), asynchronous=False)
+            if self._commits and self._topic_partitions():
+                client.commit(offsets=self._topic_partitions(), asynchronous=False)
         except KafkaException as error:
             note(
                 f"quorate: the commit before a rebalance failed: {clients.describe(error)}; "
                 "other members read some records again"
             )
-        for place in places:
-            self._yielded.pop((place.topic, place.partition), None)
-            self._printed.pop((place.topic, place.partition), None)
-            self._committed.pop((place.topic, place.partition), None)
+        for topic_partition in partitions:
+            self._yielded.pop((topic_partition.topic, topic_partition.partition), None)
+            self._printed.pop((topic_partition.topic, topic_partition.partition), None)
+            self._committed.pop((topic_partition.topic, topic_partition.partition), None)
         self._assigned = None

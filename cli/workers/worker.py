@@ -69,4 +69,4 @@ def make_workers(settings: BrokerSettings, options: Sequence[str]) -> tuple[Work
 def _flags(settings: BrokerSettings) -> dict[str, str]:
     """The settings that were given on the command line."""
     given = settings.static.items()
-    return {name: text for name, text in given if settings.origins[name].place == "flag"}
+    return {name: text for name, text in given if settings.origins[name].location == "flag"}

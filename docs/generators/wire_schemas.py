@@ -333,9 +333,9 @@ def _merge_field(rows: dict[str, Row], new: Row, position: int) -> int:
         nullable = old.setdefault("nullable", [version, version])
         assert nullable[1] in (version - 1, version), f"null gap before {version}: {old}"
         nullable[1] = version
-    place = list(rows).index(new["name"])
-    assert place >= position, f"order of fields changed: {old}"
-    return place + 1
+    index = list(rows).index(new["name"])
+    assert index >= position, f"order of fields changed: {old}"
+    return index + 1
 
 
 def _row(field: dataclasses.Field[Any], kind: _Kind, version: int) -> Row:

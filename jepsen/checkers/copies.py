@@ -124,17 +124,17 @@ class _Seen:
                         copiers[key, value] = copiers.get((key, value), 0) + 1
 
     def _poll(self, invoke: Op, end: Op, key: int, records: list[Any]) -> None:
-        places, known = self._next[invoke.process], self.known[key]
-        place = places.get(key, 0)
+        positions, known = self._next[invoke.process], self.known[key]
+        position = positions.get(key, 0)
         for offset, value in records:
-            if offset < place:
+            if offset < position:
                 name = "repeated-copy" if invoke.f == COPY else "nonmonotonic-poll"
-                said = f"polled offset {offset} of log {key} after {place - 1}"
+                said = f"polled offset {offset} of log {key} after {position - 1}"
                 self.found.append((name, f"{named(invoke)} {said}"))
-            place = offset + 1
+            position = offset + 1
             if offset not in known or known[offset] != value:
                 self._place(end, key, offset, value)
-        places[key] = place
+        positions[key] = position
 
     def _place(self, end: Op, key: int, offset: int, value: Any) -> None:
         if value not in self.sent.get(key, ()):
@@ -154,7 +154,7 @@ class _Pair:
         self._names = f"log {key}", f"log {key + shift}"
         self._once = once
         source = (value for _, value in sorted(seen.logs[key].items()))
-        self.place = {value: place for place, value in enumerate(source)}
+        self.place = {value: position for position, value in enumerate(source)}
         self.target = [value for _, value in sorted(seen.logs[key + shift].items())]
         self.copies = dict.fromkeys(value for value in self.target if value in self.place)
         """In the order of their first copies."""
@@ -217,8 +217,8 @@ class _Pair:
                     f"{value!r} was acknowledged at offset {offset} of {target}",
                     value,
                 )
-        for value, place in self.place.items():
-            if place <= self._reached and value not in self.copies:
+        for value, position in self.place.items():
+            if position <= self._reached and value not in self.copies:
                 yield (
                     "lost-copy",
                     f"{value!r} of {source} is not in {target}, a later record is",

@@ -127,19 +127,19 @@ class Deliveries:
 
     def _read(self, history: Iterable[Op]) -> None:
         running: dict[int | str, tuple[int, Op]] = {}
-        for place, op in enumerate(history):
+        for position, op in enumerate(history):
             self.lines.append((op.process, op.f, op.time))
             if op.type == INVOKE:
-                running[op.process] = place, op
+                running[op.process] = position, op
             elif op.process != NEMESIS:
                 begun, invoke = running.pop(op.process)
-                self._end(begun, place, invoke, op)
+                self._end(begun, position, invoke, op)
         for begun, invoke in running.values():
             self._end(begun, len(self.lines), invoke, invoke._replace(type=INFO))
 
-    def named(self, place: int) -> str:
+    def named(self, position: int) -> str:
         """The operation of a line."""
-        return mentioned(self.lines[place])
+        return mentioned(self.lines[position])
 
     def has_all_letters(self) -> bool:
         """Have all dead letters been read?"""

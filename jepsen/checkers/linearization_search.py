@@ -122,9 +122,9 @@ class Search:
         """
         steps_max, ends = self.steps + steps, [task.ended for task in self.ended]
         self._open, self._opening = [], {}
-        for place, task in enumerate(self.ended):
-            if place and task.begun < ends[place - 1]:
-                self._opening.setdefault(bisect(ends, task.begun), []).append(place)
+        for position, task in enumerate(self.ended):
+            if position and task.begun < ends[position - 1]:
+                self._opening.setdefault(bisect(ends, task.begun), []).append(position)
         self._again = self.model.finite and bool(self._guesses)
         if self._again:
             before = self.steps
@@ -184,12 +184,12 @@ class Search:
 
     def _widen(self, first: int) -> None:
         open_ = self._open
-        while (place := len(open_)) <= first:
-            found = open_[-1][1:] if place else []
-            if not found or found[0] != place:
-                found.insert(0, place)
-            if place in self._opening:
-                found += self._opening[place]
+        while (position := len(open_)) <= first:
+            found = open_[-1][1:] if position else []
+            if not found or found[0] != position:
+                found.insert(0, position)
+            if position in self._opening:
+                found += self._opening[position]
                 found.sort()
             open_.append(found)
             self.steps += len(found) // SKIPS_A_STEP
@@ -199,8 +199,8 @@ class Search:
         read, or else any other operation, the first to complete last."""
         state, first, ahead, _, useless, _, _ = position
         model, changes = self.model, []
-        for place in self._open[first]:
-            bit, task = 1 << (place - first), self.ended[place]
+        for index in self._open[first]:
+            bit, task = 1 << (index - first), self.ended[index]
             if ahead & bit:
                 continue
             if task[0] in model.reads:
@@ -248,7 +248,7 @@ def _guesses(unsure: Iterable[Task]) -> Iterator[Guess]:
     alike: dict[tuple[str, State], list[Task]] = {}
     for task in unsure:
         alike.setdefault((task.f, task.argument), []).append(task)
-    place = 0
+    position = 0
     for same in alike.values():
-        yield Guess(same, (1 << len(same)) - 1 << place)
-        place += len(same)
+        yield Guess(same, (1 << len(same)) - 1 << position)
+        position += len(same)

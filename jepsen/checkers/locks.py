@@ -138,7 +138,7 @@ def _overlaps(holds: list[Success], ops: list[Op]) -> Iterator[str]:
 def _within_leases(calls: list[Span], ops: list[Op], lease_s: float) -> Iterator[str]:
     """Overlaps that no expiry explains. A lease does not begin before it is requested."""
     asked = {ended: begun for _, begun, ended, _, _ in calls}
-    faults = [place for place, op in enumerate(ops) if op.process == NEMESIS and op.f != RUN]
+    faults = [position for position, op in enumerate(ops) if op.process == NEMESIS and op.f != RUN]
 
     def is_calm(first: int, last: int) -> bool:
         before = bisect(faults, last)

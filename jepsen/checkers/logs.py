@@ -82,7 +82,7 @@ class Log:
         """Values polled by successful operations."""
         self.order: list[tuple[int, Any]] = []
         """Pairs of offset and value, in order. An offset with several values has several pairs."""
-        self.place_of: dict[int, int] = {}
+        self.position_of: dict[int, int] = {}
         """Ranks of the offsets, without the gaps that transaction markers leave."""
         self.offset_of: dict[Any, int] = {}
         """The lowest offset of each value."""
@@ -121,7 +121,7 @@ class Log:
     def settle(self) -> None:
         """At the end of the history, rank the offsets, and find the first one of each value."""
         self.order = sorted(self.values.items())
-        self.place_of = dict(zip(map(itemgetter(0), self.order), count()))
+        self.position_of = dict(zip(map(itemgetter(0), self.order), count()))
         if self.others:
             others = sorted(self.others, key=str)
             self.order = sorted([*self.order, *others], key=itemgetter(0))

@@ -170,25 +170,25 @@ class _Judged:
         bounds = self._log.bounds()
         kept = bounds[0] if bounds and self._log.start else self._log.start
         """The first record that was not deleted: a marker may be at the log's start."""
-        place_of = self._log.place_of
+        position_of = self._log.position_of
         for number, inside, start, end in self._log.jumps:
-            if place_of[end] != place_of[start] + 1 and not start < end <= kept:
+            if position_of[end] != position_of[start] + 1 and not start < end <= kept:
                 yield self._step(POLL, number, inside, start, end)
 
     def _send_order(self) -> Iterator[Found]:
         log = self._log
-        offset_of, place_of, writer = log.offset_of.get, log.place_of, log.writer
+        offset_of, position_of, writer = log.offset_of.get, log.position_of, log.writer
         for before, value in log.sends:
             start, end = offset_of(before), offset_of(value)
             if start is not None and end is not None and end != start + 1:
                 inside = writer[before] == writer[value]
-                if end <= start or (inside and place_of[end] != place_of[start] + 1):
+                if end <= start or (inside and position_of[end] != position_of[start] + 1):
                     yield self._step(SEND, writer[value], inside, start, end)
 
     def _step(self, what: str, number: int, inside: bool, start: int, end: int) -> Found:
         """The anomaly of a step that does not lead to the next record."""
         log, where = self._log, "int-" if inside else ""
-        skipped = log.place_of[end] - log.place_of[start] - 1
+        skipped = log.position_of[end] - log.position_of[start] - 1
         said = f"{self._named(number)} went from offset {start} of log {log.key} to {end}"
         if skipped < 0:
             return f"{where}nonmonotonic-{what}", said
@@ -293,8 +293,8 @@ class _FinalRead:
         if (reader := max(readers, key=lambda r: r.reached.get(key, -1), default=None)) is None:
             return None
         polls = reader.polls[key]
-        place = bisect_left(polls, offset, key=itemgetter(0))
-        return polls[place][1] if place < len(polls) else reader.last_poll
+        position = bisect_left(polls, offset, key=itemgetter(0))
+        return polls[position][1] if position < len(polls) else reader.last_poll
 
     def late_starts(self, key: str) -> Iterator[tuple[int, int, int]]:
         """New processes that missed the start of a log which another reader got: the number of

@@ -95,7 +95,7 @@ class _Group:
             seen = log.letters.get(offset, inf)
             if record.deliveries:
                 seen = min(seen, record.deliveries[0].ended)
-            for value, place in record.values.items():
+            for value, position in record.values.items():
                 begun, outcome = log.sends.get(value, (0, None))
                 if value == REPLACED:
                     continue
@@ -109,7 +109,7 @@ class _Group:
                     name, said = "duplicate", f"is also at offset {offsets[value]}"
                 else:
                     continue
-                has = f"{self._deliveries.named(place)} has {value!r} at offset {offset}"
+                has = f"{self._deliveries.named(position)} has {value!r} at offset {offset}"
                 yield name, f"{has} of key {log.key}, which {said}"
 
     def _responses(self, log: Log) -> Iterator[Found]:
@@ -174,8 +174,8 @@ class _Group:
         others = [each.begun for each in record.deliveries if each.ended > released.asked]
         until = min(others, default=len(self._deliveries.lines))
         first = bisect_right(log.polls, released.answered, key=lambda poll: poll[0].begun)
-        for place in range(first, len(log.polls)):
-            poll = log.polls[place]
+        for position in range(first, len(log.polls)):
+            poll = log.polls[position]
             last = poll[-1]
             if last.begun > until:
                 return

@@ -157,7 +157,7 @@ class DelayClient:
         sequence: int,
         transactional_id: str | None = None,
     ) -> list[int]:
-        now, place = self._client.network.wall_ms(), TopicPartition(ROOM, key)
+        now, partition = self._client.network.wall_ms(), TopicPartition(ROOM, key)
         batch = build_batch(
             [_record(value, timing, ms, now) for value, timing, ms in wanted],
             base_timestamp=now,
@@ -166,8 +166,8 @@ class DelayClient:
             base_sequence=sequence,
             transactional=transactional_id is not None,
         )
-        request = records.produce_request(self._client, place, bytes(batch), transactional_id)
-        response = await self._client.request(Leader(*place), request)
+        request = records.produce_request(self._client, partition, bytes(batch), transactional_id)
+        response = await self._client.request(Leader(*partition), request)
         part = response.responses[0].partition_responses[0]
         return [part.base_offset, now, part.log_append_time]
 
@@ -184,8 +184,8 @@ class DelayClient:
     # --- the target
 
     async def _read(self, key: int, offset: int) -> list[Any]:
-        place = TopicPartition(TARGET, key)
-        part = await records.fetch(self._client, place, offset, wait_ms=WAIT_MS)
+        partition = TopicPartition(TARGET, key)
+        part = await records.fetch(self._client, partition, offset, wait_ms=WAIT_MS)
         found = [
             [record.offset, _number(record), record.timestamp, _is_intact(record)]
             for _, batch in split_batches(bytes(part.records or b""))

@@ -34,7 +34,7 @@ class GroupClient:
 
     def __init__(self, group: Group, instance: str | None = None) -> None:
         """`instance`: see `Member`."""
-        self._keys = list(group.places)
+        self._keys = list(group.partitions)
         self._member = Member(group, instance)
         self._lives = [Identity(), Identity()]
         """Its identities before and after its last join."""

@@ -39,7 +39,7 @@ class Group(NamedTuple):
     name: str
     network: Network
     brokers: Sequence[Address]
-    places: Mapping[int, tuple[str, int]]
+    partitions: Mapping[int, tuple[str, int]]
     """Topic and partition by key."""
 
     def client(self) -> Client:
@@ -68,7 +68,9 @@ class Member:
         self._group = group
         self._client = group.client()
         self._coordinator = Coordinator(group.name)
-        self._partitions = {key: TopicPartition(*place) for key, place in group.places.items()}
+        self._partitions = {
+            key: TopicPartition(*partition) for key, partition in group.partitions.items()
+        }
         self._beat = 0.0
 
     @contextmanager

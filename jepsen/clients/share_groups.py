@@ -53,7 +53,7 @@ class ShareClient:
         get records that compaction removes, and no offset without a record may be acquired."""
         self._compacted = compacted
         self._group = group
-        self._places = {**group.places, LETTERS_KEY: (letters, 0)}
+        self._places = {**group.partitions, LETTERS_KEY: (letters, 0)}
         self._settings = {
             "share.auto.offset.reset": "earliest",
             "errors.deadletterqueue.topic.name": letters,
@@ -86,7 +86,7 @@ class ShareClient:
 
     async def _subscribe(self, keys: list[int]) -> list[int]:
         """Create the group if there is none, so that it begins with the first records."""
-        name, topics = self._group.name, sorted({self._group.places[key][0] for key in keys})
+        name, topics = self._group.name, sorted({self._group.partitions[key][0] for key in keys})
         try:
             with closing(self._group.client()) as client:
                 await configs.alter(client, configs.ResourceType.GROUP, {name: self._settings})

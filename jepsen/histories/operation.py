@@ -100,18 +100,18 @@ def spans(history: Iterable[Op]) -> Iterator[Span]:
     one is infinite."""
     open_: dict[int | str, tuple[int, int, Op]] = {}
     number = 0
-    for place, op in enumerate(history):
+    for position, op in enumerate(history):
         process = op.process
         if process == NEMESIS:
             continue
         if op.type == INVOKE:
             if process in open_:
                 raise unpaired(op)
-            open_[process] = number, place, op
+            open_[process] = number, position, op
             number += 1
         elif process in open_:
             own, begun, invoke = open_.pop(process)
-            yield own, begun, place, invoke, op
+            yield own, begun, position, invoke, op
         else:
             raise unpaired(op)
     for own, begun, invoke in open_.values():

@@ -6,20 +6,20 @@ from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
 from partitions.storage.compaction.filtering import Filter
-from partitions.storage.compaction.latest_places import LatestPlaces
+from partitions.storage.compaction.latest_positions import LatestPositions
 
 
 @mutant(fault=14)
 def drop_the_latest_value(patch: Patch) -> None:
     """A compaction removes every record whose key it knows."""
-    begin = LatestPlaces.__init__
+    begin = LatestPositions.__init__
 
-    def later(self: LatestPlaces, start: int) -> None:
+    def later(self: LatestPositions, start: int) -> None:
         begin(self, start)
         find = self.get
         self.get = lambda key, missing: find(key, missing - 1) + 1  # type: ignore[assignment]
 
-    patch.setattr(LatestPlaces, "__init__", later)
+    patch.setattr(LatestPositions, "__init__", later)
 
 
 @mutant(fault=14)

@@ -78,4 +78,6 @@ def _example(example: Any, lines: Mapping[Moment, Line]) -> Element:
 
 def _link(line: Line) -> Element:
     who = "the nemesis" if line.op.process == NEMESIS else f"process {line.op.process}"
-    return element("a", f"{who} at {moments.seconds(line.op.time)} s", href=f"#line-{line.place}")
+    return element(
+        "a", f"{who} at {moments.seconds(line.op.time)} s", href=f"#line-{line.position}"
+    )

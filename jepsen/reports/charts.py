@@ -47,8 +47,8 @@ def ticks(last: float, count: int) -> Iterator[float]:
 
 def dots(points: Iterable[tuple[float, float]], colour: str) -> Element:
     """Draw all points as a single path, as there may be many."""
-    places = dict.fromkeys((round(x / DOT), round(y / DOT)) for x, y in points)
-    path = "".join(f"M{x * DOT} {y * DOT}h0" for x, y in places)
+    positions = dict.fromkeys((round(x / DOT), round(y / DOT)) for x, y in points)
+    path = "".join(f"M{x * DOT} {y * DOT}h0" for x, y in positions)
     return element(
         "path", d=path, stroke=colour, stroke_width=3, stroke_linecap="round", fill="none"
     )
@@ -56,8 +56,8 @@ def dots(points: Iterable[tuple[float, float]], colour: str) -> Element:
 
 def crosses(points: Iterable[tuple[float, float]], colour: str) -> Element:
     """Draw marks that stand out from the dots, also without their colour."""
-    places = dict.fromkeys((round(x), round(y)) for x, y in points)
-    return outline("".join(f"M{x - 4} {y - 4}l8 8m0 -8l-8 8" for x, y in places), colour)
+    positions = dict.fromkeys((round(x), round(y)) for x, y in points)
+    return outline("".join(f"M{x - 4} {y - 4}l8 8m0 -8l-8 8" for x, y in positions), colour)
 
 
 def outline(path: str, colour: str) -> Element:

@@ -40,18 +40,18 @@ def located(history: Iterable[Op], losses: Sequence[Sequence[Any]]) -> list[Lost
             if end is not None and (mention := (op.process, op.f, op.time)) in wanted:
                 found[mention] = Line(begun, invoke), Line(int(ended), end)
     lost = {
-        found[write][1].place: LostWrite(
+        found[write][1].position: LostWrite(
             found[write][0].op, found[write][1], found[read][0] if read in found else None
         )
         for write, read in reversed(pairs)
         if write in found
     }
-    return [lost[place] for place in sorted(lost)]
+    return [lost[position] for position in sorted(lost)]
 
 
-def places(lost: Sequence[LostWrite]) -> set[int]:
+def positions(lost: Sequence[LostWrite]) -> set[int]:
     """The lines to which the table links."""
-    return {line.place for each in lost[:SHOWN] for line in (each.end, each.read) if line}
+    return {line.position for each in lost[:SHOWN] for line in (each.end, each.read) if line}
 
 
 def section(
@@ -86,7 +86,7 @@ def _cells(
 
 
 def _link(text: str, line: Line) -> Element:
-    return element("a", text, href=f"#line-{line.place}")
+    return element("a", text, href=f"#line-{line.position}")
 
 
 def _faults(lost: LostWrite, windows: Sequence[Window]) -> str:

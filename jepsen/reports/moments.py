@@ -27,7 +27,7 @@ class Moment(NamedTuple):
 class Line(NamedTuple):
     """An operation, and its place in the history."""
 
-    place: int
+    position: int
     op: Op
 
 
@@ -58,10 +58,10 @@ def located(history: Iterable[Op], moments: Iterable[Moment]) -> dict[Moment, Li
         wanted.setdefault(moment.time, []).append(moment)
     near = {round(float(time) * 1e6) - earlier for time in wanted for earlier in (0, 1)}
     best: dict[Moment, tuple[tuple[bool, bool], Line]] = {}
-    for place, op in enumerate(history if wanted else ()):
+    for position, op in enumerate(history if wanted else ()):
         if op.time // 1000 in near and (op.process, op.f) != (NEMESIS, RUN):
             for moment in wanted.get(seconds(op.time), ()):
                 fit = str(op.process) == (moment.process or NEMESIS), op.type == INVOKE
                 if moment not in best or fit > best[moment][0]:
-                    best[moment] = fit, Line(place, op)
+                    best[moment] = fit, Line(position, op)
     return {moment: line for moment, (_, line) in best.items()}

@@ -39,7 +39,8 @@ def draw(history: Iterable[Op]) -> list[Element]:
 def points(log: Log, acknowledged: set[int]) -> Points:
     """The points of a log. Values that were never sent have no position, and are omitted."""
     sent = {
-        value: place for place, value in enumerate(sorted(log.writer, key=log.writer.__getitem__))
+        value: position
+        for position, value in enumerate(sorted(log.writer, key=log.writer.__getitem__))
     }
     values, offsets = Counter(offset for offset, _ in log.order), Counter(v for _, v in log.order)
     found: defaultdict[str, list[tuple[int, int]]] = defaultdict(list)
@@ -57,7 +58,7 @@ def _panel(log: Log, found: Points) -> Element:
     last = max((offset for offset, _ in log.order), default=1)
     up = Scale(0, max(last, 1), HEIGHT - 22, 22)
     marks = (
-        dots(((across(place), up(offset)) for place, offset in found[kind]), COLOURS[kind])
+        dots(((across(position), up(offset)) for position, offset in found[kind]), COLOURS[kind])
         for kind in COLOURS
     )
     conflicts = f", {len(found[CONFLICT])} in conflict" if found[CONFLICT] else ""
@@ -76,5 +77,7 @@ def _axes(across: Scale, up: Scale) -> Iterator[Element]:
     for offset in ticks(up.last, 4):
         yield line(LEFT, up(offset), WIDTH - 8, up(offset))
         yield element("text", f"{offset:g}", x=LEFT - 5, y=up(offset) + 4, text_anchor="end")
-    for place in ticks(across.last, 5):
-        yield element("text", f"{place:g}", x=across(place), y=HEIGHT - 6, text_anchor="middle")
+    for position in ticks(across.last, 5):
+        yield element(
+            "text", f"{position:g}", x=across(position), y=HEIGHT - 6, text_anchor="middle"
+        )

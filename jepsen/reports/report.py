@@ -45,7 +45,7 @@ def report(results: Mapping[str, Any], history: Iterable[Op]) -> bytes:
         *_effects(verdict["figures"].get("effects", ())),
         *(_performance(history, faults, lost) if results.get("has_times", True) else ()),
         *(_offsets(history) if results["workload"] in ("queue", "subscribe") else ()),
-        *_timeline(history, found, lines, losses.places(lost)),
+        *_timeline(history, found, lines, losses.positions(lost)),
     )
 
 
@@ -177,15 +177,15 @@ def _timeline(
     yield element("p", "Each line is one of the history, each column a client.")
     for sentence in found.get("nonlinearizable", ())[: anomalies.OPEN]:
         if match := _KEY.match(sentence):
-            places = {lines[each].place for each in moments.of(sentence) if each in lines}
+            positions = {lines[each].position for each in moments.of(sentence) if each in lines}
             of_key = _of_key(history, match[1])
-            around = [n for n, line in enumerate(of_key) if line.place in places]
+            around = [n for n, line in enumerate(of_key) if line.position in positions]
             for excerpt in filter(None, timeline.excerpts(of_key, around, 0)):
-                yield from _excerpt(excerpt, places, f"key {match[1]}, ")
-    places = linked | {line.place for line in lines.values()}
+                yield from _excerpt(excerpt, positions, f"key {match[1]}, ")
+    positions = linked | {line.position for line in lines.values()}
     numbered = starmap(Line, enumerate(history))
-    for excerpt in filter(None, timeline.excerpts(numbered, places, timeline.FIRST)):
-        yield from _excerpt(excerpt, places, "")
+    for excerpt in filter(None, timeline.excerpts(numbered, positions, timeline.FIRST)):
+        yield from _excerpt(excerpt, positions, "")
 
 
 def _excerpt(lines: list[Line], at_fault: set[int], of: str) -> Iterator[Element]:
@@ -198,9 +198,9 @@ def _of_key(history: Iterable[Op], key: str) -> list[Line]:
     """The operations on one key, and the faults."""
     keys: dict[int | str, str] = {}
     found = []
-    for place, op in enumerate(history):
+    for position, op in enumerate(history):
         if op.type == INVOKE and op.process != NEMESIS:
             keys[op.process] = str(op.value[0])
         if keys.get(op.process, key) == key:
-            found.append(Line(place, op))
+            found.append(Line(position, op))
     return found

@@ -55,13 +55,15 @@ def draw(excerpt: Sequence[Line], at_fault: Collection[int], *, targets: bool = 
     to these lines.
     """
     lines = [op for _, op in excerpt]
-    wrong = {row: place for row, (place, _) in enumerate(excerpt) if place in at_fault}
+    wrong = {row: position for row, (position, _) in enumerate(excerpt) if position in at_fault}
     columns = _columns(lines)
     width = TIMES + COLUMN * (max(columns.values(), default=0) + 1)
     open_: dict[int | str, tuple[int, Op]] = {}
     marks = [
-        element("rect", id=f"line-{place}", class_="moment", y=ROW * row, width=width, height=ROW)
-        for row, place in (wrong.items() if targets else ())
+        element(
+            "rect", id=f"line-{position}", class_="moment", y=ROW * row, width=width, height=ROW
+        )
+        for row, position in (wrong.items() if targets else ())
     ]
     for row, op in enumerate(lines):
         marks.append(element("text", seconds(op.time), x=4, y=ROW * row + 11))
@@ -90,9 +92,11 @@ def _columns(lines: Sequence[Op]) -> dict[int | str, int]:
     taken: list[int] = []
     """The last row of the process in each column."""
     for process, (begin, end) in sorted(rows.items(), key=lambda each: each[1][0]):
-        place = next((place for place, until in enumerate(taken) if until < begin), len(taken))
-        taken[place : place + 1] = [end]
-        columns[process] = place
+        position = next(
+            (position for position, until in enumerate(taken) if until < begin), len(taken)
+        )
+        taken[position : position + 1] = [end]
+        columns[process] = position
     return columns
 
 

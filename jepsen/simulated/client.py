@@ -18,7 +18,7 @@ from partitions.testing.timestamps import Timestamps
 TOPIC: Final = "words"
 PARTITIONS: Final = 6
 """One partition for each key of the workload `queue`."""
-PLACES: Final = {key: (TOPIC, key) for key in range(PARTITIONS)}
+PARTITION_OF_KEY: Final = {key: (TOPIC, key) for key in range(PARTITIONS)}
 SEND_US: Final = 5_000_000
 POLL_US: Final = 1_000_000
 WAIT_MS: Final = 50

@@ -230,12 +230,14 @@ class _Operators:
     async def _move(self, client: SimClient) -> bool:
         random, partitions = self._random, _partitions(self._image)
         plan = {
-            place: random.sample(self._usable, random.randint(self._least, len(self._usable)))
-            for place in random.sample(list(partitions), min(len(partitions), random.randint(1, 2)))
+            partition: random.sample(self._usable, random.randint(self._least, len(self._usable)))
+            for partition in random.sample(
+                list(partitions), min(len(partitions), random.randint(1, 2))
+            )
         }
         if random.random() < 0.7:  # a new replica is to lead, which it cannot while it is copied
-            for place, nodes in plan.items():
-                nodes.sort(key=_nodes(partitions[place]).__contains__)
+            for partition, nodes in plan.items():
+                nodes.sort(key=_nodes(partitions[partition]).__contains__)
         moves = {at: nodes for at, nodes in plan.items() if tuple(nodes) != _nodes(partitions[at])}
         return await self._reassign(client, moves)
 
@@ -248,7 +250,9 @@ class _Operators:
         image = self._image
         present = {broker.replica for broker in image.brokers.values()}
         found = _partitions(image).items()
-        return {place: _nodes(each) for place, each in found if not present >= {*each.replicas}}
+        return {
+            partition: _nodes(each) for partition, each in found if not present >= {*each.replicas}
+        }
 
     async def _refill(self, client: SimClient) -> bool:
         """Copy the replicas of a lost directory again. Without one, take a replica from a broker,
@@ -256,18 +260,22 @@ class _Operators:
         if await self._reassign(client, self._refills()):
             return True
         found = _partitions(self._image).items()
-        wide = [(place, each) for place, each in found if len(each.replicas) > self._least]
+        wide = [
+            (topic_partition, each)
+            for topic_partition, each in found
+            if len(each.replicas) > self._least
+        ]
         if not wide or self._random.random() < 0.5:
             return False
-        place, partition = self._random.choice(wide)
+        topic_partition, partition = self._random.choice(wide)
         nodes = _nodes(partition)
         left = self._random.choice(nodes)
-        await self._reassign(client, {place: [node for node in nodes if node != left]})
-        await until(self._cluster, lambda: place not in self._moving(), PATIENCE_US)
-        return await self._reassign(client, {place: nodes})
+        await self._reassign(client, {topic_partition: [node for node in nodes if node != left]})
+        await until(self._cluster, lambda: topic_partition not in self._moving(), PATIENCE_US)
+        return await self._reassign(client, {topic_partition: nodes})
 
     def _moving(self) -> list[TopicPartition]:
-        return [place for place, each in _partitions(self._image).items() if each.former]
+        return [partition for partition, each in _partitions(self._image).items() if each.former]
 
     def _plan(self, leaving: int | None = None) -> Plan:
         """What `quorate cluster balance` would do, or `broker decommission`."""
@@ -282,7 +290,7 @@ class _Operators:
         if not all(node in image.brokers for load in loads.values() for node in load.replicas):
             return {}
         plan = (balance if leaving is None else evacuate)(members, loads)
-        return {TopicPartition(*place): nodes for place, nodes in plan.items()}
+        return {TopicPartition(*partition): nodes for partition, nodes in plan.items()}
 
     async def _balance(self, client: SimClient) -> bool:
         return await self._reassign(client, self._plan())
@@ -302,8 +310,8 @@ class _Operators:
                 await self._vote(client, node, vote=False)
             await self._set(client, str(node), {DRAIN: "true"})
             full = {
-                place: [each for each in _nodes(partition) if each != node]
-                for place, partition in _partitions(self._image).items()
+                topic_partition: [each for each in _nodes(partition) if each != node]
+                for topic_partition, partition in _partitions(self._image).items()
                 if len(partition.replicas) == BROKERS
             }
             await self._reassign(client, {**self._plan(node), **full})
@@ -461,7 +469,7 @@ class _Operators:
 
     async def _import(self, client: SimClient) -> bool:
         """Add a batch after a gap, and maybe move the start. Or open and delete the topic."""
-        random, place = self._random, TopicPartition(IMPORTED, 0)
+        random, partition = self._random, TopicPartition(IMPORTED, 0)
         if self._image.topic(IMPORTED) is None:
             own = {imports.SOURCE: "an operator", "segment.bytes": "1024"}
             await client.create_topic(IMPORTED, 1, random.randint(self._least, 3), own)
@@ -473,7 +481,7 @@ class _Operators:
         base, batch = end + random.choice((0, 5, 2**32)), bytearray(self._batch(700))
         stamp(batch, base, 0)
         piece = imports.Piece(end, batch, base + 1, random.choice((0, end)))
-        return bool(results(await imports.append(client, {place: piece})))
+        return bool(results(await imports.append(client, {partition: piece})))
 
     async def _delay(self, client: SimClient) -> bool:
         """Send a record for later, and cancel one. Or give the room a target, or delete it."""
@@ -563,9 +571,11 @@ class _Operators:
                 raise Violation(
                     "offline-replica", f"broker {broker.node} has an offline replica: {offline}"
                 )
-        for place in _partitions(self._image):
-            if place.topic in OWN_TOPICS:
-                await client.produce(place.topic, place.partition, self._batch(1))
+        for topic_partition in _partitions(self._image):
+            if topic_partition.topic in OWN_TOPICS:
+                await client.produce(
+                    topic_partition.topic, topic_partition.partition, self._batch(1)
+                )
         if self._image.topic(ROOM) is not None and (names := self._own()):
             await configs.alter(
                 client, configs.ResourceType.TOPIC, {ROOM: {DELAY_TARGET: names[0]}}

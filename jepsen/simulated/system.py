@@ -16,7 +16,7 @@ from jepsen.clients.tables import TableClient
 from jepsen.clients.topics import TopicsClient
 from jepsen.hosts.process_tree import State
 from jepsen.links.links import CLIENT, SLOW_S, Effect, Link, Links
-from jepsen.simulated.client import PARTITIONS, PLACES, TOPIC, QueueClient
+from jepsen.simulated.client import PARTITION_OF_KEY, PARTITIONS, TOPIC, QueueClient
 from jepsen.simulated.member import MemberClient
 from jepsen.simulated.transactions import TransactionClient
 from jepsen.workloads import delay
@@ -99,7 +99,7 @@ class SimSystem:
         self.clocks = SimClocks(cluster)
         self.compacted = False
         """See `ShareClient`."""
-        self.share_places = PLACES
+        self.share_partitions = PARTITION_OF_KEY
         self._padding_bytes_max = padding_bytes_max
         self._queues: dict[int, QueueClient] = {}
 
@@ -118,8 +118,8 @@ class SimSystem:
             return TableClient(network, brokers[0], len(nodes))
         if kind == "delay":
             return DelayClient(network, brokers, len(nodes), f"delay-{number}")
-        places = self.share_places if kind == "share" else PLACES
-        group = Group(f"jepsen-{kind}", network, brokers, places)
+        partitions = self.share_partitions if kind == "share" else PARTITION_OF_KEY
+        group = Group(f"jepsen-{kind}", network, brokers, partitions)
         if kind == "share":
             return ShareClient(group, f"member-{network.address}", compacted=self.compacted)
         if kind == "group":

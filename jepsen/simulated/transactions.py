@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 
 from jepsen.clients.client import Failed, Unknown
 from jepsen.clients.members import Group, Member
-from jepsen.simulated.client import PARTITIONS, PLACES, SEND_US, raise_refusal
+from jepsen.simulated.client import PARTITION_OF_KEY, PARTITIONS, SEND_US, raise_refusal
 from jepsen.simulated.member import MemberClient
 from partitions.client import ClientError
 from partitions.errors import ErrorCode
@@ -142,7 +142,7 @@ class TransactionClient(MemberClient):
 
     async def _send(self, sends: list[list[Any]]) -> Any:
         try:
-            await self._producer.add({PLACES[key] for _, key, _ in sends})
+            await self._producer.add({PARTITION_OF_KEY[key] for _, key, _ in sends})
         except ClientError as error:
             raise self._lost(error) from error
         return await super()._send(sends)
@@ -159,7 +159,7 @@ class TransactionClient(MemberClient):
 
     async def _commit(self, member: Member, ends: Mapping[int, int]) -> None:
         who = Committer(self._group.name, *member.identity)
-        self._offsets = _Offsets(who, {PLACES[key]: end for key, end in ends.items()})
+        self._offsets = _Offsets(who, {PARTITION_OF_KEY[key]: end for key, end in ends.items()})
 
     async def _committed(self, member: Member, keys: list[int]) -> dict[int, int]:
         """Wait until the transactions of former owners are decided."""

@@ -89,10 +89,10 @@ class Brokers(Processes):
 
     def current_leaders(self) -> Mapping[Hashable, int | None]:
         parts = self._partitions().items()
-        return {place: part.leader_id for place, part in parts if part.leader_id >= 0}
+        return {partition: part.leader_id for partition, part in parts if part.leader_id >= 0}
 
     def current_replicas(self) -> Mapping[Hashable, Collection[int]]:
-        return {place: part.replica_nodes for place, part in self._partitions().items()}
+        return {partition: part.replica_nodes for partition, part in self._partitions().items()}
 
     def _partitions(self) -> dict[TopicPartition, wire.metadata.MetadataResponsePartition]:
         return ask_any(map(self.address, self.running()), reassignments.all_partitions)

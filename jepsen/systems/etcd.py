@@ -98,5 +98,5 @@ class Etcd(Processes):
 
     def hand_over(self, node: int | None) -> None:
         if node is not None and self._keys(node).leads():
-            place = self.nodes.index(node) + 1
-            self._keys(node).hand_over(self._keys(self.nodes[place % len(self.nodes)]))
+            position = self.nodes.index(node) + 1
+            self._keys(node).hand_over(self._keys(self.nodes[position % len(self.nodes)]))

@@ -68,8 +68,8 @@ class KafkaClients:
         """A new client of one of the `kinds`. With `instance`, one of `offsets` is static."""
         addresses, network = [Address(*each) for each in brokers], sockets(self.security)
         if kind in ("offsets", "share"):
-            places = {key: kafka.place(key, self.name) for key in KEYS}
-            group = Group(f"{self.name}-{kind}", network, addresses, places)
+            partitions = {key: kafka.place(key, self.name) for key in KEYS}
+            group = Group(f"{self.name}-{kind}", network, addresses, partitions)
             if kind == "share":
                 return Blocking(ShareClient(group, secrets.token_hex(8), letters=self._letters))
             return Blocking(GroupClient(group, instance))

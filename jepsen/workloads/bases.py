@@ -53,13 +53,13 @@ class KeyTransactions:
         return "txn", [self._part(random) for _ in range(random.randint(1, PARTS_MAX))]
 
     def _part(self, random: Random) -> list[object]:
-        place = random.randrange(KEYS)
-        key = self._keys[place]
+        position = random.randrange(KEYS)
+        key = self._keys[position]
         if random.random() < 0.5:
             return ["r", key, None]
         self._written[key] += 1
         if self._written[key] == self.writes:
-            self._keys[place] = max(self._keys) + 1
+            self._keys[position] = max(self._keys) + 1
         return [self.write, key, self._written[key]]
 
     def last(self, process: int) -> Invocation | None:

@@ -36,7 +36,7 @@ READS_PER_POLL: Final = 10
 """While dead letters are missing, their keys are polled again after so many empty reads: a new
 leader only loads its share partition, and writes the letters that it owes, when it is polled."""
 
-_Place = tuple[int, int]
+_RecordId = tuple[int, int]
 """Key and offset."""
 _Held = tuple[int, dict[int, int]]
 """A key, and values by offset."""
@@ -62,13 +62,13 @@ class Share:
         """What each process has to acknowledge."""
         self._kept: dict[int | str, _Held] = {}
         """What it may acknowledge much later."""
-        self._open: set[_Place] = set()
+        self._open: set[_RecordId] = set()
         """Records whose send was acknowledged, but neither accepted nor dead letters."""
-        self._closed: set[_Place] = set()
+        self._closed: set[_RecordId] = set()
         """The others."""
-        self._last: set[_Place] = set()
+        self._last: set[_RecordId] = set()
         """Records that have had their last delivery."""
-        self._failed: set[_Place] = set()
+        self._failed: set[_RecordId] = set()
         """Records of which only the dead letter is missing."""
         self._idle_polls = Counter[tuple[int | str, int]]()
         """By process and key."""
@@ -155,23 +155,23 @@ class Share:
             self._held.pop(op.process, None)  # the locks are lost
         elif not op.value.get("refused"):
             done = [((op.value["key"], offset), kind) for offset, kind in op.value["done"]]
-            self._close({place for place, kind in done if kind == ACCEPT})
+            self._close({record_id for record_id, kind in done if kind == ACCEPT})
             if op.type == OK:
-                last = {place for place, kind in done if kind == RELEASE} & self._last
-                self._failed |= last | {place for place, kind in done if kind == REJECT}
+                last = {record_id for record_id, kind in done if kind == RELEASE} & self._last
+                self._failed |= last | {record_id for record_id, kind in done if kind == REJECT}
 
     def _polled(self, process: int | str, value: Any) -> None:
         key, records = value["key"], value["records"]
-        place = process, key
+        record_id = process, key
         self._due[process].discard(key)
-        self._idle_polls[place] = 0 if records else self._idle_polls[place] + 1
+        self._idle_polls[record_id] = 0 if records else self._idle_polls[record_id] + 1
         if records:
             self._held[process] = key, {offset: value for offset, value, _ in records}
         self._last |= {(key, offset) for offset, _, count in records if count >= DELIVERIES_MAX}
 
-    def _close(self, places: set[_Place]) -> None:
-        self._closed |= places
-        self._open -= places
+    def _close(self, record_ids: set[_RecordId]) -> None:
+        self._closed |= record_ids
+        self._open -= record_ids
 
     def judge(self, history: Iterable[Op]) -> Verdict:
         return share_groups.judge(history, DELIVERIES_MAX)

@@ -43,8 +43,8 @@ class Watch:
 
     def next(self, process: int, random: Random) -> Invocation:
         if random.random() < 0.5:
-            place = self._reached.get(process)
-            return "watch", random.choice(self._places) if place is None else place
+            position = self._reached.get(process)
+            return "watch", random.choice(self._places) if position is None else position
         self._changes += 1
         keys = random.sample(range(KEYS), random.randint(1, KEYS))
         return "change", {str(key): self._changes for key in sorted(keys)}

@@ -64,11 +64,11 @@ def saved(keys: Keyspace, auth: Auth) -> Iterator[tuple[int, bytes]]:
     compacted, users = keys.compacted, auth_buckets(auth)
 
     def buckets() -> Buckets:
-        place = _REVISION.pack(compacted, _SEPARATOR, 0)
+        position = _REVISION.pack(compacted, _SEPARATOR, 0)
         return {
             KEYS: _versions(keys.captured()),
             LEASES: _leases(leases),
-            META: [(name, place) for name in COMPACTED if compacted],
+            META: [(name, position) for name in COMPACTED if compacted],
             **users,
         }
 
@@ -98,7 +98,7 @@ def _versions(rows: Iterator[Row]) -> Iterator[Pair]:
             )
         change = change + 1 if modified == revision else 0
         revision = modified
-        place = _REVISION.pack(revision, _SEPARATOR, change)
+        position = _REVISION.pack(revision, _SEPARATOR, change)
         if version:
             message = KeyValue(
                 key=key,
@@ -108,9 +108,9 @@ def _versions(rows: Iterator[Row]) -> Iterator[Pair]:
                 version=version,
                 lease=lease,
             )
-            yield place, message.SerializeToString()
+            yield position, message.SerializeToString()
         else:
-            yield place + _DELETION, KeyValue(key=key).SerializeToString()
+            yield position + _DELETION, KeyValue(key=key).SerializeToString()
 
 
 # --- reading

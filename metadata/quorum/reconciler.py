@@ -13,7 +13,7 @@ from itertools import islice
 from typing import Any
 
 from metadata.cluster.decisions import Decision
-from metadata.cluster.decisions.balance import Place
+from metadata.cluster.decisions.balance import TopicAndPartition
 from metadata.cluster.decisions.topics import is_draining
 from metadata.cluster.decisions.wishes import cancel_for_broker, cancel_for_partition, state_wish
 from metadata.cluster.feature_levels import REASSIGNMENTS, WISHES
@@ -263,7 +263,7 @@ class Reconciler:
             plan.decision, self._next(self._decided, plan), self._next(self._refused)
         )
 
-    def _decided(self, plan: Plan, changed: list[Place] | None) -> None:
+    def _decided(self, plan: Plan, changed: list[TopicAndPartition] | None) -> None:
         if changed is None:
             self._end_run(has_work=True)
             return

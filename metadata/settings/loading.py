@@ -54,13 +54,13 @@ class InvalidSettings(Misconfigured):
 class Origin(NamedTuple):
     """Where a setting was written."""
 
-    place: str
+    location: str
     """The file's name, "environment" or "flag"."""
     key: str
     """The key as it was written there."""
 
     def __str__(self) -> str:
-        return f"{self.place}: {self.key}"
+        return f"{self.location}: {self.key}"
 
 
 class _Given(NamedTuple):
@@ -251,30 +251,32 @@ def _by_variable(names: Iterable[str]) -> dict[str, str]:
 _BY_VARIABLE = _by_variable((*BROKER_CONFIGS, *ALIASES))
 
 
-def _parsed(text: str, place: str) -> SettingsFile:
+def _parsed(text: str, location: str) -> SettingsFile:
     """The file's content. If it cannot be parsed, that is the only problem reported."""
     if len(text) > SETTINGS.bytes_max:
-        raise InvalidSettings((f"{place}: larger than {SETTINGS.bytes_max} characters",))
+        raise InvalidSettings((f"{location}: larger than {SETTINGS.bytes_max} characters",))
     try:
-        return parse_settings(text, place)
+        return parse_settings(text, location)
     except InvalidFile as error:
         raise InvalidSettings((str(error),)) from error
 
 
-def _from_file(file: SettingsFile, place: str, problems: list[str]) -> Iterator[tuple[str, _Given]]:
+def _from_file(
+    file: SettingsFile, location: str, problems: list[str]
+) -> Iterator[tuple[str, _Given]]:
     for name, value in file.values.items():
         text = as_text(value, ";" if name == "super.users" else ",")
         if text is None:
             problems.append(
-                f"{place}: {name} is neither text, a number, true/false nor a list of these"
+                f"{location}: {name} is neither text, a number, true/false nor a list of these"
             )
         else:
-            yield name, _Given(Origin(place, name), text)
+            yield name, _Given(Origin(location, name), text)
 
 
 def _from_kafkas_file(
     file: SettingsFile,
-    place: str,
+    location: str,
     above: Mapping[str, _Given],
     host: str,
     problems: list[str],
@@ -284,10 +286,10 @@ def _from_kafkas_file(
 
     overrides = {name: item.text for name, item in above.items()}
     found = translate(file.values, host=host, overrides=overrides)
-    problems += [f"{place}: {problem}" for problem in found.problems()]
+    problems += [f"{location}: {problem}" for problem in found.problems()]
     warnings += found.warnings()
     for name, text in found.settings.items():
-        yield name, _Given(Origin(place, found.sources[name]), text)
+        yield name, _Given(Origin(location, found.sources[name]), text)
 
 
 def _from_environment(
@@ -334,7 +336,7 @@ def _resolve(layer: Iterator[tuple[str, _Given]], problems: list[str]) -> dict[s
         try:
             name, text = _canonical(written, item.text)
         except InvalidConfig as error:
-            problems.append(f"{item.origin.place}: {error.message}")
+            problems.append(f"{item.origin.location}: {error.message}")
             continue
         if name in found:
             problems.append(f"{item.origin}: {name} is already given by {found[name].origin.key}")
@@ -378,7 +380,7 @@ def _parse(given: Mapping[str, _Given], problems: list[str]) -> dict[str, Config
         try:
             values[name] = definition.parse(item.text, name)
         except InvalidConfig as error:
-            problems.append(f"{item.origin.place}: {error.message}")
+            problems.append(f"{item.origin.location}: {error.message}")
     for name, item in given.items():
         if name not in BROKER_CONFIGS:
             _parse_other(name, item, values, problems)
@@ -393,7 +395,7 @@ def _parse_other(
     try:
         value = broker_definition(name).parse(item.text, name)
     except InvalidConfig as error:
-        problems.append(f"{item.origin.place}: {error.message}")
+        problems.append(f"{item.origin.location}: {error.message}")
         return
     if name.startswith(LISTENER_PREFIX):
         values[name] = value

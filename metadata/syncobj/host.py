@@ -110,14 +110,14 @@ class Host:
 
     def __init__(
         self,
-        place: MemberLocation,
+        location: MemberLocation,
         conf: SyncObjConf,
         objects: ObjectTable,
         on_tick: Callable[[], None],
     ) -> None:
         self.conf = conf
         self.objects = objects
-        self.place = place
+        self.location = location
         self.store: LocalStore | None = None
         """The store, once it is open."""
         self.is_ready = False
@@ -238,7 +238,7 @@ class Host:
             with self._scope:
                 await self._take_part()
         except Exception as error:
-            log.exception("a program's member has failed", directory=self.place.directory)
+            log.exception("a program's member has failed", directory=self.location.directory)
             self.failure = error
         finally:
             self.failure = self.failure or StoreError("it was destroyed")
@@ -247,13 +247,13 @@ class Host:
     async def _take_part(self) -> None:
         """Run the member; retries while its port or directory is in use, for example by its
         predecessor."""
-        conf, place = self.conf, self.place
+        conf, location = self.conf, self.location
         for attempt in count(1):
             try:
                 async with open_store(
-                    place.directory,
-                    place.address,
-                    place.peers,
+                    location.directory,
+                    location.address,
+                    location.peers,
                     listen=conf.bindAddress or "",
                     secret=conf.password or "",
                     sync=conf.fsync,

@@ -178,10 +178,10 @@ class SyncObj(metaclass=_StartAfterInit):
         )  # PySyncObj's class is accepted too
         conf.validate()
         objects = ObjectTable()
-        place = MemberLocation(
+        location = MemberLocation(
             conf.directory_of(me), me, [other for other in others if other != me]
         )
-        self.__host = Host(place, conf, objects, lambda: self._onTick(conf.autoTickPeriod))
+        self.__host = Host(location, conf, objects, lambda: self._onTick(conf.autoTickPeriod))
         self.__objects = objects
         self.__ticks: list[Callable[[], None]] = []
         self.__began = False
@@ -241,8 +241,8 @@ class SyncObj(metaclass=_StartAfterInit):
         """Replace the state of all objects, for `migration.restore`."""
         self.__objects.check_that_it_fits(*state_file.decode(file))
         parts = [file[at : at + PART_BYTES] for at in range(0, len(file), PART_BYTES)]
-        for place, part in enumerate([*parts, b""]):
-            self.__wait(REPLACE, (place, part), {}, timeout)
+        for position, part in enumerate([*parts, b""]):
+            self.__wait(REPLACE, (position, part), {}, timeout)
 
     def _call(
         self, target: object, method: _Method, arguments: tuple[Any, ...], named: dict[str, Any]
@@ -388,7 +388,7 @@ class SyncObj(metaclass=_StartAfterInit):
 
     @property
     def selfNode(self) -> TCPNode:
-        return TCPNode(self.__host.place.address)
+        return TCPNode(self.__host.location.address)
 
     @property
     def otherNodes(self) -> set[TCPNode]:
@@ -431,7 +431,7 @@ class SyncObj(metaclass=_StartAfterInit):
         return leaders[0] if leaders else None
 
     def __is_me(self, member: MemberStatus) -> bool:
-        return member.address == self.__host.place.address
+        return member.address == self.__host.location.address
 
     @property
     def raftLastApplied(self) -> int:

@@ -125,11 +125,11 @@ async def drop(client: Client, topic: str, partition: int, offsets: Sequence[int
 
 
 async def export_state(
-    client: Client, places: Iterable[TopicPartition]
+    client: Client, partitions: Iterable[TopicPartition]
 ) -> dict[TopicPartition, bytes | ClientError]:
     """Return the progress, the cancellations and the kept records of each partition. A step that
     is under way counts as not done. The same state gives the same bytes."""
-    return await client.gather({place: _export(client, *place) for place in places})
+    return await client.gather({partition: _export(client, *partition) for partition in partitions})
 
 
 async def import_state(
@@ -138,7 +138,7 @@ async def import_state(
     """Merge states into rooms that are being filled, as far as these have the records. It does no
     harm to repeat that, or to import an older state after a newer one."""
     return await client.gather(
-        {place: _import(client, place, state) for place, state in states.items()}
+        {partition: _import(client, partition, state) for partition, state in states.items()}
     )
 
 
@@ -198,13 +198,13 @@ def _decode_state(state: bytes) -> Any:
         raise ClientError.of(ErrorCode.CORRUPT_MESSAGE, text) from None
 
 
-async def _import(client: Client, place: TopicPartition, state: bytes) -> None:
-    for request in _pages(place, state):
-        await client.request(Leader(*place), request, idempotent=True)
+async def _import(client: Client, partition: TopicPartition, state: bytes) -> None:
+    for request in _pages(partition, state):
+        await client.request(Leader(*partition), request, idempotent=True)
 
 
 def _pages(
-    place: TopicPartition, state: bytes
+    partition: TopicPartition, state: bytes
 ) -> Iterator[wire.import_room_state.ImportRoomStateRequest]:
     schema = wire.import_room_state
     progress, times, offsets, rows = _decode_state(state)
@@ -213,8 +213,8 @@ def _pages(
         refused_below = rows[PAGE_RECORDS][0] if len(rows) > PAGE_RECORDS else _UNBOUNDED
         is_last = len(rows) <= PAGE_RECORDS and len(offsets) <= _CANCELLED_PER_PAGE
         yield schema.ImportRoomStateRequest(
-            topic=place[0],
-            partition=place[1],
+            topic=partition[0],
+            partition=partition[1],
             progress=[
                 schema.ImportedProgress(horizon=horizon, due_time=due_ms, offset=offset)
                 for horizon, due_ms, offset in progress

@@ -60,34 +60,36 @@ async def append(
     left: dict[TopicPartition, Piece] = {}
     found: dict[TopicPartition, Filled | ClientError] = {}
 
-    def go_on(place: TopicPartition, piece: Piece, offset: int) -> None:
+    def go_on(partition: TopicPartition, piece: Piece, offset: int) -> None:
         try:
-            left[place] = _rest(piece, offset)
+            left[partition] = _rest(piece, offset)
         except KafkaError as error:
-            found[place] = ClientError.of(error.code, error.message)
+            found[partition] = ClientError.of(error.code, error.message)
 
     async def send(
         address: Address, own: list[TopicPartition]
     ) -> dict[TopicPartition, Filled | ClientError]:
-        return await _send(client, address, {place: _first_part(left[place]) for place in own})
+        return await _send(
+            client, address, {partition: _first_part(left[partition]) for partition in own}
+        )
 
-    for place, piece in pieces.items():
-        go_on(place, piece, piece.offset)
+    for partition, piece in pieces.items():
+        go_on(partition, piece, piece.offset)
     while left:
         answers = await client.per_leader(left, send)
-        is_stuck = all(found.get(place) == answer for place, answer in answers.items())
+        is_stuck = all(found.get(partition) == answer for partition, answer in answers.items())
         found |= answers
-        for place, answer in answers.items():
-            piece = left.pop(place)
+        for partition, answer in answers.items():
+            piece = left.pop(partition)
             if isinstance(answer, ClientError):
                 continue
             if answer.end >= piece.end and answer.log_start >= min(piece.log_start, piece.end):
                 continue
             if is_stuck:
                 text = f"the log stays at offset {answer.end}"
-                found[place] = ClientError.of(ErrorCode.UNKNOWN_SERVER_ERROR, text)
+                found[partition] = ClientError.of(ErrorCode.UNKNOWN_SERVER_ERROR, text)
             else:
-                go_on(place, piece, min(answer.end, piece.end))
+                go_on(partition, piece, min(answer.end, piece.end))
     return found
 
 
@@ -120,10 +122,10 @@ async def _send(
 ) -> dict[TopicPartition, Filled | ClientError]:
     schema = wire.import_batches
     parts: dict[tuple[str, bytes], list[wire.import_batches.ImportPartition]] = {}
-    for place, piece in pieces.items():
-        parts.setdefault((place.topic, piece.topic_id), []).append(
+    for topic_partition, piece in pieces.items():
+        parts.setdefault((topic_partition.topic, piece.topic_id), []).append(
             schema.ImportPartition(
-                partition=place.partition,
+                partition=topic_partition.partition,
                 offset=piece.offset,
                 end=piece.end,
                 log_start=piece.log_start,

@@ -117,11 +117,13 @@ def _values(state: wire.describe_tiers.PartitionTiers) -> dict[str, Any]:
     return values
 
 
-async def resume(client: Client, leader: Destination, place: TopicPartition, stop_id: str) -> None:
+async def resume(
+    client: Client, leader: Destination, topic_partition: TopicPartition, stop_id: str
+) -> None:
     """Have a leader give up the objects that its stop with this id names."""
     request = wire.resume_tiering.ResumeTieringRequest(
-        topic=place.topic, partition=place.partition, stop_id=stop_id
+        topic=topic_partition.topic, partition=topic_partition.partition, stop_id=stop_id
     )
     if await unless_lacking(client.request(leader, request, idempotent=True)) is None:
-        change = {place.topic: {str(place.partition): stop_id}}
+        change = {topic_partition.topic: {str(topic_partition.partition): stop_id}}
         await configs.alter(client, ResourceType.STORED, change, leader)

@@ -17,9 +17,9 @@ from partitions.copy.model import (
     CopyError,
     Fault,
     Kind,
-    Place,
     Position,
     Source,
+    SourcePartition,
     Span,
     Survey,
     Target,
@@ -120,7 +120,7 @@ class Copier:
         bytes_per_second: int | None = None,
     ) -> None:
         self.progress = CopyProgress(network.wall_ms())
-        self.positions: dict[Place, Position] = {}
+        self.positions: dict[SourcePartition, Position] = {}
         """What the target has."""
         self.stopped: dict[str, Fault] = {}
         """The topics that are not continued, by id."""
@@ -130,8 +130,8 @@ class Copier:
         self._pace = Pace(network, bytes_per_second)
         self._read_bytes = min(READ_BYTES, bytes_per_second or READ_BYTES)
         self._faults: list[Fault] = []
-        self._purges: dict[Place, Fault] = {}
-        self._later_spans: dict[Place, Span] = {}
+        self._purges: dict[SourcePartition, Fault] = {}
+        self._later_spans: dict[SourcePartition, Span] = {}
         """The partitions whose start has moved since the survey, without a fault."""
         self._held_back: Survey | None = None
         """The oldest survey of which open transactions may still hold back records."""
@@ -168,7 +168,8 @@ class Copier:
         """A survey counts as copied once the transactions that were open then are copied too."""
         for survey in filter(None, (self._held_back, latest)):
             if any(
-                (position := self.positions.get(Place(topic.id, number))) and position.offset < end
+                (position := self.positions.get(SourcePartition(topic.id, number)))
+                and position.offset < end
                 for topic in survey.topics
                 for number, end in topic.watermarks.items()
             ):
@@ -198,7 +199,9 @@ class Copier:
                 self._report(topic, None, cause)
         unlisted = await self._report_unlisted(survey)
         topics = [t for t in survey.topics if t.id not in self.stopped and t.id not in refused]
-        tasks = {place: task for topic in topics for place, task in self._tasks(topic, survey)}
+        tasks = {
+            partition: task for topic in topics for partition, task in self._tasks(topic, survey)
+        }
         await self._leave_out_idle(tasks, survey)
         registry = survey.registry
         await self._copy({p: t for p, t in tasks.items() if t.topic.name == registry}, survey)
@@ -258,59 +261,71 @@ class Copier:
         self.progress.faults += len(causes)
         return len(causes)
 
-    def _tasks(self, topic: Topic, survey: Survey) -> list[tuple[Place, Task]]:
+    def _tasks(self, topic: Topic, survey: Survey) -> list[tuple[SourcePartition, Task]]:
         tasks = []
-        for place, span in topic.spans():
-            known = self.positions.get(place)
+        for topic_partition, span in topic.spans():
+            known = self.positions.get(topic_partition)
             if span is None:
                 offset = known.offset if known else 0
                 text = f"it has no leader that answers, so offsets from {offset} on are not copied"
-                self._report(topic, place.partition, Cause(Kind.UNAVAILABLE, offset, -1, text))
+                self._report(
+                    topic, topic_partition.partition, Cause(Kind.UNAVAILABLE, offset, -1, text)
+                )
                 continue
             position = known or Position(span.start, span.start, self._network.wall_ms())
-            self.progress.left[topic.name, place.partition] = max(0, span.end - position.offset)
-            tasks.append((place, Task(topic, span.start, span.end, position, known is None)))
+            self.progress.left[topic.name, topic_partition.partition] = max(
+                0, span.end - position.offset
+            )
+            tasks.append(
+                (topic_partition, Task(topic, span.start, span.end, position, known is None))
+            )
         return tasks
 
-    async def _leave_out_idle(self, tasks: dict[Place, Task], survey: Survey) -> None:
+    async def _leave_out_idle(self, tasks: dict[SourcePartition, Task], survey: Survey) -> None:
         """A log that ends where its copy does may still have gone back and grown again."""
-        known = {place: task for place, task in tasks.items() if not task.is_new}
+        known = {partition: task for partition, task in tasks.items() if not task.is_new}
         await self._check(known, tasks)
-        for place, task in known.items():
-            if place not in tasks or task.is_new:
+        for partition, task in known.items():
+            if partition not in tasks or task.is_new:
                 continue
             if self._target.keeps_generations and task.start < task.reading.first:
                 text = f"the source has {offsets_text(task.start, task.reading.first)} again"
-                self._taken(place, Cause(Kind.TRUNCATED, task.reading.offset, -1, text), tasks)
+                self._taken(partition, Cause(Kind.TRUNCATED, task.reading.offset, -1, text), tasks)
             elif task.reading.offset == task.end:
-                self._caught_up(place, survey)
-                del tasks[place]
+                self._caught_up(partition, survey)
+                del tasks[partition]
 
-    async def _check(self, some: Mapping[Place, Task], tasks: dict[Place, Task]) -> None:
+    async def _check(
+        self, some: Mapping[SourcePartition, Task], tasks: dict[SourcePartition, Task]
+    ) -> None:
         """Make sure that the source continues these copies, which have all that was read."""
-        positions = {place: task.reading for place, task in some.items()}
-        for place, found in (await self._source.check(positions, self._target.read_back)).items():
+        positions = {partition: task.reading for partition, task in some.items()}
+        for partition, found in (
+            await self._source.check(positions, self._target.read_back)
+        ).items():
             if isinstance(found, Cause):
-                self._taken(place, found, tasks, of_copy=True)
+                self._taken(partition, found, tasks, of_copy=True)
             else:
-                tasks[place].reading = self.positions[place] = found
+                tasks[partition].reading = self.positions[partition] = found
 
-    def _caught_up(self, place: Place, survey: Survey) -> None:
-        position = self.positions[place]
-        self.positions[place] = position._replace(since_ms=max(position.since_ms, survey.taken_ms))
+    def _caught_up(self, partition: SourcePartition, survey: Survey) -> None:
+        position = self.positions[partition]
+        self.positions[partition] = position._replace(
+            since_ms=max(position.since_ms, survey.taken_ms)
+        )
 
     # --- records
 
-    async def _copy(self, tasks: dict[Place, Task], survey: Survey) -> None:
+    async def _copy(self, tasks: dict[SourcePartition, Task], survey: Survey) -> None:
         """The two halves of the partitions do not wait for each other, so the target has work from
         one while the other waits for its last sync, or checks what it has read."""
         listed = list(tasks.items())
         one, other = dict(listed[::2]), dict(listed[1::2])
         await self._both(self._copy_half(one, survey), self._copy_half(other, survey))
 
-    async def _copy_half(self, tasks: dict[Place, Task], survey: Survey) -> None:
+    async def _copy_half(self, tasks: dict[SourcePartition, Task], survey: Survey) -> None:
         """Write the chunks of one read while the next read is under way."""
-        chunks: dict[Place, Chunk] = {}
+        chunks: dict[SourcePartition, Chunk] = {}
         moved_s = self._network.now_s()
         while tasks:
             unread = (p for p, t in tasks.items() if p not in chunks or t.reading.offset < t.end)
@@ -321,9 +336,9 @@ class Copier:
             self._written(chunks, failed, tasks, survey)
             is_idle = not chunks and not read
             chunks = {
-                place: chunk
-                for place, result in read.items()
-                if place in tasks and (chunk := self._taken(place, result, tasks))
+                partition: chunk
+                for partition, result in read.items()
+                if partition in tasks and (chunk := self._taken(partition, result, tasks))
             }
             await self._pace.pay(sum([len(chunk.batches) for chunk in chunks.values()]))
             if not is_idle:
@@ -346,52 +361,65 @@ class Copier:
                 raise result
         return first, second
 
-    async def _read(self, tasks: Mapping[Place, Task]) -> dict[Place, Chunk | Cause]:
-        found: dict[Place, Chunk | Cause] = {}
+    async def _read(
+        self, tasks: Mapping[SourcePartition, Task]
+    ) -> dict[SourcePartition, Chunk | Cause]:
+        found: dict[SourcePartition, Chunk | Cause] = {}
         wanted = {}
-        for place, task in tasks.items():
+        for partition, task in tasks.items():
             if task.reading.offset == task.end:  # the target learns where an empty one begins
-                found[place] = Chunk(task.end, task.end, b"", task.reading.epoch)
+                found[partition] = Chunk(task.end, task.end, b"", task.reading.epoch)
             else:
-                wanted[place] = Wanted(task.reading, task.end)
+                wanted[partition] = Wanted(task.reading, task.end)
         if wanted:
             found |= await self._source.read(wanted, self._read_bytes)
         return found
 
     async def _write(
-        self, chunks: Mapping[Place, Chunk], tasks: Mapping[Place, Task]
-    ) -> Mapping[Place, Cause]:
+        self, chunks: Mapping[SourcePartition, Chunk], tasks: Mapping[SourcePartition, Task]
+    ) -> Mapping[SourcePartition, Cause]:
         before = {p: tasks[p].reading._replace(offset=each.start) for p, each in chunks.items()}
         return await self._target.write(chunks, before) if chunks else {}
 
     def _written(
         self,
-        chunks: Mapping[Place, Chunk],
-        failed: Mapping[Place, Cause],
-        tasks: dict[Place, Task],
+        chunks: Mapping[SourcePartition, Chunk],
+        failed: Mapping[SourcePartition, Cause],
+        tasks: dict[SourcePartition, Task],
         survey: Survey,
     ) -> None:
-        for place, chunk in chunks.items():
-            task = tasks[place]
-            if place in failed:
-                self._report(tasks.pop(place).topic, place.partition, failed[place])
+        for topic_partition, chunk in chunks.items():
+            task = tasks[topic_partition]
+            if topic_partition in failed:
+                self._report(
+                    tasks.pop(topic_partition).topic,
+                    topic_partition.partition,
+                    failed[topic_partition],
+                )
                 continue
-            self.positions[place] = task.reading
+            self.positions[topic_partition] = task.reading
             self.progress.bytes += len(chunk.batches)
-            self.progress.left[task.topic.name, place.partition] = max(0, task.end - chunk.end)
+            self.progress.left[task.topic.name, topic_partition.partition] = max(
+                0, task.end - chunk.end
+            )
             if chunk.end >= task.end:
-                self._caught_up(place, survey)
-                del tasks[place]
+                self._caught_up(topic_partition, survey)
+                del tasks[topic_partition]
 
     def _taken(
-        self, place: Place, read: Chunk | Cause, tasks: dict[Place, Task], *, of_copy: bool = False
+        self,
+        topic_partition: SourcePartition,
+        read: Chunk | Cause,
+        tasks: dict[SourcePartition, Task],
+        *,
+        of_copy: bool = False,
     ) -> Chunk | None:
         """The chunk, if it continues the copy. With `of_copy`, damage may be the copy's own."""
-        task = tasks[place]
+        task = tasks[topic_partition]
         if isinstance(read, Chunk):
             cause = self._may_lack_tombstones(task, read)
             if cause is not None and task.anew == ANEW_MAX:
-                self._keep_slow_copy(place, task, cause)
+                self._keep_slow_copy(topic_partition, task, cause)
                 cause = None
             if cause is None:
                 task.is_new = False
@@ -403,22 +431,22 @@ class Copier:
         if read.kind in (Kind.OVERTAKEN, Kind.PURGED):
             task.start, task.end = read.end, max(task.end, read.end)
             if task.is_new or read.kind is Kind.PURGED:
-                self._later_spans[place] = Span(task.start, task.end)
+                self._later_spans[topic_partition] = Span(task.start, task.end)
         now_ms = self._network.wall_ms()
         generation = task.reading.generation
         if read.kind is Kind.PURGED:
-            self._purges[place] = Fault(
+            self._purges[topic_partition] = Fault(
                 topic=task.topic.name,
-                partition=place.partition,
+                partition=topic_partition.partition,
                 is_copied_anew=True,
                 **read._asdict(),
             )
         elif not (task.is_new and read.kind is Kind.OVERTAKEN):
             is_cured = read.kind in _CURED_BY_A_NEW_COPY or (of_copy and read.kind is Kind.DAMAGED)
             is_cured = is_cured and self._target.keeps_generations and task.anew < ANEW_MAX
-            self._report(task.topic, place.partition, read, is_copied_anew=is_cured)
+            self._report(task.topic, topic_partition.partition, read, is_copied_anew=is_cured)
             if not is_cured:
-                del tasks[place]
+                del tasks[topic_partition]
                 return None
             task.anew, task.is_new, generation = task.anew + 1, True, max(now_ms, generation + 1)
         task.reading = Position(task.start, task.start, now_ms, generation=generation)
@@ -436,22 +464,22 @@ class Copier:
         )
         return Cause(Kind.TOMBSTONES, chunk.start, chunk.end, text)
 
-    def _keep_slow_copy(self, place: Place, task: Task, cause: Cause) -> None:
+    def _keep_slow_copy(self, topic_partition: SourcePartition, task: Task, cause: Cause) -> None:
         """Where tombstones go faster than the partition is read, no new copy would ever end."""
         task.may_have_deleted_keys = True
         text = (
             f"{DELETED_KEYS}, because it took longer than delete.retention.ms="
             f"{task.topic.tombstones_ms}: raise that, and run `quorate backup create --full`"
         )
-        self._report(task.topic, place.partition, cause._replace(text=text))
+        self._report(task.topic, topic_partition.partition, cause._replace(text=text))
 
-    def _give_up(self, tasks: dict[Place, Task]) -> None:
-        for place in list(islice(tasks, READ_PARTITIONS)):
-            task = tasks.pop(place)
+    def _give_up(self, tasks: dict[SourcePartition, Task]) -> None:
+        for topic_partition in list(islice(tasks, READ_PARTITIONS)):
+            task = tasks.pop(topic_partition)
             start = task.reading.offset
             text = f"{offsets_text(start, task.end)} could not be read within {STALL_S:g} s"
             cause = Cause(Kind.UNAVAILABLE, start, task.end, text)
-            self._report(task.topic, place.partition, cause)
+            self._report(task.topic, topic_partition.partition, cause)
 
     def _report(
         self, topic: Topic, partition: int | None, cause: Cause, *, is_copied_anew: bool = False

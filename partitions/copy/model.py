@@ -82,7 +82,7 @@ class Subject(StrEnum):
     USER = "users"
 
 
-class Place(NamedTuple):
+class SourcePartition(NamedTuple):
     """A partition of the source."""
 
     topic_id: str
@@ -149,10 +149,10 @@ class Topic(Struct, frozen=True, kw_only=True):
             return None
         return int(effective.get("delete.retention.ms", 0))
 
-    def spans(self) -> Iterator[tuple[Place, Span | None]]:
+    def spans(self) -> Iterator[tuple[SourcePartition, Span | None]]:
         """Each partition, with its offsets."""
         for number, span in enumerate(self.partitions):
-            yield Place(self.id, number), span
+            yield SourcePartition(self.id, number), span
 
 
 class Committed(Struct, frozen=True, omit_defaults=True):
@@ -314,7 +314,7 @@ class Cause(NamedTuple):
 
 Read = Callable[[int, int], Awaitable[Chunk | Cause]]
 """Reads one partition from an offset on: at least one offset, and at most to before an end."""
-ReadBack = Callable[[Place, Position], Read]
+ReadBack = Callable[[SourcePartition, Position], Read]
 """Gives the `Read` of a copy that has come as far as this position."""
 
 
@@ -363,14 +363,14 @@ class Source(Protocol):
         """Those of these topics of which this user may not know whether they exist."""
 
     async def check(
-        self, positions: Mapping[Place, Position], read_back: ReadBack
-    ) -> Mapping[Place, Position | Cause]:
+        self, positions: Mapping[SourcePartition, Position], read_back: ReadBack
+    ) -> Mapping[SourcePartition, Position | Cause]:
         """Compare copies with the source, unless it is known to be the log that they were made of.
         Each that is compared gets its position with `last_batch`, or why it cannot go on."""
 
     async def read(
-        self, wanted: Mapping[Place, Wanted], bytes_max: int
-    ) -> Mapping[Place, Chunk | Cause]:
+        self, wanted: Mapping[SourcePartition, Wanted], bytes_max: int
+    ) -> Mapping[SourcePartition, Chunk | Cause]:
         """The next chunk of some of these partitions, the first ones by preference, with about
         `bytes_max` in all. A position beyond its end gets an empty chunk, if the source has it.
         A partition that needs a `check` gets no chunk."""
@@ -382,22 +382,24 @@ class Target(Protocol):
     keeps_generations: bool
     """A partition that cannot be continued can be copied anew, beside the copy so far."""
 
-    async def begin(self, survey: Survey, positions: dict[Place, Position]) -> Mapping[str, Cause]:
+    async def begin(
+        self, survey: Survey, positions: dict[SourcePartition, Position]
+    ) -> Mapping[str, Cause]:
         """Prepare for the topics, and put into `positions` what is there and not yet known.
         Returns why topics cannot be written, by their ids."""
 
     async def held(self) -> Collection[str]:
         """After `begin`: the names of the topics that earlier cycles have copied."""
 
-    def read_back(self, place: Place, position: Position) -> Read:
+    def read_back(self, partition: SourcePartition, position: Position) -> Read:
         """See `ReadBack`."""
 
     async def write(
-        self, chunks: Mapping[Place, Chunk], positions: Mapping[Place, Position]
-    ) -> Mapping[Place, Cause]:
+        self, chunks: Mapping[SourcePartition, Chunk], positions: Mapping[SourcePartition, Position]
+    ) -> Mapping[SourcePartition, Cause]:
         """Make chunks durable that begin at these positions. Returns why some are not."""
 
     async def finish(
-        self, survey: Survey, positions: Mapping[Place, Position], faults: list[Fault]
+        self, survey: Survey, positions: Mapping[SourcePartition, Position], faults: list[Fault]
     ) -> None:
         """The records up to `positions` are written: write all else."""

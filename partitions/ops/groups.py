@@ -72,18 +72,20 @@ def find_partitions(
 ) -> Iterator[None]:
     """Collect the Raft groups of the partitions that count for a lag, and separately those in which
     some group has not committed. Yields where others may run."""
-    places: dict[tuple[str, int], bool] = {}
+    partitions: dict[tuple[str, int], bool] = {}
     image, work = sources.metadata.image, 0
     for coordinator in sources.groups.by_state()[State.ACTIVE]:
         for group_id in list(coordinator.ids()):
             own = _offsets_of(image, coordinator, group_id)
-            for place, offset in own.items():
-                places[place] = offset is None or places.get(place, False)
+            for topic_partition, offset in own.items():
+                partitions[topic_partition] = offset is None or partitions.get(
+                    topic_partition, False
+                )
             work += len(own) + PAUSE_OFFSETS // PAUSE_EVERY
             if work >= PAUSE_OFFSETS:
                 work = 0
                 yield
-    for part in slices(list(places.items()), PAUSE_OFFSETS):
+    for part in slices(list(partitions.items()), PAUSE_OFFSETS):
         for (topic, partition), lacks_commit in part:
             if (group := raft_group(image.topic(topic), partition)) is not None:
                 into.add(group)
@@ -98,7 +100,7 @@ def _offsets_of(
     """Return the partitions that count for a group's lag, with the committed offsets."""
     committed = coordinator.offsets(group_id)
     found: dict[tuple[str, int], int | None] = {
-        place: each.offset for place, each in committed.items() if each.offset >= 0
+        partition: each.offset for partition, each in committed.items() if each.offset >= 0
     }
 
     def partition_count(name: str) -> int:

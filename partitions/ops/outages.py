@@ -28,7 +28,7 @@ def of_storage(
         yield HealthWarning(Cause.DISK_FULL, text)
     if (is_low or is_blocked) and (led := [each for each in replicas if each.is_leader]):
         text = f"broker {node} refuses writes because of its disk"
-        yield of_partitions(Cause.WRITES_REFUSED, text, _places(led))
+        yield of_partitions(Cause.WRITES_REFUSED, text, _topic_partitions(led))
 
 
 def of_minimums(replicas: Iterable[PartitionReplica], isr: Isr) -> Iterator[HealthWarning]:
@@ -41,7 +41,7 @@ def of_minimums(replicas: Iterable[PartitionReplica], isr: Isr) -> Iterator[Heal
                 short.append(replica)
     if short:
         text = "writes with acks=all fail below min.insync.replicas"
-        yield of_partitions(Cause.WRITES_REFUSED, text, _places(short))
+        yield of_partitions(Cause.WRITES_REFUSED, text, _topic_partitions(short))
 
 
 def of_coordinators(image: MetadataImage, setting: Callable[[str], int]) -> Iterator[HealthWarning]:
@@ -72,5 +72,5 @@ def of_listeners(image: MetadataImage) -> Iterator[HealthWarning]:
             )
 
 
-def _places(replicas: list[PartitionReplica]) -> list[tuple[str, int]]:
+def _topic_partitions(replicas: list[PartitionReplica]) -> list[tuple[str, int]]:
     return [(each.topic, each.partition) for each in replicas]

@@ -18,7 +18,7 @@ from partitions.ops.groups import raft_group
 from partitions.ops.sources import Sources
 from raftlog.metrics.exposition import Row, Rows
 
-PLACES_MAX = 2000
+PARTITIONS_MAX = 2000
 """Partitions of groups with rows of their own, by group; five rows each."""
 PAUSE_EVERY = 200
 
@@ -31,16 +31,16 @@ class Window(NamedTuple):
     length: int
 
 
-Places = dict[tuple[str, str, str], Window]
+Windows = dict[tuple[str, str, str], Window]
 """By group, topic and partition."""
 
 
 @dataclass
 class ShareSurvey:
-    """Each at most PLACES_MAX."""
+    """Each at most PARTITIONS_MAX."""
 
     lags: dict[tuple[str, str, str], int] = field(default_factory=dict)
-    windows: Places = field(default_factory=dict)
+    windows: Windows = field(default_factory=dict)
     backoffs: dict[tuple[str, str, str], int] = field(default_factory=dict)
     left_out: int = 0
     unknown_lags: int = 0
@@ -50,8 +50,8 @@ def find_partitions(sources: Sources, into: set[int]) -> Iterator[None]:
     """The Raft groups of the partitions with states here; yields where other tasks may run."""
     for coordinator in sources.share_states.by_state()[State.ACTIVE]:
         topics = sources.metadata.image.topics
-        places = {(key.topic_id, key.partition) for key in coordinator.committed}
-        found = [raft_group(topics.get(topic_id), partition) for topic_id, partition in places]
+        partitions = {(key.topic_id, key.partition) for key in coordinator.committed}
+        found = [raft_group(topics.get(topic_id), partition) for topic_id, partition in partitions]
         into.update([group for group in found if group is not None])
         yield
 
@@ -68,7 +68,7 @@ def survey_share_groups(sources: Sources, into: ShareSurvey) -> Iterator[None]:
             if value.state.start != NO_OFFSET
         ]
         total += len(done)
-        first = nsmallest(PLACES_MAX, [*first, *done])
+        first = nsmallest(PARTITIONS_MAX, [*first, *done])
     for key, stored, epoch in first:
         topic = sources.metadata.image.topics.get(key.topic_id)
         if topic is None or (group := raft_group(topic, key.partition)) is None:
@@ -79,22 +79,22 @@ def survey_share_groups(sources: Sources, into: ShareSurvey) -> Iterator[None]:
             offset = sources.groups.rewinds.corrected(group, epoch, stored)
             into.lags[key.group_id, topic.name, str(key.partition)] = max(0, end - offset)
     yield
-    into.left_out = total - len(first) + max(0, len(sources.share_groups) - PLACES_MAX)
+    into.left_out = total - len(first) + max(0, len(sources.share_groups) - PARTITIONS_MAX)
     yield from _survey_led(sources, into)
 
 
 def _survey_led(sources: Sources, into: ShareSurvey) -> Iterator[None]:
-    led = nsmallest(PLACES_MAX, sources.share_groups, key=lambda each: each.key)
+    led = nsmallest(PARTITIONS_MAX, sources.share_groups, key=lambda each: each.key)
     now_us = sources.share_groups.reactor.now_us()
     for number, each in enumerate(led):
         if number % PAUSE_EVERY == PAUSE_EVERY - 1:
             yield
         topic, window = sources.metadata.image.topics.get(each.key.topic_id), each.partition
         if topic is not None and window is not None:
-            place = each.key.group_id, topic.name, str(each.key.partition)
-            into.windows[place] = Window(window.locked, window.redelivered, window.size)
-            into.backoffs[place] = window.in_backoff(now_us)
-    for key, rests in islice(sources.share_groups.resting, PLACES_MAX - len(led)):
+            partition = each.key.group_id, topic.name, str(each.key.partition)
+            into.windows[partition] = Window(window.locked, window.redelivered, window.size)
+            into.backoffs[partition] = window.in_backoff(now_us)
+    for key, rests in islice(sources.share_groups.resting, PARTITIONS_MAX - len(led)):
         if (topic := sources.metadata.image.topics.get(key.topic_id)) is not None:
             into.backoffs[key.group_id, topic.name, str(key.partition)] = rests.in_backoff(now_us)
 
@@ -143,5 +143,5 @@ def _by_type(traffic: ShareTraffic) -> list[tuple[str, int]]:
     ]
 
 
-def _of_each(windows: Places, value: Callable[[Window], int]) -> Iterable[Row]:
-    return [(place, value(window)) for place, window in windows.items()]
+def _of_each(windows: Windows, value: Callable[[Window], int]) -> Iterable[Row]:
+    return [(partition, value(window)) for partition, window in windows.items()]

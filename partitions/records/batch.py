@@ -86,9 +86,9 @@ def find_record(
     try:
         for _ in range(header.records_count):
             size, at = read_varint(data, at)
-            after, place = read_varint(data, at + 1)
+            after, position = read_varint(data, at + 1)
             if header.append_time or after >= wanted:
-                offset = header.base_offset + read_varint(data, place)[0]
+                offset = header.base_offset + read_varint(data, position)[0]
                 if offset >= low:
                     exact = header.base_timestamp + after
                     return header.max_timestamp if header.append_time else exact, offset

@@ -2,7 +2,7 @@
 
 The rates are those of `raftlog.core.throttle`, one for what this broker sends and one for what it
 receives. The number is limited by the broker that gets the replicas: leaders ask it before they add
-one (`reassignment`), and it agrees when it has a place. A place is free again when the replica has
+one (`reassignment`), and it agrees when it has a slot. A slot is free again when the replica has
 become a voter, is gone, or has not heard from its leader for some time.
 """
 
@@ -16,7 +16,7 @@ from raftlog.core import UNLIMITED, Throttle
 from raftlog.engine import Group
 
 SILENCE_US = 5_000_000
-"""A replica whose leader is silent for this long gives its place to another."""
+"""A replica whose leader is silent for this long gives its slot to another."""
 
 
 class CatchUpSettings(NamedTuple):
@@ -38,7 +38,7 @@ class CatchUp:
         self._free_outbound, self._free_inbound = Throttle(), Throttle()
         """For replicas that the topic's settings exclude."""
         self._since_us: dict[int, int] = {}
-        """The replicas that have a place, by group, and since when."""
+        """The replicas that have a slot, by group, and since when."""
         self.configure(settings)
 
     def configure(self, settings: CatchUpSettings) -> None:
@@ -68,7 +68,7 @@ class CatchUp:
         )
 
     def admits(self, group_id: int, now_us: int) -> bool:
-        """May this replica catch up now? It has a place then."""
+        """May this replica catch up now? It has a slot then."""
         if group_id in self._since_us or not self._groups[group_id].node.is_learner:
             return True
         if len(self._since_us) >= self._partitions_max:
@@ -77,7 +77,7 @@ class CatchUp:
         return True
 
     def release(self, now_us: int) -> None:
-        """Free the places of replicas that do not need them."""
+        """Free the slots of replicas that do not need them."""
         for group_id, since_us in list(self._since_us.items()):
             group = self._groups.get(group_id)
             if (

@@ -192,7 +192,7 @@ class _Move:
             self._later(self._begin)
 
     def _begin_at_once(self) -> None:
-        """The last new replica may be added: others wait for its place (`catch_up`)."""
+        """The last new replica may be added: others wait for its slot (`catch_up`)."""
         if not self._stopped and self._timer is not None and not any(self._missing()):
             self._timer.cancel()
             self._begin()
@@ -222,7 +222,7 @@ class _Move:
 
         what = self._replica.group, self.partition.assignment_epoch
         if not all(map(self._shared.engine.reachability.is_up, missing)):
-            return  # the others would take a place for nothing (see `catch_up`)
+            return  # the others would take a slot for nothing (see `catch_up`)
         for each in missing:
             if each not in self._asked:
                 self._asked.add(each)

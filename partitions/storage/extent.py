@@ -8,7 +8,7 @@ from typing import NamedTuple
 from partitions.records import crc_matches
 from partitions.records.header import BatchHeader
 from partitions.storage import sidecar
-from partitions.storage.segment import Place, Segment
+from partitions.storage.segment import FilePosition, Segment
 from partitions.storage.sidecar import (
     Aborted,
     Points,
@@ -143,7 +143,7 @@ def settle(
 def end_at(segment: Segment, seal: Seal) -> None:
     """The segment ends as its seal says."""
     segment.last_index, segment.end_offset, segment.size, segment.max_timestamp = seal
-    segment.reset_tail(seal.last_index + 1, Place(seal.size, seal.end_offset))
+    segment.reset_tail(seal.last_index + 1, FilePosition(seal.size, seal.end_offset))
 
 
 def is_sealed(said: Replayed, upto: int | None, file_size: int) -> bool:

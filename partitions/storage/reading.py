@@ -12,7 +12,7 @@ from crc32c import crc32c
 
 from partitions.records import BatchHeader, find_record, iter_records
 from partitions.records.header import ATTRIBUTES_AT, HEADER_BYTES, LENGTH_PREFIX_BYTES, MAGIC
-from partitions.storage.segment import CHUNK_BYTES, BatchFile, Place, Segment
+from partitions.storage.segment import CHUNK_BYTES, BatchFile, FilePosition, Segment
 from partitions.storage.states.transactions import AbortedTransaction
 from raftlog.thresholds import threshold
 from raftlog.types import Buffer
@@ -50,14 +50,14 @@ def read_batches(
     Every batch is checked: a consumer must not get corrupt data. Returns at most _BATCHES_MAX
     batches, even if they are small.
     """
-    for at in range(_place_of(segments, offset), len(segments)):
+    for at in range(_segment_index(segments, offset), len(segments)):
         found = read_file(segments[at], epochs, offset, max_bytes, end_offset, at_least_one)
         if found is not None:
             return found
     return b""
 
 
-def _place_of(segments: Sequence[BatchFile], offset: int) -> int:
+def _segment_index(segments: Sequence[BatchFile], offset: int) -> int:
     """The number of the segment that holds `offset`, or of the last one."""
     if offset >= segments[-1].base:
         return len(segments) - 1
@@ -76,23 +76,23 @@ def read_file(
     if offset >= segment.end_offset or not segment.size:
         return None
     stop = segment.position_of(end_offset)
-    place = segment.place_before(offset)
-    wanted = _first_read(segment, place.position, stop, max_bytes)
-    while place.position < stop:
-        wanted = min(stop - place.position, wanted)
-        data = segment.read(wanted, place.position)
+    file_position = segment.position_before(offset)
+    wanted = _first_read(segment, file_position.position, stop, max_bytes)
+    while file_position.position < stop:
+        wanted = min(stop - file_position.position, wanted)
+        data = segment.read(wanted, file_position.position)
         if segment.has_gaps:
             wanted = len(data)
-        start, end, missing, due = _extent(segment, data, place, offset, max_bytes, epochs)
+        start, end, missing, due = _extent(segment, data, file_position, offset, max_bytes, epochs)
         if 0 <= start < end:
             return data if end - start == len(data) else memoryview(data)[start:end]
         if start == end and missing > max_bytes and not at_least_one:
             return b""
-        place = Place(place.position + end, due)
-        if place.position == stop and segment.has_gaps:
+        file_position = FilePosition(file_position.position + end, due)
+        if file_position.position == stop and segment.has_gaps:
             return None
-        if len(data) < wanted or place.position + max(missing, HEADER_BYTES) > stop:
-            raise segment.corrupt(place.position, "the file ends inside a batch")
+        if len(data) < wanted or file_position.position + max(missing, HEADER_BYTES) > stop:
+            raise segment.corrupt(file_position.position, "the file ends inside a batch")
         if start == end:
             max_bytes = max(max_bytes, missing)
         wanted = max(wanted, max_bytes, missing)
@@ -110,30 +110,36 @@ def _first_read(segment: BatchFile, position: int, stop: int, max_bytes: int) ->
 
 
 def check_batches(
-    segment: BatchFile, epochs: Sequence[tuple[int, int]], place: Place, max_bytes: int
+    segment: BatchFile,
+    epochs: Sequence[tuple[int, int]],
+    file_position: FilePosition,
+    max_bytes: int,
 ) -> Buffer:
-    """The whole batches within `max_bytes` of `place`, the start of one; empty if it is larger."""
-    data = segment.read(min(max_bytes, segment.size - place.position), place.position)
-    _, end, _, _ = _extent(segment, data, place, place.offset, max_bytes, epochs)
+    """The whole batches within `max_bytes` of `file_position`, the start of one; empty if it is
+    larger."""
+    data = segment.read(
+        min(max_bytes, segment.size - file_position.position), file_position.position
+    )
+    _, end, _, _ = _extent(segment, data, file_position, file_position.offset, max_bytes, epochs)
     return memoryview(data)[:end]
 
 
 def _extent(
     segment: BatchFile,
     data: bytes,
-    place: Place,
+    file_position: FilePosition,
     offset: int,
     max_bytes: int,
     epochs: Sequence[tuple[int, int]],
 ) -> tuple[int, int, int, int]:
     """(start, end, size of the first batch after the end, its offset), as positions in `data`.
 
-    `data` begins at `place`, the start of a batch. Start is the batch that contains `offset`, or -1
-    if it is not reached. End is the end of the last complete, checked batch within `max_bytes` of
-    the start. The base offset and the leader epoch are not covered by the CRC, so they are compared
-    with the expected values; those of a compacted file are checked by its index.
+    `data` begins at `file_position`, the start of a batch. Start is the batch that contains
+    `offset`, or -1 if it is not reached. End is the end of the last complete, checked batch within
+    `max_bytes` of the start. The base offset and the leader epoch are not covered by the CRC, so
+    they are compared with the expected values; those of a compacted file are checked by its index.
     """
-    at, due, start, limit, size = 0, place.offset, -1, _FOREVER, len(data)
+    at, due, start, limit, size = 0, file_position.offset, -1, _FOREVER, len(data)
     epoch, until = epoch_at(epochs, due)
     view, gaps_end = memoryview(data), segment.end_offset if segment.has_gaps else -1
     for _ in range(_BATCHES_MAX):
@@ -141,20 +147,26 @@ def _extent(
             break
         base, length, term, magic, crc, delta = _FIELDS(data, at)
         if base != due and not due < base < gaps_end:
-            raise segment.corrupt(place.position + at, f"this is not the batch of offset {due}")
+            raise segment.corrupt(
+                file_position.position + at, f"this is not the batch of offset {due}"
+            )
         if magic != MAGIC or length < _LENGTH_MIN or delta < 0:
-            raise segment.corrupt(place.position + at, "this is not a batch")
+            raise segment.corrupt(file_position.position + at, "this is not a batch")
         if base >= until:
             epoch, until = epoch_at(epochs, base)
         if term != epoch:
-            raise segment.corrupt(place.position + at, f"leader epoch {term} where {epoch} was")
+            raise segment.corrupt(
+                file_position.position + at, f"leader epoch {term} where {epoch} was"
+            )
         after = at + length + LENGTH_PREFIX_BYTES
         if start < 0 and base + delta >= offset:
             start, limit = at, at + max_bytes
         if after > size or after > limit:
             return start, at, after - at, due
         if crc32c(view[at + ATTRIBUTES_AT : after]) != crc:
-            raise segment.corrupt(place.position + at, "the batch's CRC does not match its content")
+            raise segment.corrupt(
+                file_position.position + at, "the batch's CRC does not match its content"
+            )
         due, at = base + delta + 1, after
     return start, at, 0, due
 
@@ -173,7 +185,7 @@ def aborted_transactions(
     Their markers may be far behind `high`. The search ends at the first marker after which no other
     transaction can have begun before `high`.
     """
-    for segment in islice(segments, _place_of(segments, low), None):
+    for segment in islice(segments, _segment_index(segments, low), None):
         if segment.tables.has_aborted and (yield from segment.tables.find_aborted(low, high)):
             return
 
@@ -182,7 +194,7 @@ def may_have_aborted(segments: Sequence[Segment], low: int) -> bool:
     """False if no aborted transaction has records from offset `low` on. Reads nothing."""
     if low >= segments[-1].base:
         return segments[-1].tables.has_aborted
-    return any(each.tables.has_aborted for each in segments[_place_of(segments, low) :])
+    return any(each.tables.has_aborted for each in segments[_segment_index(segments, low) :])
 
 
 class TimeSearch:
@@ -227,10 +239,12 @@ def find_time(
         if segment.max_timestamp < timestamp_ms or segment.end_offset <= low:
             continue
         point = segment.points.block_of_time(timestamp_ms)
-        place = Place(point.position, segment.base + point.offset)
-        if low > place.offset:
-            place = max(place, segment.place_before(low))
-        for position, header in segment.headers(place.position, segment.size, place.offset):
+        file_position = FilePosition(point.position, segment.base + point.offset)
+        if low > file_position.offset:
+            file_position = max(file_position, segment.position_before(low))
+        for position, header in segment.headers(
+            file_position.position, segment.size, file_position.offset
+        ):
             if header.next_offset <= low:
                 continue
             latest = segment.latest_of(position, header)

@@ -40,7 +40,7 @@ TAIL_ENTRIES = threshold(1024, tiny=(2, 8))
 CHUNK_BYTES = threshold(32 * 1024, tiny=(512,))
 
 
-class Place(NamedTuple):
+class FilePosition(NamedTuple):
     """The position of an entry."""
 
     position: int
@@ -52,7 +52,7 @@ class Cut(NamedTuple):
     """A segment without its entries from index `first` on."""
 
     first: int
-    end: Place
+    end: FilePosition
     last_point: Point
     max_timestamp: int
 
@@ -89,7 +89,7 @@ class BatchFile(ABC):
         """The index."""
 
     @abstractmethod
-    def place_before(self, offset: int) -> Place:
+    def position_before(self, offset: int) -> FilePosition:
         """A batch boundary at or shortly before the batch that holds `offset`."""
 
     def start_before(self, position: int) -> int:
@@ -169,10 +169,12 @@ class BatchFile(ABC):
         """Start of the batch that contains `offset`; the end for the end offset."""
         if offset >= self.end_offset:
             return self.size
-        place = self.place_before(offset)
-        if place.offset == offset:
-            return place.position
-        for position, header in self.headers(place.position, self.size, place.offset):
+        file_position = self.position_before(offset)
+        if file_position.offset == offset:
+            return file_position.position
+        for position, header in self.headers(
+            file_position.position, self.size, file_position.offset
+        ):
             if header.next_offset > offset:
                 return position
         return self.size
@@ -222,7 +224,7 @@ class Segment(BatchFile):
         """Does the sidecar say that the index has the true times?"""
         self.next_point = 0
         """The first batch from this position on becomes the next index point."""
-        self.reset_tail(self.first_index, Place(0, self.base))
+        self.reset_tail(self.first_index, FilePosition(0, self.base))
 
     def opening(self) -> list[bytes]:
         """The first bytes of the sidecar."""
@@ -262,16 +264,16 @@ class Segment(BatchFile):
 
     # --- the tail
 
-    def reset_tail(self, index: int, place: Place) -> None:
-        """Reset the tail to entry `index`, which starts (or will start) at `place`."""
+    def reset_tail(self, index: int, file_position: FilePosition) -> None:
+        """Reset the tail to entry `index`, which starts (or will start) at `file_position`."""
         self._tail_first = index
-        self._tail_position = array("Q", (place.position,))
-        self._tail_offset = array("Q", (place.offset,))
+        self._tail_position = array("Q", (file_position.position,))
+        self._tail_offset = array("Q", (file_position.offset,))
 
     def forget_tail(self) -> bool:
         """Keep only the position of the end; returns whether there were others."""
         had_any = len(self._tail_offset) > 1
-        self.reset_tail(self.last_index + 1, Place(self.size, self.end_offset))
+        self.reset_tail(self.last_index + 1, FilePosition(self.size, self.end_offset))
         return had_any
 
     def note_batch(self, index: int, header: BatchHeader, latest: int, interval: int) -> None:
@@ -329,13 +331,13 @@ class Segment(BatchFile):
 
     # --- finding
 
-    def locate(self, index: int) -> Place:
+    def locate(self, index: int) -> FilePosition:
         """The position of entry `index`; for `last_index` + 1 the end."""
         at = index - self._tail_first
         if at >= 0:
-            return Place(self._tail_position[at], self._tail_offset[at])
+            return FilePosition(self._tail_position[at], self._tail_offset[at])
         if index == self.first_index:
-            return Place(0, self.base)
+            return FilePosition(0, self.base)
         point = self.tables.floor_index(index - self.first_index)
         at_index = self.first_index + point.index
         position, offset = point.position, self.base + point.offset
@@ -348,7 +350,7 @@ class Segment(BatchFile):
                 offset = last[1].next_offset
         if last is not None:
             self.check_batch(*last)
-        return Place(position, offset)
+        return FilePosition(position, offset)
 
     def next_batch(
         self, batches: Iterator[tuple[int, BatchHeader]], position: int
@@ -364,14 +366,14 @@ class Segment(BatchFile):
         """An error with the entry's index."""
         return CorruptLog(f"{self.log_path}, entry {index}: {text}. {ADVICE}")
 
-    def place_before(self, offset: int) -> Place:
+    def position_before(self, offset: int) -> FilePosition:
         """A batch boundary at or shortly before the batch that holds `offset`."""
         tail = self._tail_offset
         if tail[0] <= offset:
             at = bisect_right(tail, offset) - 1
-            return Place(self._tail_position[at], tail[at])
+            return FilePosition(self._tail_position[at], tail[at])
         point = self.tables.floor_offset(max(0, offset - self.base))
-        return Place(point.position, self.base + point.offset)
+        return FilePosition(point.position, self.base + point.offset)
 
     def start_before(self, position: int) -> int:
         """See `BatchFile`."""

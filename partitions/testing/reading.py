@@ -10,11 +10,11 @@ from partitions.records import Record, iter_records, with_visibility
 
 async def bounds(client: Client, name: str, partition: int = 0) -> tuple[int, int]:
     """The log start and the last stable offset."""
-    place = TopicPartition(name, partition)
+    topic_partition = TopicPartition(name, partition)
     found = []
     for time in (offsets.EARLIEST, offsets.LATEST):
-        listed = await offsets.list_offsets(client, {place: time}, committed=True)
-        found.append(results(listed)[place].offset)
+        listed = await offsets.list_offsets(client, {topic_partition: time}, committed=True)
+        found.append(results(listed)[topic_partition].offset)
     return found[0], found[1]
 
 

@@ -1,7 +1,7 @@
 """Shares out a broker's requests to the object store: a few jobs at a time, each in its turn.
 
 Each kind of work has a queue of its own, so none waits for another. A job that has failed pauses
-without a place, longer with each failure. Such jobs then share half of their queue's places, and
+without a slot, longer with each failure. Such jobs then share half of their queue's slots, and
 are spread out while nothing of their kind succeeds. So a store that is gone or throttles gets a few
 requests in an interval, however many partitions wait, and jobs that are stuck hold up no others.
 """
@@ -95,14 +95,14 @@ class Scheduler:
         reactor: Reactor,
         kind: str,
         queues: Queues,
-        places: Callable[[], int] = lambda: AT_ONCE,
+        slots: Callable[[], int] = lambda: AT_ONCE,
         rate: Callable[[], int] = lambda: 0,
     ) -> None:
         """`rate` limits the bytes per second that are given to `spend`; 0 is no limit."""
         self._reactor = reactor
         self._kind = kind
         self._queues = queues
-        self._places = places
+        self._slots = slots
         self._rate = rate
         self._waiting: list[dict[Job, None]] = [{} for _ in range(DOUBLINGS_MAX + 1)]
         """By the number of their failures."""
@@ -162,7 +162,7 @@ class Scheduler:
     def _start(self) -> None:
         """One turn in a pass: thousands that have nothing to do must not hold the loop."""
         self._timer = None
-        if len(self._running) >= self._places():
+        if len(self._running) >= self._slots():
             return
         if wait_us := self._repay():
             self._start_after(min(wait_us, self._queues.limits().interval_us))
@@ -177,10 +177,10 @@ class Scheduler:
     def _next_retry(self) -> Job | None:
         """The job that has failed least often, if it may begin now."""
         failed = next(filter(None, self._waiting[1:]), None)
-        places, now_us = self._places(), self._reactor.now_us()
-        if failed is None or sum([job.failures > 0 for job in self._running]) >= -(-places // 2):
+        slots, now_us = self._slots(), self._reactor.now_us()
+        if failed is None or sum([job.failures > 0 for job in self._running]) >= -(-slots // 2):
             return None
-        wait_us = self._retried_us + self._pause_us(self._failures) // places - now_us
+        wait_us = self._retried_us + self._pause_us(self._failures) // slots - now_us
         if wait_us > 0:
             self._start_after(wait_us)
             return None

@@ -33,17 +33,17 @@ def _lines(schema: Schema, struct: str, name: str, depth: int) -> Iterator[str]:
     """The statements for a `struct` in variable `name`, and for the structs in it."""
     indent = "    " * depth
     for field in schema.structs[struct]:
-        place = f"{name}.{field.name}"
+        location = f"{name}.{field.name}"
         if field.name in _FIELDS:
-            yield f"{indent}if {place}:"
-            yield f"{indent}    found.append({place})"
+            yield f"{indent}if {location}:"
+            yield f"{indent}    found.append({location})"
         elif field.element in schema.structs:
             inner = f"v{depth}"
             below = list(_lines(schema, field.element, inner, depth + 1))
             if below and field.is_array:
-                yield f"{indent}for {inner} in {place} or ():"
+                yield f"{indent}for {inner} in {location} or ():"
                 yield from below
             elif below:
-                yield f"{indent}{inner} = {place}"
+                yield f"{indent}{inner} = {location}"
                 yield f"{indent}if {inner} is not None:"
                 yield from below

@@ -110,8 +110,8 @@ class Segment:
         return entries
 
     def _end_of(self, index: int) -> int:
-        place = index - self.first + 1
-        return self.positions[place] if place < len(self.positions) else self.end
+        position = index - self.first + 1
+        return self.positions[position] if position < len(self.positions) else self.end
 
     def load(self, last: int) -> Iterator[Entry]:
         """Scan the file up to entry `last`, yield its entries and truncate it after that.

@@ -77,9 +77,9 @@ class _Pool:
         """Take a buffer of at least `size` bytes; small buffers have exactly that size."""
         if size < self.STEP_BYTES:
             return memoryview(bytearray(size))
-        for place, buffer in enumerate(self._free):
+        for position, buffer in enumerate(self._free):
             if len(buffer) >= size:
-                return self._free.pop(place)
+                return self._free.pop(position)
         return memoryview(bytearray(-(-size // self.STEP_BYTES) * self.STEP_BYTES))
 
     def give_back(self, buffer: memoryview) -> None:
@@ -87,7 +87,7 @@ class _Pool:
         if not self.STEP_BYTES <= len(buffer) <= self.KEPT_BYTES_MAX:
             return
         if len(self._free) >= self.KEPT_MAX:
-            smallest = min(range(len(self._free)), key=lambda place: len(self._free[place]))
+            smallest = min(range(len(self._free)), key=lambda position: len(self._free[position]))
             if len(self._free[smallest]) >= len(buffer):
                 return
             del self._free[smallest]

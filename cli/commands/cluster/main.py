@@ -16,7 +16,7 @@ from cli.shared_options import Target, dry_run_option, output_option, target_opt
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 from partitions.tools.errors import Denied, Failed, Invalid, LoginFailed, error_fields
 
-SOME_PLACES = 20
+SOME_PARTITIONS = 20
 SETTLE_S = 2.0
 """A replica that is behind gets so long to catch up, as it does just after an election."""
 ELECTION_S = 3.0
@@ -255,10 +255,10 @@ def _emit_table(summary: dict[str, Any]) -> None:
         is_mixed = any(each["cause"] == UNSUPPORTED for each in summary["unchecked"])
         record["feature_level"] = f"{text}, once all brokers are upgraded" if is_mixed else text
     for key in ("leaderless", "under_replicated"):
-        places = summary[key]
-        named = some_of(places, SOME_PLACES)
-        is_counted = named == not_described(len(places), "partition")
-        record[key] = named if is_counted else f"{len(places)} {named}".strip()
+        topic_partitions = summary[key]
+        named = some_of(topic_partitions, SOME_PARTITIONS)
+        is_counted = named == not_described(len(topic_partitions), "partition")
+        record[key] = named if is_counted else f"{len(topic_partitions)} {named}".strip()
     if hidden := record.pop("hidden_topics"):
         record["topics"] = f"{record['topics']}, of which you may not describe {hidden}"
     if summary["reasons"]:

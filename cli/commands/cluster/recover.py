@@ -145,7 +145,7 @@ def recover(
     from cli.offline import recovery
 
     forced = forced and not dry_run
-    place = place_of(config, data_dir)
+    data_directory = data_directory_of(config, data_dir)
     choice = recovery.GroupSelection(
         metadata, partitions, topics, accept_worse_copy, forced, accept_missing_objects
     )
@@ -155,12 +155,16 @@ def recover(
                 "--restored-as prepares all groups of the directory, and needs no reports: use it "
                 "without selected groups, --compare, --follow and the --accept options"
             )
-        _restore(place, restore_name, forced=forced, output=output)
+        _restore(data_directory, restore_name, forced=forced, output=output)
         return
     _check_usage(choice, reports, leader)
-    with machine_errors(place.data), locked(place.data):
+    with machine_errors(data_directory.data), locked(data_directory.data):
         session = recovery.Session(
-            place.data, place.part_bytes, int(time.time() * 1000), output, place.settings
+            data_directory.data,
+            data_directory.part_bytes,
+            int(time.time() * 1000),
+            output,
+            data_directory.settings,
         )
         digits = secrets.token_bytes(8)
         if leader is not None:
@@ -169,14 +173,14 @@ def recover(
             session.recover(choice, reports, digits)
 
 
-def _restore(place: DataDirectory, name: str, *, forced: bool, output: str) -> None:
+def _restore(data_directory: DataDirectory, name: str, *, forced: bool, output: str) -> None:
     from cli.offline.restoring import restore_directory
 
-    with machine_errors(place.data), locked(place.data):
+    with machine_errors(data_directory.data), locked(data_directory.data):
         restore_directory(
-            place.data,
+            data_directory.data,
             name,
-            part_bytes=place.part_bytes,
+            part_bytes=data_directory.part_bytes,
             wall_ms=int(time.time() * 1000),
             forced=forced,
             output=output,
@@ -196,7 +200,7 @@ def _check_usage(choice: GroupSelection, reports: tuple[Path, ...], leader: Path
         )
 
 
-def place_of(config: Path | None, data_dir: Path | None) -> DataDirectory:
+def data_directory_of(config: Path | None, data_dir: Path | None) -> DataDirectory:
     """The directory that one of the two options names."""
     from cli.broker_settings import load
     from raftlog.wal.wal import WAL_SEGMENT_BYTES

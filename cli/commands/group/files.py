@@ -52,10 +52,10 @@ def read_csv(source: Source) -> Offsets:
     found: Offsets = {}
     for line, row in rows:
         try:
-            group, place, offset = _parsed(titles, row)
+            group, partition, offset = _parsed(titles, row)
         except ValueError as error:
             raise InvalidFile(source, str(error), line) from None
-        if found.setdefault(group, {}).setdefault(place, offset) != offset:
+        if found.setdefault(group, {}).setdefault(partition, offset) != offset:
             raise InvalidFile(source, "an earlier row has another offset for this partition", line)
     return found
 
@@ -90,8 +90,8 @@ def _parsed(titles: list[str], row: list[str]) -> tuple[str | None, TopicPartiti
     group, topic = cells.get("group"), cells["topic"].strip()
     if group == "" or not topic:
         raise ValueError("a name is empty")
-    place = TopicPartition(_name(topic), _number(cells, "partition", 2**31))
-    return group and _name(group), place, _number(cells, "offset", 2**63)
+    partition = TopicPartition(_name(topic), _number(cells, "partition", 2**31))
+    return group and _name(group), partition, _number(cells, "offset", 2**63)
 
 
 def _name(cell: str) -> str:

@@ -214,10 +214,10 @@ async def _note_uncommitted(client: Client, rows: list[dict[str, Any]]) -> None:
     except ClientError:
         return  # The offsets may have changed, so the command must not fail for a remark.
     counts = {topic.name: len(topic.partitions) for topic in topics}
-    for group, places in moved.items():
-        names = {topic for topic, _ in places}
+    for group, partitions in moved.items():
+        names = {topic for topic, _ in partitions}
         every = {(name, number) for name in names for number in range(counts.get(name, 0))}
-        if left := [f"{topic}-{number}" for topic, number in every - places]:
+        if left := [f"{topic}-{number}" for topic, number in every - partitions]:
             note(
                 f"group {group!r} has no committed offset in {some_of(left)}, which --all-topics "
                 "leaves out; --topic includes all partitions"
@@ -230,10 +230,10 @@ def _emit(rows: list[dict[str, Any]], output: str, several: bool) -> None:
         emit_rows(output, rows, ({"group": "GROUP"} if several else {}) | _COLUMNS | more)
         return
     for row in rows:
-        place = TopicPartition(row["topic"], row["partition"])
+        partition = TopicPartition(row["topic"], row["partition"])
         problem = row["error"] or row["remark"]
         if problem:
-            note(f"quorate: group {row['group']!r}, {place[0]} {place[1]}: {problem}")
+            note(f"quorate: group {row['group']!r}, {partition[0]} {partition[1]}: {problem}")
         if not row["error"]:
-            text = to_csv(row["group"] if several else None, {place: row["new"]})
+            text = to_csv(row["group"] if several else None, {partition: row["new"]})
             emit_bytes(text.encode())

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.commands.cluster.recover import locked, machine_errors, place_of
+from cli.commands.cluster.recover import data_directory_of, locked, machine_errors
 from cli.commands.meta.connecting import ask
 from cli.commands.meta.keys import encoded
 from cli.input.passwords import read_password
@@ -127,7 +127,7 @@ def reset_root(config: Path | None, directory: Path | None, dry_run: bool, outpu
     """
     from cli.offline.store_root import leave_new_password
 
-    data = place_of(config, directory).data
+    data = data_directory_of(config, directory).data
     with machine_errors(data), locked(data):
         leave_new_password(data, read_password, dry_run=dry_run)
     emit_record(output, {"would_reset" if dry_run else "reset_at_next_start": ROOT})

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from cli.commands.cluster.recover import locked, machine_errors, place_of
+from cli.commands.cluster.recover import data_directory_of, locked, machine_errors
 from cli.input.former_spellings import also_spelled
 from cli.input.paths import InputFile, UserPath
 from cli.shared_options import dry_run_option, output_option
@@ -80,7 +80,12 @@ def recover(
     if (config is None) == (directory is None):
         raise Invalid("give either --data-dir or --config")
     forced = forced and not dry_run
-    place, choice = place_of(config, directory), Choice(reports, accept_worse_copy, empty, forced)
-    with machine_errors(place.data), locked(place.data):
+    data_directory, choice = (
+        data_directory_of(config, directory),
+        Choice(reports, accept_worse_copy, empty, forced),
+    )
+    with machine_errors(data_directory.data), locked(data_directory.data):
         wall_ms, digits = int(time.time() * 1000), secrets.token_bytes(8)
-        recover_store(place.data, place.part_bytes, choice, wall_ms, digits, output)
+        recover_store(
+            data_directory.data, data_directory.part_bytes, choice, wall_ms, digits, output
+        )

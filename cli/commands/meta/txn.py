@@ -89,14 +89,14 @@ def parse(lines: Iterable[str]) -> tuple[list[Compare], list[Operation], list[Op
 
 def _words(line: str) -> list[str]:
     """As `shlex.split`, whose time is quadratic in the length of a word."""
-    words, place = [], 0
+    words, position = [], 0
     line = line.lstrip(" \t\r\n")
-    while place < len(line):
-        word = _WORD.match(line, place)
+    while position < len(line):
+        word = _WORD.match(line, position)
         if word is None:
             raise ValueError("a quote is not closed")
         words.append(_QUOTED.sub(_unquoted, word[1]))
-        place = word.end()
+        position = word.end()
     return words
 
 

@@ -78,7 +78,10 @@ def dead_letters(
 def _print(queue: Queue, decode: bool, output: str, target: Target) -> None:
     topic, headers = require_letters(queue), exact_headers(target)
     decoding = decoding_if(decode, target, headers)
-    unsent = {place.partition: x for place, x in run(target, unsent_letters, topic).items()}
+    unsent = {
+        topic_partition.partition: x
+        for topic_partition, x in run(target, unsent_letters, topic).items()
+    }
 
     def is_unsent(letter: Message) -> bool:
         known = unsent.get(letter.partition() or 0)

@@ -416,12 +416,12 @@ def trim(
         before,
     )
     rows, failures = [], []
-    for place, first in sorted(found.items()):
-        row = {"topic": name, "partition": place.partition, "first_offset": None}
+    for topic_partition, first in sorted(found.items()):
+        row = {"topic": name, "partition": topic_partition.partition, "first_offset": None}
         if isinstance(first, int):
             row |= {"first_offset": first, **error_fields(None)}
         else:
-            failures.append(offsets_failure(place, first, "trimming"))
+            failures.append(offsets_failure(topic_partition, first, "trimming"))
             row |= error_fields(failures[-1])
         rows.append(row)
     columns = {"topic": "TOPIC", "partition": "PARTITION", "first_offset": "FIRST"}

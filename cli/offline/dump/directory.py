@@ -48,7 +48,7 @@ class Selection(NamedTuple):
 
     records: bool = False
     areas: Sequence[str] = AREAS
-    places: Sequence[PartitionSelection] = ()
+    partitions: Sequence[PartitionSelection] = ()
     """The selected partitions; empty: all."""
 
 
@@ -91,12 +91,12 @@ def _wanted(name: str, question: Selection) -> bool:
         area = "partitions"
     if area not in question.areas:
         return False
-    if not question.places:
+    if not question.partitions:
         return True
     found = _PARTITION.fullmatch(parts[-2]) if area == "partitions" else None
     return found is not None and any(
         found[2] == topic and (not numbers or int(found[3]) in numbers)
-        for topic, numbers in question.places
+        for topic, numbers in question.partitions
     )
 
 

@@ -32,8 +32,8 @@ class Line(NamedTuple):
     def text(self) -> str:
         """The line as text, indented below that of its file."""
         facts = " ".join(f"{key}={_shown(value)}" for key, value in self.facts.items())
-        place = "" if self.at is None else str(self.at)
-        said = f"{place:>10}  {self.what:<10}  {facts}".rstrip()
+        position = "" if self.at is None else str(self.at)
+        said = f"{position:>10}  {self.what:<10}  {facts}".rstrip()
         return said if self.damage is None else f"{said}  DAMAGED: {self.damage}"
 
 

@@ -108,12 +108,14 @@ def find(
 
 def _inside(found: Sequence[Iterable[int]], edges: Iterable[Fields]) -> list[list[Edge]]:
     """The edges within each component."""
-    component_of = {number: place for place, component in enumerate(found) for number in component}
+    component_of = {
+        number: position for position, component in enumerate(found) for number in component
+    }
     inside: list[list[Edge]] = [[] for _ in found]
     for edge in edges:
-        place = component_of.get(edge[0])
-        if place is not None and place == component_of.get(edge[1]):
-            inside[place].append(Edge(*edge))
+        position = component_of.get(edge[0])
+        if position is not None and position == component_of.get(edge[1]):
+            inside[position].append(Edge(*edge))
     return inside
 
 
@@ -197,10 +199,10 @@ def _worst(edges: Sequence[Edge], steps: Iterator[int]) -> Iterator[Cycle]:
                 continue
             tried.add(graph)
             moves = _moves(edges, class_, orders)
-            for places in components(moves):
-                if any(known.get(place // 2, inf) <= level for place in places):
+            for positions in components(moves):
+                if any(known.get(position // 2, inf) <= level for position in positions):
                     continue
-                cycle = _short(_within(moves, places), next(steps))
+                cycle = _short(_within(moves, positions), next(steps))
                 known[cycle[0].before] = level
                 single = [edge.kind for edge in cycle].count(RW) == 1
                 yield Cycle(("G-single" if single else class_.name) + suffix, cycle)
@@ -219,12 +221,12 @@ def _moves(edges: Iterable[Edge], class_: _Class, orders: Sequence[str]) -> _Mov
     return moves
 
 
-def _within(moves: _Moves, places: Sequence[int]) -> _Moves:
+def _within(moves: _Moves, positions: Sequence[int]) -> _Moves:
     """The moves of one component, so that a search costs no more than its size."""
-    inside = set(places)
+    inside = set(positions)
     return {
-        place: {later: edge for later, edge in moves[place].items() if later in inside}
-        for place in places
+        position: {later: edge for later, edge in moves[position].items() if later in inside}
+        for position in positions
     }
 
 
@@ -233,7 +235,7 @@ def _short(moves: _Moves, steps_max: int) -> list[Edge]:
 
     Edges that lead far back in time are tried first, as they are probably part of the anomaly.
     """
-    starts = sorted(moves, key=lambda place: min(later - place for later in moves[place]))
+    starts = sorted(moves, key=lambda position: min(later - position for later in moves[position]))
     steps = sum(map(len, moves.values()))
     some = starts[: 1 + steps_max // steps]
     return min((_joined(_shortest(moves, start)) for start in some), key=_cost)
@@ -248,16 +250,16 @@ def _shortest(moves: _Moves, start: int) -> list[Edge]:
     came: dict[int, int] = {}
     heap = [(0, 0, start, start)]
     while True:
-        rws, others, place, previous = heappop(heap)
-        if place == start and came:
+        rws, others, position, previous = heappop(heap)
+        if position == start and came:
             break
-        if place in came:
+        if position in came:
             continue
-        came[place] = previous
-        for later, edge in moves.get(place, {}).items():
+        came[position] = previous
+        for later, edge in moves.get(position, {}).items():
             if later == start or later not in came:
                 by_rw, by_time = edge.kind == RW, edge.kind in _FREE
-                heappush(heap, (rws + by_rw, others + (not by_time), later, place))
+                heappush(heap, (rws + by_rw, others + (not by_time), later, position))
     cycle = [moves[previous][start]]
     while previous != start:
         cycle.append(moves[came[previous]][previous])
@@ -267,7 +269,7 @@ def _shortest(moves: _Moves, start: int) -> list[Edge]:
 
 def _joined(cycle: Sequence[Edge]) -> list[Edge]:
     """Merge consecutive edges of process order and real time, and those at a junction."""
-    first = next(place for place, edge in enumerate(cycle) if edge.kind not in _FREE)
+    first = next(position for position, edge in enumerate(cycle) if edge.kind not in _FREE)
     joined: list[Edge] = []
     for edge in (*cycle[first:], *cycle[:first]):
         if edge.kind == ONWARD:

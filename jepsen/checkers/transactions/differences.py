@@ -24,23 +24,23 @@ class Part(NamedTuple):
 def first_difference(one: Sequence[Any], other: Sequence[Any]) -> int:
     """The length of the common beginning."""
     pairs = enumerate(zip(one, other, strict=False))
-    return next((place for place, (a, b) in pairs if a != b), min(len(one), len(other)))
+    return next((position for position, (a, b) in pairs if a != b), min(len(one), len(other)))
 
 
-def around(values: Sequence[Any], place: int | None = None) -> str:
+def around(values: Sequence[Any], position: int | None = None) -> str:
     """A list, of which only the values around a place are shown: by default, the last ones."""
-    return "".join(_excerpt(values, len(values) if place is None else place))
+    return "".join(_excerpt(values, len(values) if position is None else position))
 
 
-def _excerpt(values: Sequence[Any], place: int) -> Part:
-    start = place - AROUND if place > 2 * AROUND else 0
-    end = place + AROUND + 1 if len(values) > place + 2 * AROUND + 1 else len(values)
-    before = ["…"] * (start > 0) + list(map(_short, values[start:place]))
-    after = list(map(_short, values[place + 1 : end])) + ["…"] * (end < len(values))
-    if place >= len(values):
+def _excerpt(values: Sequence[Any], position: int) -> Part:
+    start = position - AROUND if position > 2 * AROUND else 0
+    end = position + AROUND + 1 if len(values) > position + 2 * AROUND + 1 else len(values)
+    before = ["…"] * (start > 0) + list(map(_short, values[start:position]))
+    after = list(map(_short, values[position + 1 : end])) + ["…"] * (end < len(values))
+    if position >= len(values):
         return Part("[" + ", ".join(before), "]")
     return Part(
-        "[" + ", ".join([*before, ""]), _short(values[place]), ", ".join(["", *after]) + "]"
+        "[" + ", ".join([*before, ""]), _short(values[position]), ", ".join(["", *after]) + "]"
     )
 
 
@@ -75,7 +75,7 @@ def parts(transactions: Mapping[str, Any], keys: Collection[Any]) -> dict[str, l
 
 def _chosen(value: Sequence[Any], keys: Collection[Any]) -> list[Any]:
     ranked = sorted(range(len(value)), key=lambda n: not any(k in keys for k in value[n][1:2]))
-    return [value[place] for place in sorted(ranked[:PARTS_MAX])]
+    return [value[position] for position in sorted(ranked[:PARTS_MAX])]
 
 
 def _is_read(part: Sequence[Any]) -> bool:
@@ -98,8 +98,10 @@ def _part(part: Sequence[Any], reads: Mapping[str, Iterable[Any]] | None) -> Par
             if others
             else Part(f"read {key} as {_short(value)}")
         )
-    places = [first_difference(value, other if isinstance(other, list) else []) for other in others]
-    if not places:
+    positions = [
+        first_difference(value, other if isinstance(other, list) else []) for other in others
+    ]
+    if not positions:
         return Part(f"read {key} as {around(value)}")
-    before, marked, after = _excerpt(value, min(places))
+    before, marked, after = _excerpt(value, min(positions))
     return Part(f"read {key} as {before}", marked, after)

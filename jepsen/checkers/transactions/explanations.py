@@ -58,7 +58,7 @@ def explain(anomaly: Finding | Cycle, calls: Mapping[int, Call]) -> dict[str, An
         text = _text(involved, keys, [anomaly.text])
         return {"text": text, "transactions": involved, "keys": keys}
     numbers = list(dict.fromkeys(edge.before for edge in anomaly.edges))
-    names = {number: f"T{place}" for place, number in enumerate(numbers, 1)}
+    names = {number: f"T{position}" for position, number in enumerate(numbers, 1)}
     edges = [
         {
             "before": names[edge.before],
@@ -76,7 +76,7 @@ def explain(anomaly: Finding | Cycle, calls: Mapping[int, Call]) -> dict[str, An
 
 
 def _named(numbers: Iterable[int], calls: Mapping[int, Call]) -> dict[str, Any]:
-    return {f"T{place}": _data(calls[number]) for place, number in enumerate(numbers, 1)}
+    return {f"T{position}": _data(calls[number]) for position, number in enumerate(numbers, 1)}
 
 
 def _text(involved: Mapping[str, Any], keys: Sequence[Any], story: Iterable[str]) -> str:

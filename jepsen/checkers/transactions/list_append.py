@@ -175,10 +175,10 @@ class List:
         if self.values:
             yield from self._elements(self._readers[-1][0], self.values)
         for reader, values in self.forks:
-            key, place = self.key, first_difference(values, self.values)
+            key, position = self.key, first_difference(values, self.values)
             text = (
-                f"T1 and T2 disagree on value number {place + 1} of {label(key)}: "
-                f"T1 read {values[place]!r}, and T2 read {self.values[place]!r}"
+                f"T1 and T2 disagree on value number {position + 1} of {label(key)}: "
+                f"T1 read {values[position]!r}, and T2 read {self.values[position]!r}"
             )
             yield Finding("incompatible-order", text, (reader, self._readers[-1][0]), key)
             yield from self._elements(reader, values)

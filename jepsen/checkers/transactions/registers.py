@@ -118,7 +118,7 @@ class Register:
         for old, new in self.observed:
             whole.setdefault(old, set()).add(new)
         cyclic = cycles.components(whole)
-        group = {value: place for place, values in enumerate(cyclic) for value in values}
+        group = {value: position for position, values in enumerate(cyclic) for value in values}
         told = set()
         for (old, new), reader in self.observed.items():
             if old not in group or group[old] != group.get(new):

@@ -46,7 +46,7 @@ CALLS_MAX: Final = 80
 PATIENCE_US: Final = 4 * US
 LIMIT_US: Final = 600 * US
 
-Place = tuple[str, int, int]
+RecordId = tuple[str, int, int]
 """A topic, a partition and an offset."""
 
 
@@ -55,7 +55,7 @@ class _Story:
 
     def __init__(self, cluster: SimCluster, random: Random) -> None:
         self.cluster, self._random = cluster, random
-        self._promised: dict[Place, bytes] = {}
+        self._promised: dict[RecordId, bytes] = {}
 
     async def _begin(self, configs: dict[str, str]) -> None:
         await self.cluster.all_alive()
@@ -78,12 +78,12 @@ class _Story:
 
     async def _check_promises(self) -> None:
         """Consumers get all promised records, and the topic NEW has no other topic's."""
-        for topic, number in sorted({place[:2] for place in self._promised}):
+        for topic, number in sorted({record_id[:2] for record_id in self._promised}):
             records = await visible(self.cluster.client(), topic, number)
             found = {(topic, number, each.offset): each.value for each in records}
-            for place, value in self._promised.items():
-                if place[:2] == (topic, number) and found.get(place) != value:
-                    raise Violation("lost", f"{topic}-{number} lacks the record of {place[2]}")
+            for record_id, value in self._promised.items():
+                if record_id[:2] == (topic, number) and found.get(record_id) != value:
+                    raise Violation("lost", f"{topic}-{number} lacks the record of {record_id[2]}")
 
 
 class RestoreDraw(NamedTuple):
@@ -272,9 +272,9 @@ class Restore(_Story):
             each.mesh.identities.refusals() for each in cluster.running()
         ):
             await self._check_promises()
-        for place, value in self._promised.items():
-            if not any(_has(each, place, value) for each in cluster.brokers.values()):
-                raise Violation("lost", f"no broker has the record {place} any more")
+        for record_id, value in self._promised.items():
+            if not any(_has(each, record_id, value) for each in cluster.brokers.values()):
+                raise Violation("lost", f"no broker has the record {record_id} any more")
 
     def _check_pair(self, one: SimBroker, other: SimBroker) -> None:
         """Connected brokers are in one history, so what both have committed is equal."""
@@ -293,10 +293,10 @@ class Restore(_Story):
                 raise Violation("divergent-replicas", f"{name} differs on {one.node}, {other.node}")
 
 
-def _has(broker: SimBroker, place: Place, value: bytes) -> bool:
+def _has(broker: SimBroker, record_id: RecordId, value: bytes) -> bool:
     """Do the files of this broker, which may have ended, have the record?"""
     disk = broker.disk.copy(Random(0))
-    folders = [f"partitions/{name}" for name in disk.listdir("partitions") if place[0] in name]
+    folders = [f"partitions/{name}" for name in disk.listdir("partitions") if record_id[0] in name]
     for folder in ("wal", *folders):
         for name in disk.listdir(folder):
             with suppress(IsADirectoryError, CorruptLog):

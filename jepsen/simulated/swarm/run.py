@@ -124,10 +124,14 @@ class SwarmRun(Run):
         if "delay" in (*draw.sides, self._plan.workload):
             await delays.prepare(self.context)
         if "share" in self._sides:
-            places = self._system.share_places = {k: (JOBS, k) for k in self._system.share_places}
+            partitions = self._system.share_partitions = {
+                k: (JOBS, k) for k in self._system.share_partitions
+            }
             own = FEATURES[draw.queue_feature].configs if draw.queue_feature else {}
             self._system.compacted = draw.queue_feature == "compaction"
-            await client.create_topic(JOBS, len(places), REPLICAS, {"segment.bytes": "2048", **own})
+            await client.create_topic(
+                JOBS, len(partitions), REPLICAS, {"segment.bytes": "2048", **own}
+            )
         if self._copying is not None:
             await self._copying.prepare()
 

@@ -100,7 +100,7 @@ async def _take(
     elif step == "delete":
         await client.delete_topic(topic)
     elif (leader := clone.leader(topic, 0)) is not None:
-        place, address = TopicPartition(topic, 0), address_of(leader.node)
-        state = (await requests.states(client, address, [topic])).get(place)
+        partition, address = TopicPartition(topic, 0), address_of(leader.node)
+        state = (await requests.states(client, address, [topic])).get(partition)
         if state and state["stop"]:
-            await requests.resume(client, address, place, state["stop"]["id"])
+            await requests.resume(client, address, partition, state["stop"]["id"])

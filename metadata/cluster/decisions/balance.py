@@ -40,12 +40,12 @@ PARTNERS = 2
 FAILURES_MAX = 16
 """After so many replicas without a suitable partner, two brokers give up."""
 
-Place = tuple[str, int]
+TopicAndPartition = tuple[str, int]
 """A topic, and the number of a partition."""
 Nodes = tuple[int, ...]
-_Weighed = tuple[int, Place]
+_Weighed = tuple[int, TopicAndPartition]
 """Bytes or traffic, and a partition that has so much."""
-_NONE: Place = ("", -1)
+_NONE: TopicAndPartition = ("", -1)
 """In an exchange: nothing comes back."""
 
 
@@ -87,8 +87,8 @@ def has_majority(replicas: Collection[object], live: Collection[object]) -> bool
 
 
 def balance(
-    members: Iterable[Member], partitions: Mapping[Place, Load], *, by_load: bool = True
-) -> dict[Place, Nodes]:
+    members: Iterable[Member], partitions: Mapping[TopicAndPartition, Load], *, by_load: bool = True
+) -> dict[TopicAndPartition, Nodes]:
     """New replicas of the partitions that have to change. Step 3 is only made `by_load`."""
     layout = Layout(members, partitions)
     layout.empty()
@@ -99,7 +99,9 @@ def balance(
     return layout.changes()
 
 
-def evacuate(members: Iterable[Member], partitions: Mapping[Place, Load]) -> dict[Place, Nodes]:
+def evacuate(
+    members: Iterable[Member], partitions: Mapping[TopicAndPartition, Load]
+) -> dict[TopicAndPartition, Nodes]:
     """Only what is needed for the members that are to have nothing. Their replicas stay where no
     other broker can take them."""
     layout = Layout(members, partitions)
@@ -110,7 +112,9 @@ def evacuate(members: Iterable[Member], partitions: Mapping[Place, Load]) -> dic
 class Layout:
     """The replicas of all partitions, while they change."""
 
-    def __init__(self, members: Iterable[Member], partitions: Mapping[Place, Load]) -> None:
+    def __init__(
+        self, members: Iterable[Member], partitions: Mapping[TopicAndPartition, Load]
+    ) -> None:
         ordered = sorted(members)
         self._domains = {
             each.node: (f"host {each.machine}", rack_label(each.machine, each.rack))
@@ -123,124 +127,134 @@ class Layout:
         self._available_bytes = {
             x.node: x.available_bytes for x in ordered if x.available_bytes is not None
         }
-        self._weights = {place: (x.size_bytes, x.bytes_per_s) for place, x in partitions.items()}
+        self._weights = {
+            partition: (x.size_bytes, x.bytes_per_s) for partition, x in partitions.items()
+        }
         self._weights[_NONE] = (0, 0)
-        self._replicas = {place: list(load.replicas) for place, load in partitions.items()}
-        self._fixed = {place for place, load in partitions.items() if load.is_fixed}
-        self._held: dict[int, dict[Place, None]] = {node: {} for node in self._domains}
+        self._replicas = {partition: list(load.replicas) for partition, load in partitions.items()}
+        self._fixed = {partition for partition, load in partitions.items() if load.is_fixed}
+        self._held: dict[int, dict[TopicAndPartition, None]] = {node: {} for node in self._domains}
         """In an order that mixes topics."""
-        self._crowds: dict[Place, dict[str, int]] = {place: {} for place in partitions}
+        self._crowds: dict[TopicAndPartition, dict[str, int]] = {
+            partition: {} for partition in partitions
+        }
         """Replicas of each partition on each machine and in each rack."""
         self._topics = Counter[tuple[str, int]]()
         """Replicas of each topic on each broker."""
         self._loads = {node: [0, 0] for node in self._domains}
         """Bytes on each broker, and bytes per second written to it."""
-        self._left = defaultdict[tuple[int, int], list[Place]](list)
+        self._left = defaultdict[tuple[int, int], list[TopicAndPartition]](list)
         """Partitions that may still move from one broker to another."""
-        for place in sorted(partitions, key=_mixed):
-            for node in partitions[place].replicas:
+        for partition in sorted(partitions, key=_mixed):
+            for node in partitions[partition].replicas:
                 if node in self._domains:
-                    self._hold(place, node)
+                    self._hold(partition, node)
 
-    def changes(self) -> dict[Place, Nodes]:
+    def changes(self) -> dict[TopicAndPartition, Nodes]:
         """The partitions whose replicas differ from those at the beginning."""
         return {
-            place: tuple(nodes)
-            for place, nodes in sorted(self._replicas.items())
-            if tuple(nodes) != self._partitions[place].replicas
+            partition: tuple(nodes)
+            for partition, nodes in sorted(self._replicas.items())
+            if tuple(nodes) != self._partitions[partition].replicas
         }
 
     # --- moving a replica
 
-    def _hold(self, place: Place, node: int, times: int = 1) -> None:
+    def _hold(self, partition: TopicAndPartition, node: int, times: int = 1) -> None:
         if times > 0:
-            self._held[node][place] = None
+            self._held[node][partition] = None
         else:
-            del self._held[node][place]
-        self._topics[place[0], node] += times
-        crowds = self._crowds[place]
+            del self._held[node][partition]
+        self._topics[partition[0], node] += times
+        crowds = self._crowds[partition]
         for domain in self._domains[node]:
             crowds[domain] = crowds.get(domain, 0) + times
-        for at, weight in enumerate(self._weights[place]):
+        for at, weight in enumerate(self._weights[partition]):
             self._loads[node][at] += times * weight
 
-    def move(self, place: Place, source: int, target: int) -> None:
+    def move(self, partition: TopicAndPartition, source: int, target: int) -> None:
         """Give the replica on one broker to another."""
-        nodes = self._replicas[place]
+        nodes = self._replicas[partition]
         nodes[nodes.index(source)] = target
-        load = self._partitions[place]
+        load = self._partitions[partition]
         for node, change in ((source, load.size_bytes), (target, -load.size_bytes)):
             if node in self._available_bytes and node not in load.replicas:
                 self._available_bytes[node] += change
-        self._hold(place, source, -1)
-        self._hold(place, target)
+        self._hold(partition, source, -1)
+        self._hold(partition, target)
 
-    def _fits(self, place: Place, node: int) -> bool:
-        load = self._partitions[place]
+    def _fits(self, partition: TopicAndPartition, node: int) -> bool:
+        load = self._partitions[partition]
         return (
             node not in self._available_bytes
             or node in load.replicas
             or load.size_bytes <= self._available_bytes[node]
         )
 
-    def may_move(self, place: Place, source: int, target: int) -> bool:
+    def may_move(self, partition: TopicAndPartition, source: int, target: int) -> bool:
         """Would the partition still be on as many machines and in as many racks, as evenly?"""
-        if place in self._held[target] or place in self._fixed or not self._fits(place, target):
+        if (
+            partition in self._held[target]
+            or partition in self._fixed
+            or not self._fits(partition, target)
+        ):
             return False
-        crowds = self._crowds[place]
+        crowds = self._crowds[partition]
         for here, there in zip(self._domains[source], self._domains[target], strict=True):
             fewer = crowds.get(here, 0) - crowds.get(there, 0)
             if here != there and fewer != 1:
                 return fewer > 1
         return True
 
-    def others(self, place: Place, source: int, node: int) -> tuple[int, int]:
+    def others(self, partition: TopicAndPartition, source: int, node: int) -> tuple[int, int]:
         """How many replicas of the partition, without that on `source`, are on the machine of
         `node`, and in its rack."""
-        crowds = self._crowds[place]
+        crowds = self._crowds[partition]
         own, rack = self._domains[node]
         source_own, source_rack = self._domains[source]
         return crowds.get(own, 0) - (own == source_own), crowds.get(rack, 0) - (rack == source_rack)
 
-    def _takers(self, place: Place, source: int) -> list[tuple[tuple[int, int], int, int]]:
+    def _takers(
+        self, partition: TopicAndPartition, source: int
+    ) -> list[tuple[tuple[int, int], int, int]]:
         """Brokers that could get the replica on `source`, the best first: what `others` says, how
         many replicas they have, and the node id."""
         return sorted(
-            (self.others(place, source, node), len(self._held[node]), node)
+            (self.others(partition, source, node), len(self._held[node]), node)
             for node in self._fair
-            if place not in self._held[node] and self._fits(place, node)
+            if partition not in self._held[node] and self._fits(partition, node)
         )
 
-    def takers(self, place: Place, source: int) -> list[int]:
+    def takers(self, partition: TopicAndPartition, source: int) -> list[int]:
         """The brokers that could get the replica on `source`, the best first."""
-        return [node for _, _, node in self._takers(place, source)]
+        return [node for _, _, node in self._takers(partition, source)]
 
     # --- 1. brokers that are to be emptied, and racks
 
     def empty(self) -> None:
         """Move replicas away from the members that are to have nothing."""
         for source in self._leaving:
-            for place in sorted(self._held[source].keys() - self._fixed):
-                if takers := self._takers(place, source):
-                    self.move(place, source, takers[0][-1])
+            for partition in sorted(self._held[source].keys() - self._fixed):
+                if takers := self._takers(partition, source):
+                    self.move(partition, source, takers[0][-1])
 
     def spread(self) -> None:
         """Put each partition on as many machines, and into as many racks, as possible."""
-        for place in sorted(self._replicas.keys() - self._fixed):
-            if max(self._crowds[place].values(), default=0) > 1:
-                while self._leave_crowd(place):
+        for partition in sorted(self._replicas.keys() - self._fixed):
+            if max(self._crowds[partition].values(), default=0) > 1:
+                while self._leave_crowd(partition):
                     pass
 
-    def _leave_crowd(self, place: Place) -> bool:
+    def _leave_crowd(self, partition: TopicAndPartition) -> bool:
         movable = [
-            (self.others(place, node, node), len(self._held[node]), node)
-            for node in self._replicas[place]
+            (self.others(partition, node, node), len(self._held[node]), node)
+            for node in self._replicas[partition]
             if node in self._fair
         ]
         for crowd, _, source in sorted(movable, reverse=True):
-            takers = self._takers(place, source)
+            takers = self._takers(partition, source)
             if takers and takers[0][0] < crowd:
-                self.move(place, source, takers[0][-1])
+                self.move(partition, source, takers[0][-1])
                 return True
         return False
 
@@ -254,15 +268,15 @@ class Layout:
 
         return _even_out(self._fair, lambda node: len(self._held[node]), may_give, self._give)
 
-    def _movable(self, source: int, target: int, limit: int) -> list[Place]:
+    def _movable(self, source: int, target: int, limit: int) -> list[TopicAndPartition]:
         """Up to `limit` partitions that may move. Those that may not are left out next time, while
         there are others."""
-        left, found = self._left[source, target], list[Place]()
+        left, found = self._left[source, target], list[TopicAndPartition]()
         for _ in range(2):
             while left and len(found) < limit:
-                place = left.pop()
-                if place in self._held[source] and self.may_move(place, source, target):
-                    found.append(place)
+                partition = left.pop()
+                if partition in self._held[source] and self.may_move(partition, source, target):
+                    found.append(partition)
             if found:
                 break
             left.extend(self._held[source])
@@ -275,7 +289,9 @@ class Layout:
             self.move(min(choices, key=self._fitness(source, target)), source, target)
         return bool(choices)
 
-    def _fitness(self, source: int, target: int) -> Callable[[Place], tuple[float, float]]:
+    def _fitness(
+        self, source: int, target: int
+    ) -> Callable[[TopicAndPartition], tuple[float, float]]:
         """Prefer topics of which the target has few replicas, then loads of the size that it needs
         on average to have its share."""
         number = sum(len(self._held[node]) for node in self._fair) / len(self._fair)
@@ -284,9 +300,9 @@ class Layout:
         loads = self._loads[target]
         wanted = [(mean - load) / missing for mean, load in zip(means, loads, strict=True)]
 
-        def fitness(place: Place) -> tuple[float, float]:
-            topics = self._topics[place[0], target] - self._topics[place[0], source]
-            own = self._weights[place]
+        def fitness(partition: TopicAndPartition) -> tuple[float, float]:
+            topics = self._topics[partition[0], target] - self._topics[partition[0], source]
+            own = self._weights[partition]
             misfits = [
                 abs(load - want) / mean
                 for load, want, mean in zip(own, wanted, means, strict=True)
@@ -324,10 +340,10 @@ class Layout:
         if len(self._held[full]) > len(self._held[light]):
             taken.insert(0, (0, _NONE))
         has_changed, failures = False, 0
-        for load, place in _best_first(given, self._gap(full, light, at) / 2, taken):
+        for load, partition in _best_first(given, self._gap(full, light, at) / 2, taken):
             first = bisect_left(taken, load - self._gap(full, light, at) / 2, key=itemgetter(0))
             for partner in range(max(0, first - 1), min(first + PARTNERS, len(taken))):
-                if self._swap(place, full, taken[partner][1], light, means):
+                if self._swap(partition, full, taken[partner][1], light, means):
                     del taken[partner]
                     has_changed, failures = True, 0
                     break
@@ -348,9 +364,16 @@ class Layout:
     def _only_on(self, node: int, other: int, at: int) -> list[_Weighed]:
         """The replicas of partitions that the other broker does not have, the smallest first."""
         found = self._held[node].keys() - self._held[other].keys() - self._fixed
-        return sorted([(self._weights[place][at], place) for place in found])
+        return sorted([(self._weights[partition][at], partition) for partition in found])
 
-    def _swap(self, given: Place, full: int, taken: Place, light: int, means: list[float]) -> bool:
+    def _swap(
+        self,
+        given: TopicAndPartition,
+        full: int,
+        taken: TopicAndPartition,
+        light: int,
+        means: list[float],
+    ) -> bool:
         """Exchange two replicas if the racks allow it and it is worth the copying."""
         if not self.may_move(given, full, light):
             return False
@@ -378,36 +401,36 @@ class Layout:
     def even_leaders(self) -> None:
         """Reorder replicas until no broker is the preferred leader of two more than another."""
         leads = dict.fromkeys(self._domains, 0)
-        followers: dict[tuple[int, int], dict[Place, None]] = defaultdict(dict)
+        followers: dict[tuple[int, int], dict[TopicAndPartition, None]] = defaultdict(dict)
         """The partitions by preferred leader and follower."""
 
-        def count(place: Place, times: int) -> None:
-            leader, *others = self._replicas[place]
+        def count(partition: TopicAndPartition, times: int) -> None:
+            leader, *others = self._replicas[partition]
             leads[leader] = leads.get(leader, 0) + times
-            for other in () if place in self._fixed else others:
+            for other in () if partition in self._fixed else others:
                 if times > 0:
-                    followers[leader, other][place] = None
+                    followers[leader, other][partition] = None
                 else:
-                    del followers[leader, other][place]
+                    del followers[leader, other][partition]
 
         def give(leader: int, follower: int) -> bool:
-            place = next(iter(followers[leader, follower]))
-            count(place, -1)
-            nodes = self._replicas[place]
+            partition = next(iter(followers[leader, follower]))
+            count(partition, -1)
+            nodes = self._replicas[partition]
             at = nodes.index(follower)
             nodes[0], nodes[at] = follower, leader
-            count(place, 1)
+            count(partition, 1)
             return True
 
-        for place in sorted(self._replicas, key=_mixed):
-            count(place, 1)
+        for partition in sorted(self._replicas, key=_mixed):
+            count(partition, 1)
         _even_out(
             self._fair, leads.__getitem__, lambda one, other: bool(followers[one, other]), give
         )
 
 
-def _mixed(place: Place) -> tuple[int, Place]:
-    return crc32(f"{place[1]} {place[0]}".encode()), place
+def _mixed(partition: TopicAndPartition) -> tuple[int, TopicAndPartition]:
+    return crc32(f"{partition[1]} {partition[0]}".encode()), partition
 
 
 def _excess(load: int, mean: float) -> float:
@@ -417,7 +440,7 @@ def _excess(load: int, mean: float) -> float:
 
 def _best_first(
     given: list[_Weighed], wanted: float, taken: list[_Weighed]
-) -> Iterator[tuple[int, Place]]:
+) -> Iterator[tuple[int, TopicAndPartition]]:
     """First replicas that can go for the smallest one in return, which copies the least."""
     smallest = taken[0][0] if taken else 0
     middle = bisect_right(given, wanted + smallest, key=itemgetter(0))

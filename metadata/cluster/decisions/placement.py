@@ -46,7 +46,7 @@ class Candidate(NamedTuple):
 Replicas = tuple[ReplicaId, ...]
 
 
-class _Place(NamedTuple):
+class _RingMember(NamedTuple):
     """A broker in the ring."""
 
     replica: ReplicaId
@@ -54,7 +54,7 @@ class _Place(NamedTuple):
     rack: str
 
 
-_Ring = list[_Place]
+_Ring = list[_RingMember]
 
 
 def place(
@@ -88,11 +88,11 @@ def extend(
 ) -> list[Replicas]:
     """A `layout` on `live` brokers, with `count` more replicas of each partition on those that are
     `down`: on other machines and in other racks if possible, and evenly."""
-    places = {place.replica: place for place in _ring([*live, *down])[0]}
+    members = {member.replica: member for member in _ring([*live, *down])[0]}
     ring = _ring(down)[0]
     load = {each.replica: 0 for each in ring}
     return [
-        _completed([places[each] for each in replicas], ring, number, len(replicas) + count, load)
+        _completed([members[each] for each in replicas], ring, number, len(replicas) + count, load)
         for number, replicas in enumerate(layout, start)
     ]
 
@@ -104,13 +104,13 @@ def rack_label(machine: str, rack: str | None) -> str:
 
 def _ring(candidates: Sequence[Candidate]) -> tuple[_Ring, bool]:
     """The ring; and whether all racks are equally large, and all machines."""
-    racks: dict[str, dict[str, list[_Place]]] = {}
+    racks: dict[str, dict[str, list[_RingMember]]] = {}
     for replica, machine, rack in sorted(candidates, key=lambda candidate: candidate.replica):
         label = rack_label(machine, rack)
         on_machine = racks.setdefault(label, {}).setdefault(machine, [])
-        on_machine.append(_Place(replica, machine, label))
+        on_machine.append(_RingMember(replica, machine, label))
     ring = _alternating([_alternating([*machines.values()]) for machines in racks.values()])
-    sizes = (Counter(place.rack for place in ring), Counter(place.machine for place in ring))
+    sizes = (Counter(member.rack for member in ring), Counter(member.machine for member in ring))
     return ring, all(len(set(counts.values())) == 1 for counts in sizes)
 
 
@@ -139,11 +139,11 @@ def _completed(
 ) -> Replicas:
     """Add brokers of `ring` until `count` are chosen."""
     around = [ring[(number + step) % len(ring)] for step in range(len(ring))]
-    used = Counter(label for place in chosen for label in place[1:])
+    used = Counter(label for member in chosen for label in member[1:])
     while len(chosen) < count:
-        free = [place for place in around if place not in chosen]
+        free = [member for member in around if member not in chosen]
         best = min(free, key=lambda at: (used[at.machine], used[at.rack], load[at.replica]))
         chosen.append(best)
         used.update(best[1:])
         load[best.replica] += 1
-    return tuple([place.replica for place in chosen])
+    return tuple([member.replica for member in chosen])

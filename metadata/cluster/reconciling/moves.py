@@ -8,7 +8,7 @@
 A broker holds one replica of a partition, so a damaged one has to go before the new one can come.
 The entry that removes it also records the partition's brokers as a wish.
 
-A move that cannot end has a problem, and takes none of the MOVES_MAX places. One that no operator
+A move that cannot end has a problem, and takes none of the MOVES_MAX slots. One that no operator
 has asked for stays within `repair_space`.
 """
 
@@ -23,8 +23,8 @@ from metadata.cluster.decisions.balance import (
     Load,
     Member,
     Nodes,
-    Place,
     Share,
+    TopicAndPartition,
     balance,
     has_majority,
 )
@@ -75,12 +75,12 @@ class Moves:
             for topic in self._image.topics.values()
             for number, partition in enumerate(topic.partitions)
         }
-        self.assignments: dict[Place, Nodes] = {}
-        self.wishes: dict[Place, Nodes | None] = {}
+        self.assignments: dict[TopicAndPartition, Nodes] = {}
+        self.wishes: dict[TopicAndPartition, Nodes | None] = {}
         """The partitions' wishes that change. None ends one."""
-        self.problems: dict[Place, str] = {}
+        self.problems: dict[TopicAndPartition, str] = {}
         self.disk_problems: dict[int, str] = {}
-        self.deletions: list[Place] = []
+        self.deletions: list[TopicAndPartition] = []
         """The partitions that lose a damaged replica."""
         self.lacking = defaultdict[int, dict[int, int]](dict)
         """The bytes that each broker has yet to receive, by group."""
@@ -90,8 +90,8 @@ class Moves:
         self.is_even = not (self._settings.is_enabled and situation.may_be_uneven)
         self.has_work = False
         """A later plan may differ, even if the metadata and the disks stay as they are."""
-        self._copying: set[Place] = set()
-        self._own_copying: set[Place] = set()
+        self._copying: set[TopicAndPartition] = set()
+        self._own_copying: set[TopicAndPartition] = set()
         """Moves through Kafka's API are not among these, so that they delay no repair."""
         self._survey_moves()
         self._repair_all()
@@ -166,7 +166,7 @@ class Moves:
     def _survey_moves(self) -> None:
         situation = self._situation
         copied = {node: dict(report.arriving) for node, report in situation.reports.items()}
-        for place, partition in self.partitions.items():
+        for topic_partition, partition in self.partitions.items():
             if not partition.former:
                 continue
             group, problem = partition.group, self._why_fixed(partition)
@@ -175,11 +175,11 @@ class Moves:
                 self.lacking[node][group] = max(0, situation.size(group) - has)
                 problem = problem or self._why_not_arriving(node, partition)
             if problem:
-                self.problems[place] = problem
+                self.problems[topic_partition] = problem
                 continue
-            self._copying.add(place)
+            self._copying.add(topic_partition)
             if self._is_own(partition):
-                self._own_copying.add(place)
+                self._own_copying.add(topic_partition)
 
     def _why_not_arriving(self, node: int, partition: Partition) -> str:
         if node not in self._situation.live or node in self._damaged(partition):
@@ -268,59 +268,65 @@ class Moves:
     @cached_property
     def _layout(self) -> Layout:
         """It ranks the brokers, and leaves their space to `_fits`."""
-        loads = {place: Load(self.wanted(each)) for place, each in self.partitions.items()}
+        loads = {partition: Load(self.wanted(each)) for partition, each in self.partitions.items()}
         members = [each._replace(available_bytes=None) for each in self._members(100)]
         removed = {n for load in loads.values() for n in load.replicas} - set(self._image.brokers)
         return Layout([*members, *[Member(n, "", None, Share.PRESENT) for n in removed]], loads)
 
-    def _choose(self, place: Place, source: int, takers: Iterable[int]) -> int | None:
+    def _choose(
+        self, topic_partition: TopicAndPartition, source: int, takers: Iterable[int]
+    ) -> int | None:
         """The best of these brokers that has space. Machines and racks count most."""
-        partition = self.partitions[place]
+        partition = self.partitions[topic_partition]
         return min(
             (n for n in takers if self._fits(n, partition) and n not in self._damaged(partition)),
             key=lambda node: (
-                self._layout.others(place, source, node),
+                self._layout.others(topic_partition, source, node),
                 node not in self._situation.reports or node in self._situation.stalled,
                 not self._fits(node, partition, self._easy_percent),
             ),
             default=None,
         )
 
-    def _assign(self, place: Place, nodes: Nodes) -> None:
-        partition = self.partitions[place]
-        self.assignments[place] = nodes
-        self.problems.pop(place, None)
-        self._copying.add(place)
-        self._own_copying.add(place)
+    def _assign(self, topic_partition: TopicAndPartition, nodes: Nodes) -> None:
+        partition = self.partitions[topic_partition]
+        self.assignments[topic_partition] = nodes
+        self.problems.pop(topic_partition, None)
+        self._copying.add(topic_partition)
+        self._own_copying.add(topic_partition)
         for node in nodes:
             if not self._holds(node, partition):
                 size = self._situation.size(partition.group)
                 self.lacking[node].setdefault(partition.group, size)
 
-    def _move_unasked(self, place: Place, nodes: Nodes) -> None:
+    def _move_unasked(self, partition: TopicAndPartition, nodes: Nodes) -> None:
         """A wish tells this move from an operator's, whose destination is never replaced. A
         controller of an earlier release would not end that wish."""
-        self._assign(place, nodes)
-        is_copied = set(nodes) != set(nodes_of(self.partitions[place].replicas))
+        self._assign(partition, nodes)
+        is_copied = set(nodes) != set(nodes_of(self.partitions[partition].replicas))
         if is_copied and not self._situation.earlier:
-            self.wishes[place] = nodes
+            self.wishes[partition] = nodes
 
     def _is_crowded(self, node: int) -> bool:
-        """Stalled moves take no places, so they have a limit of their own."""
+        """Stalled moves take no slots, so they have a limit of their own."""
         return node in self._situation.stalled and len(self.lacking[node]) >= MOVES_MAX
 
     # --- 1. repairs
 
     def _repair_all(self) -> None:
-        def urgency(place: Place) -> tuple[bool, int]:
-            partition = self.partitions[place]
+        def urgency(topic_partition: TopicAndPartition) -> tuple[bool, int]:
+            partition = self.partitions[topic_partition]
             return self._wish(partition) is None, -len(self._missing(partition))
 
-        needy = [place for place, each in self.partitions.items() if self._needs_care(each)]
+        needy = [
+            topic_partition
+            for topic_partition, each in self.partitions.items()
+            if self._needs_care(each)
+        ]
         self.has_work = bool(needy or self._filling)
-        for place in sorted(needy, key=urgency):
+        for topic_partition in sorted(needy, key=urgency):
             if len(self.assignments) + len(self.wishes) < CHANGES_MAX:
-                self._repair(place, self.partitions[place])
+                self._repair(topic_partition, self.partitions[topic_partition])
 
     def _needs_care(self, partition: Partition) -> bool:
         return bool(
@@ -356,34 +362,41 @@ class Moves:
             if each not in self._live_replicas and each.node in self._situation.live
         )
 
-    def _repair(self, place: Place, partition: Partition) -> None:
+    def _repair(self, topic_partition: TopicAndPartition, partition: Partition) -> None:
         is_interim = self.wanted(partition) != nodes_of(partition.replicas)
         if problem := self._why_fixed(partition):
-            self.problems[place] = problem
+            self.problems[topic_partition] = problem
         elif damaged := self._to_delete(partition):
-            self._delete_damaged(place, partition, damaged)
+            self._delete_damaged(topic_partition, partition, damaged)
         elif is_interim and partition.former:
-            if place in self.problems and self._awaited(partition):
-                self._delete_damaged(place, partition, set())  # Its voters have changed since.
+            if topic_partition in self.problems and self._awaited(partition):
+                # Its voters have changed since.
+                self._delete_damaged(topic_partition, partition, set())
         elif self._wish(partition) and not is_interim and not partition.former:
-            self.wishes[place] = None
+            self.wishes[topic_partition] = None
         elif partition.former or len(self._own_copying) < MOVES_MAX:
-            self._replace_brokers(place, partition)
+            self._replace_brokers(topic_partition, partition)
 
-    def _delete_damaged(self, place: Place, partition: Partition, damaged: set[int]) -> None:
+    def _delete_damaged(
+        self, topic_partition: TopicAndPartition, partition: Partition, damaged: set[int]
+    ) -> None:
         """Assign the partition to its other voters for now, and wish for the rest."""
         led = self._situation.led.get(partition.group)
         if led is None:
-            self.problems[place] = "its leader does not respond, or runs an earlier release"
+            self.problems[topic_partition] = (
+                "its leader does not respond, or runs an earlier release"
+            )
             return
         is_asked = all(map(self._is_refilled, damaged))
         if problem := self._why_kept(partition, led, damaged, is_asked=is_asked):
-            self.problems[place] = problem
+            self.problems[topic_partition] = problem
         elif is_asked or partition.former or len(self._own_copying) < MOVES_MAX:
-            wanted = self.wishes[place] = self.wanted(partition)
+            wanted = self.wishes[topic_partition] = self.wanted(partition)
             ordered = dict.fromkeys([*wanted, *led.voters])
-            self._assign(place, tuple([n for n in ordered if n in led.voters and n not in damaged]))
-            self.deletions.append(place)
+            self._assign(
+                topic_partition, tuple([n for n in ordered if n in led.voters and n not in damaged])
+            )
+            self.deletions.append(topic_partition)
 
     def _why_kept(
         self, partition: Partition, led: LedPartition, damaged: set[int], *, is_asked: bool
@@ -402,20 +415,20 @@ class Moves:
             return "its new replicas are damaged again and again: check the disk, and refill"
         return ""
 
-    def _replace_brokers(self, place: Place, partition: Partition) -> None:
+    def _replace_brokers(self, topic_partition: TopicAndPartition, partition: Partition) -> None:
         """Assign the wanted brokers, with others for those that cannot have the partition."""
         nodes = list(self.wanted(partition))
         is_asked = self._is_asked(partition)
         for node in sorted(nodes, key=self._situation.live.__contains__):  # The dead go first.
             if not (cause := self._why_unfit(node, partition)):
                 continue
-            successor = self._successor(place, node, nodes, cause)
+            successor = self._successor(topic_partition, node, nodes, cause)
             if successor is not None:
-                self._layout.move(place, node, successor)
+                self._layout.move(topic_partition, node, successor)
                 nodes[nodes.index(node)] = successor
                 self.lacking[node].pop(partition.group, None)
             elif self._overfills(node, partition):
-                self._give_up(place, node)
+                self._give_up(topic_partition, node)
                 return
         fresh = [
             node
@@ -426,31 +439,31 @@ class Moves:
         if any(self._is_crowded(n) or not self._can_receive(n, partition) for n in fresh):
             return
         if tuple(nodes) != nodes_of(partition.replicas) or self._has_directory_to_refill(partition):
-            self._assign(place, tuple(nodes))
+            self._assign(topic_partition, tuple(nodes))
             if self._wish(partition) or not (is_asked or self._situation.earlier):
-                self.wishes[place] = tuple(nodes)
+                self.wishes[topic_partition] = tuple(nodes)
 
     def _overfills(self, node: int, partition: Partition) -> bool:
         """Is an automatic copy under way that this disk has no space for any more?"""
         is_copied = partition.group in self.lacking[node] and partition.group in self._situation.led
         return is_copied and not self._leaves_space(node, partition)
 
-    def _give_up(self, place: Place, node: int) -> None:
+    def _give_up(self, topic_partition: TopicAndPartition, node: int) -> None:
         """End the copy to `node`, which deletes what it has. The replica that was to leave stays
         in its place. If there is none, the wish keeps the number of replicas for a later try."""
-        partition = self.partitions[place]
+        partition = self.partitions[topic_partition]
         nodes = list(nodes_of(partition.replicas))
         left = [
             n for n in nodes_of(partition.former) if n not in nodes and self._holds(n, partition)
         ]
         if left:
             nodes[nodes.index(node)] = left[0]
-            self.wishes[place] = tuple(nodes)
+            self.wishes[topic_partition] = tuple(nodes)
         else:
             nodes.remove(node)
         if nodes:
             del self.lacking[node][partition.group]
-            self.assignments[place] = tuple(nodes)
+            self.assignments[topic_partition] = tuple(nodes)
 
     def _can_receive(self, node: int, partition: Partition) -> bool:
         return node in self._image.brokers and self._fits(node, partition)
@@ -472,23 +485,25 @@ class Moves:
             return f"broker {node} has no space for it"
         return ""
 
-    def _successor(self, place: Place, node: int, nodes: list[int], cause: str) -> int | None:
+    def _successor(
+        self, partition: TopicAndPartition, node: int, nodes: list[int], cause: str
+    ) -> int | None:
         """The broker that gets the replica of `node`. Without one, the partition has a problem."""
         situation = self._situation
-        named, takers = situation.leaving.get(node), self._layout.takers(place, node)
+        named, takers = situation.leaving.get(node), self._layout.takers(partition, node)
         if named is not None and named in self._image.brokers and named not in nodes:
             stays = named in situation.live and named not in situation.leaving
-            if stays and self._choose(place, node, [named]) is not None:
+            if stays and self._choose(partition, node, [named]) is not None:
                 return named
             if named not in situation.live | situation.absent:
-                self.problems[place] = f"broker {named} is down"
+                self.problems[partition] = f"broker {named} is down"
                 return None
-        chosen = self._choose(place, node, takers)
-        if chosen is None and node in self._awaited(self.partitions[place]):
-            chosen = self._damaged_source(self.partitions[place], takers)
+        chosen = self._choose(partition, node, takers)
+        if chosen is None and node in self._awaited(self.partitions[partition]):
+            chosen = self._damaged_source(self.partitions[partition], takers)
         if chosen is None:
-            is_limited = not all(self._leaves_space(n, self.partitions[place]) for n in takers)
-            self.problems[place] = f"{cause}, and {BLOCKED if is_limited else NO_TAKER}"
+            is_limited = not all(self._leaves_space(n, self.partitions[partition]) for n in takers)
+            self.problems[partition] = f"{cause}, and {BLOCKED if is_limited else NO_TAKER}"
         return chosen
 
     def _damaged_source(self, partition: Partition, takers: Iterable[int]) -> int | None:
@@ -501,9 +516,9 @@ class Moves:
 
     # --- 2. space
 
-    def _is_at_rest(self, place: Place) -> bool:
-        partition = self.partitions[place]
-        is_busy = partition.former or self._wish(partition) or place in self.assignments
+    def _is_at_rest(self, topic_partition: TopicAndPartition) -> bool:
+        partition = self.partitions[topic_partition]
+        is_busy = partition.former or self._wish(partition) or topic_partition in self.assignments
         return not is_busy and self._has_majority(partition)
 
     def _make_space(self, node: int) -> None:
@@ -515,39 +530,44 @@ class Moves:
                 f"{missing} brokers are down, more than auto.replica.rebalance.missing.brokers.max"
             )
             return
-        excess, staying = -disk.available_bytes(self._settings.disk_percent_max), Counter[Place]()
-        for place, partition in self.partitions.items():
+        excess, staying = (
+            -disk.available_bytes(self._settings.disk_percent_max),
+            Counter[TopicAndPartition](),
+        )
+        for topic_partition, partition in self.partitions.items():
             if self._holds(node, partition):
-                if node in self.assignments.get(place, nodes_of(partition.replicas)):
-                    staying[place] = situation.size(partition.group)
-                elif place not in self.problems:
+                if node in self.assignments.get(topic_partition, nodes_of(partition.replicas)):
+                    staying[topic_partition] = situation.size(partition.group)
+                elif topic_partition not in self.problems:
                     excess -= situation.size(partition.group)
-        for place, size in staying.most_common():
+        for topic_partition, size in staying.most_common():
             if excess <= 0 or disk.is_deleting or len(self._copying) >= MOVES_MAX:
                 return
             if size or disk.is_full:
-                excess -= size * self._move_for_space(place, node)
+                excess -= size * self._move_for_space(topic_partition, node)
         if excess > 0 and staying and not self._copying:
             self.disk_problems[node] = "no other broker can take enough of its replicas"
 
-    def _move_for_space(self, place: Place, source: int) -> bool:
-        partition, situation = self.partitions[place], self._situation
+    def _move_for_space(self, topic_partition: TopicAndPartition, source: int) -> bool:
+        partition, situation = self.partitions[topic_partition], self._situation
         led = situation.led.get(partition.group)
-        if led is None or not self._is_at_rest(place):
+        if led is None or not self._is_at_rest(topic_partition):
             return False
         if not may_delete_copy(led, self._damaged(partition), len(partition.replicas)):
             return False
         takers = [
             node
-            for node in self._layout.takers(place, source)
-            if self._layout.may_move(place, source, node)
+            for node in self._layout.takers(topic_partition, source)
+            if self._layout.may_move(topic_partition, source, node)
             and self._relieves(source, node, partition)
         ]
-        target = self._choose(place, source, takers)
+        target = self._choose(topic_partition, source, takers)
         if target is not None:
-            self._layout.move(place, source, target)
+            self._layout.move(topic_partition, source, target)
             nodes = nodes_of(partition.replicas)
-            self._move_unasked(place, tuple([target if node == source else node for node in nodes]))
+            self._move_unasked(
+                topic_partition, tuple([target if node == source else node for node in nodes])
+            )
         return target is not None
 
     def _relieves(self, source: int, target: int, partition: Partition) -> bool:
@@ -568,12 +588,12 @@ class Moves:
         when nothing is to be copied."""
         situation = self._situation
         loads = {
-            place: Load(
+            topic_partition: Load(
                 self.wanted(each),
                 situation.size(each.group),
-                is_fixed=not self._is_at_rest(place) or bool(self._missing(each)),
+                is_fixed=not self._is_at_rest(topic_partition) or bool(self._missing(each)),
             )
-            for place, each in self.partitions.items()
+            for topic_partition, each in self.partitions.items()
         }
         # Brokers that share a file system are equally full, whatever moves between them.
         is_tight = all(
@@ -587,10 +607,17 @@ class Moves:
             for each in self._members(percent)
         ]
         plan = balance(members, loads, by_load=False)
-        copied = [place for place, nodes in plan.items() if {*nodes} != {*loads[place].replicas}]
+        copied = [
+            topic_partition
+            for topic_partition, nodes in plan.items()
+            if {*nodes} != {*loads[topic_partition].replicas}
+        ]
         self.is_even = not plan
-        for place in copied[:MOVES_MAX] or list(plan)[:CHANGES_MAX]:
-            partition, new = self.partitions[place], {*plan[place]} - {*loads[place].replicas}
+        for topic_partition in copied[:MOVES_MAX] or list(plan)[:CHANGES_MAX]:
+            partition, new = (
+                self.partitions[topic_partition],
+                {*plan[topic_partition]} - {*loads[topic_partition].replicas},
+            )
             fits = all(self._leaves_space(node, partition) for node in new)
             if fits and not self._why_fixed(partition):
-                self._move_unasked(place, plan[place])
+                self._move_unasked(topic_partition, plan[topic_partition])

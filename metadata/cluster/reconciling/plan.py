@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from metadata.cluster.decisions.balance import Nodes, Place, has_majority
+from metadata.cluster.decisions.balance import Nodes, TopicAndPartition, has_majority
 from metadata.cluster.decisions.decision import Decision
 from metadata.cluster.decisions.partitions import reassign
 from metadata.cluster.decisions.voters import Location, choose_voter
@@ -48,27 +48,29 @@ class Plan:
         has_votes = not self._situation.voters.isdisjoint(self._situation.leaving)
         return is_waiting or has_votes or self.moves.has_work or not self.moves.is_even
 
-    def _of_places(self, left: list[Place]) -> Progress:
+    def _of_partitions(self, left: list[TopicAndPartition]) -> Progress:
         problems = self.moves.problems
-        stuck = [place for place in left if place in problems]
+        stuck = [partition for partition in left if partition in problems]
         first = [f"{topic}-{number}: {problems[topic, number]}" for topic, number in stuck[:1]]
         return Progress(len(left), len(stuck), "".join(first), is_done=not left)
 
     def _of_refill(self, node: int) -> Progress:
         moves = self.moves
-        left = [place for place, each in moves.partitions.items() if moves.lacks(node, each)]
+        left = [
+            partition for partition, each in moves.partitions.items() if moves.lacks(node, each)
+        ]
         if node not in self._situation.reports:
             problem = f"broker {node} does not respond, or runs an earlier release"
             return Progress(len(left), problem=problem)
-        return self._of_places(left)
+        return self._of_partitions(left)
 
     def _of_leaving(self, node: int, kind: WishKind) -> Progress:
         left = [
-            place
-            for place, each in self.moves.partitions.items()
+            partition
+            for partition, each in self.moves.partitions.items()
             if node in (*self.moves.wanted(each), *nodes_of(each.replicas + each.former))
         ]
-        progress, problem = self._of_places(left), ""
+        progress, problem = self._of_partitions(left), ""
         if node in self.voters:
             problem = "too few other brokers are running to take its vote"
         elif kind is WishKind.REPLACE and node in self._situation.live:
@@ -78,7 +80,7 @@ class Plan:
             problem=progress.problem or problem, is_done=not (left or problem or has_vote)
         )
 
-    def decision(self, image: MetadataImage) -> Decision[list[Place] | None]:
+    def decision(self, image: MetadataImage) -> Decision[list[TopicAndPartition] | None]:
         """The steps that still fit the present image. The result has the partitions that change,
         or is None if the whole plan is outdated."""
         if _basis(image) != _basis(self._image):
@@ -87,16 +89,16 @@ class Plan:
         records = [*self._endings(image)]
         if self.voters != image.voters:
             records.append(VotersSet(self.voters))
-        for place in sorted({*moves.assignments, *moves.wishes}):
-            planned = moves.partitions[place]
+        for partition in sorted({*moves.assignments, *moves.wishes}):
+            planned = moves.partitions[partition]
             present = image.group(planned.group)
             if present is None or present[2] != planned:
                 continue
-            if place in moves.wishes:
-                records.append(WishSet(WishKind.REPLICAS, planned.group, moves.wishes[place]))
-            if place in moves.assignments:
-                records += reassign(image, *place, moves.assignments[place]).records
-                changed.append(place)
+            if partition in moves.wishes:
+                records.append(WishSet(WishKind.REPLICAS, planned.group, moves.wishes[partition]))
+            if partition in moves.assignments:
+                records += reassign(image, *partition, moves.assignments[partition]).records
+                changed.append(partition)
         return Decision(tuple(records), changed)
 
     def _endings(self, image: MetadataImage) -> Iterator[Record]:

@@ -85,15 +85,15 @@ _decoder: Final = json.JSONDecoder(parse_int=_integer, parse_constant=_refuse)
 
 def _documents(text: str) -> Iterator[Any]:
     """The JSON values that follow each other in a text."""
-    place = _end_of_space(text, 0)
-    while place < len(text):
-        document, place = _decoder.raw_decode(text, place)
+    position = _end_of_space(text, 0)
+    while position < len(text):
+        document, position = _decoder.raw_decode(text, position)
         yield document
-        place = _end_of_space(text, place)
+        position = _end_of_space(text, position)
 
 
-def _end_of_space(text: str, place: int) -> int:
-    match = _SPACE.match(text, place)
+def _end_of_space(text: str, position: int) -> int:
+    match = _SPACE.match(text, position)
     assert match is not None
     return match.end()
 

@@ -62,13 +62,13 @@ def module_and_options(text: str) -> tuple[str, dict[str, str]]:
     head = _HEAD.match(text)
     if head is None:
         raise ValueError('it must look like: MODULE required name="value" ... ;')
-    place, options = head.end(), {}
-    while (option := _OPTION.match(text, place)) is not None:
-        place = option.end()
+    position, options = head.end(), {}
+    while (option := _OPTION.match(text, position)) is not None:
+        position = option.end()
         options[_unquoted(option[1])] = _unquoted(option[2])
-    if _END.fullmatch(text, place) is None:
+    if _END.fullmatch(text, position) is None:
         raise ValueError(
-            f"option {text[:place].count('=') + 1} is not understood: options are "
+            f"option {text[:position].count('=') + 1} is not understood: options are "
             'name="value", and a semicolon follows the last one'
         )
     return _unquoted(head[1]), options

@@ -238,8 +238,8 @@ class Keyspace:
         start, size, parts = self._first_of(revision), 0, list[Iterable[Pair]]()
         for run in self._runs.get(revision, ()):
             size += self._add_pairs(parts, revision, range(start, run.start), low, high)
-            first = self._place_in(run, low)
-            stop = run.stop if high is None else self._place_in(run, high)
+            first = self._position_in(run, low)
+            stop = run.stop if high is None else self._position_in(run, high)
             if stop - first > STEP_ROWS:
                 parts.append(Run(self._versions, first, stop))
                 size += RUN_BYTES
@@ -251,7 +251,7 @@ class Keyspace:
         return ChangeList(parts, size)
 
     @only_reads
-    def _place_in(self, run: range, name: bytes) -> int:
+    def _position_in(self, run: range, name: bytes) -> int:
         return run.start + bisect_left(run, name, key=lambda at: self._versions.get(at) or b"")
 
     @only_reads

@@ -275,9 +275,9 @@ def commit_in_transaction(
         if coordinator.in_transaction(producer):
             admitted(ErrorCode.NONE)
         else:
-            place = (CONSUMER_OFFSETS, coordinator.partition)
+            partition = (CONSUMER_OFFSETS, coordinator.partition)
             services.admission.ask(
-                name, producer, [place], adds=adds, done=guarded(context, admitted)
+                name, producer, [partition], adds=adds, done=guarded(context, admitted)
             )
 
     response = txn.TxnOffsetCommitResponse(topics=topics)

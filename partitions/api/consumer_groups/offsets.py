@@ -120,17 +120,17 @@ class _GroupFetch(NamedTuple):
     def _positions(self, coordinator: Coordinator) -> Iterator[tuple[int, int | None]]:
         """The partition's Raft group and the epoch of each requested offset."""
         rewinds, offsets = self.services.groups.rewinds, coordinator.offsets(self.asked.group_id)
-        places: Iterable[TopicPartition] = offsets
+        partitions: Iterable[TopicPartition] = offsets
         if self.asked.topics is not None:
-            places = (
+            partitions = (
                 (name, index)
                 for topic in self.asked.topics
                 for name in [meant(self.services, topic.name, self._id_of(topic))[0]]
                 for index in topic.partition_indexes
             )
-        for place in places:
-            if place in offsets:
-                yield rewinds.group_of(*place), rewinds.epoch_of(offsets[place])
+        for partition in partitions:
+            if partition in offsets:
+                yield rewinds.group_of(*partition), rewinds.epoch_of(offsets[partition])
 
     def _id_of(self, topic: _AskedTopic) -> bytes | None:
         by_id = self.context.api_version >= TOPIC_ID_VERSION
@@ -138,11 +138,11 @@ class _GroupFetch(NamedTuple):
             return topic.topic_id
         return None
 
-    def _corrected(self, place: TopicPartition, stored: CommittedOffset) -> CommittedOffset:
+    def _corrected(self, partition: TopicPartition, stored: CommittedOffset) -> CommittedOffset:
         """The leader epoch of an earlier history is left out, because some clients commit the one
         that they have fetched with all their later offsets."""
         rewinds = self.services.groups.rewinds
-        group, epoch = rewinds.group_of(*place), rewinds.epoch_of(stored)
+        group, epoch = rewinds.group_of(*partition), rewinds.epoch_of(stored)
         if not rewinds.is_outdated(group, epoch):
             return stored
         offset = rewinds.corrected(group, epoch, stored.offset)
@@ -156,10 +156,14 @@ class _GroupFetch(NamedTuple):
         def parts(make: type[P], topic: _Topic) -> list[P]:
             found = []
             for index in topic.partitions:
-                place, error = (topic.name, index), topic.error
-                if not error and self.stable and coordinator.is_unstable(group_id, place):
+                partition, error = (topic.name, index), topic.error
+                if not error and self.stable and coordinator.is_unstable(group_id, partition):
                     error = ErrorCode.UNSTABLE_OFFSET_COMMIT
-                offset = self._corrected(place, offsets[place]) if place in offsets else _NOTHING
+                offset = (
+                    self._corrected(partition, offsets[partition])
+                    if partition in offsets
+                    else _NOTHING
+                )
                 found.append(_part(make, index, error, offset))
             return found
 
@@ -179,11 +183,11 @@ class _GroupFetch(NamedTuple):
                 for t in topics
             ]
 
-    def _all(self, places: Iterable[TopicPartition]) -> Iterator[_Topic]:
+    def _all(self, topic_partitions: Iterable[TopicPartition]) -> Iterator[_Topic]:
         """All offsets, except of topics that the client may not describe or that have no id."""
         services, context = self.services, self.context
         names: dict[str, list[int]] = {}
-        for name, partition in places:
+        for name, partition in topic_partitions:
             names.setdefault(name, []).append(partition)
         for name, partitions in sorted(names.items()):
             topic = services.image().topic(name)
@@ -272,7 +276,7 @@ def delete(
     group_id = request.group_id
     coordinator = find_coordinator(services, context, group_id, Operation.DELETE)
     in_use = _topics_in_use(coordinator, group_id)
-    topics, places, answers = [], dict[TopicPartition, None](), []
+    topics, partitions, answers = [], dict[TopicPartition, None](), []
     for asked in request.topics:
         fault = topic_fault(services, context, asked.name)
         refusal = ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC if asked.name in in_use else ErrorCode.NONE
@@ -289,17 +293,17 @@ def delete(
             if error is ErrorCode.NONE:
                 answers.append(answer)
                 if (asked.name, index) in coordinator.offsets(group_id):
-                    places[asked.name, index] = None
+                    partitions[asked.name, index] = None
         topics.append(offset_delete.OffsetDeleteResponseTopic(name=asked.name, partitions=parts))
 
     def begin(done: Done) -> None:
         def settled(error: ErrorCode) -> None:
-            deleted = [f"offset:{group_id} {topic}-{partition}" for topic, partition in places]
+            deleted = [f"offset:{group_id} {topic}-{partition}" for topic, partition in partitions]
             services.access.audit.changed(context, [(each, error.name) for each in deleted])
             done(error)
 
-        if places:
-            coordinator.delete_offsets(group_id, list(places), guarded(context, settled))
+        if partitions:
+            coordinator.delete_offsets(group_id, list(partitions), guarded(context, settled))
         else:  # only a confirmed leader knows that there is nothing to delete
             coordinator.confirm(guarded(context, settled))
 

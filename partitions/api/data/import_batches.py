@@ -125,8 +125,10 @@ def handle(
             f"batches at given offsets need feature level {IMPORTS}, and this cluster is at level "
             f"{level}: raise it with `quorate cluster upgrade`",
         )
-    places = [(each.name, part.partition) for each in request.topics for part in each.partitions]
-    if len(set(places)) < len(places):
+    partitions = [
+        (each.name, part.partition) for each in request.topics for part in each.partitions
+    ]
+    if len(set(partitions)) < len(partitions):
         raise KafkaError(ErrorCode.INVALID_REQUEST, "a partition is listed twice")
     work = _Import(services, context)
     body = schema.ImportBatchesResponse(topics=[work.topic(each) for each in request.topics])

@@ -148,10 +148,14 @@ class TransactionalBatches:
         if self._producer is None or not self._waiting:
             return
         # a partition may have thousands of batches in a request
-        places = {(each.replica.topic, each.replica.partition) for each in self._waiting}
+        partitions = {(each.replica.topic, each.replica.partition) for each in self._waiting}
         adds = self._version >= ADDS_VERSION
         self._admission.ask(
-            self._transactional_id, self._producer, sorted(places), adds=adds, done=self._answered
+            self._transactional_id,
+            self._producer,
+            sorted(partitions),
+            adds=adds,
+            done=self._answered,
         )
 
     def _answered(self, error: ErrorCode) -> None:

@@ -84,13 +84,13 @@ def check_member(services: ShareServices, context: RequestContext, request: _Req
         raise KafkaError(code, "group_id: empty")
     if not member_id or len(member_id) > MEMBER_ID_CHARACTERS_MAX:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "member_id: 1 to 36 characters")
-    places = [
+    partitions = [
         (topic.topic_id, part.partition_index)
         for topic in request.topics
         for part in topic.partitions
         if part.acknowledgement_batches
     ]
-    if len(set(places)) < len(places):
+    if len(set(partitions)) < len(partitions):
         text = "acknowledgement_batches: given twice for one partition"
         raise KafkaError(ErrorCode.INVALID_REQUEST, text)
     return group_id, member_id

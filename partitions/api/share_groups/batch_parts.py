@@ -26,12 +26,12 @@ class BatchParts:
         self._timeout_us = timeout_us
         self._begun: dict[Hashable, _Begun] = {}
 
-    def add(self, name: Hashable, size: int, place: int, part: bytes) -> bytes | None:
+    def add(self, name: Hashable, size: int, position: int, part: bytes) -> bytes | None:
         """Return the batch if this is its last part. After a KafkaError, the sender has to begin
         again."""
         before = self._forget(name)
-        data = before.data if before is not None and place else bytearray()
-        if len(data) != place or place + len(part) > size:
+        data = before.data if before is not None and position else bytearray()
+        if len(data) != position or position + len(part) > size:
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, "a part of the batch is missing")
         if size + sum([each.size for each in self._begun.values()]) > self._bytes_max:
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, "other large batches are being received")

@@ -136,7 +136,7 @@ class DeadLetterAccess:
 
     # --- writing
 
-    def write(self, place: Destination, batch: bytes, done: OnWritten) -> None:
+    def write(self, destination: Destination, batch: bytes, done: OnWritten) -> None:
         """Ask the leader to write it."""
 
         def answered(result: Sequence[int] | KafkaError) -> None:
@@ -149,7 +149,7 @@ class DeadLetterAccess:
             part = [number, parse_header(batch).crc, len(batch), at, batch[at : at + PART_BYTES]]
             self._part_operation.call(topic, number, part, partial(send_part, at + PART_BYTES))
 
-        topic, number, _ = place
+        topic, number, _ = destination
         if len(batch) <= PART_BYTES:
             self._operation.call(topic, number, [number, batch], answered)
         else:

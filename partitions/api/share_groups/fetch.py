@@ -27,7 +27,13 @@ from partitions.api.share_groups.acknowledge import (
     leader_of,
 )
 from partitions.api.share_groups.services import ShareServices
-from partitions.api.share_groups.sessions import FINAL_EPOCH, FIRST_EPOCH, Name, Place, ShareSession
+from partitions.api.share_groups.sessions import (
+    FINAL_EPOCH,
+    FIRST_EPOCH,
+    Name,
+    ShareSession,
+    TopicIdPartition,
+)
 from partitions.coordinators.groups.share import isolation
 from partitions.coordinators.groups.share.leader import LedSharePartition
 from partitions.coordinators.groups.share.reading import Wanted
@@ -46,7 +52,7 @@ _Request = share_fetch.ShareFetchRequest
 _Response = share_fetch.ShareFetchResponse
 _Fetched = _Response | CancellablePending[_Response]
 _Part = share_fetch.PartitionData
-_Parts = list[tuple[Place, _Part]]
+_Parts = list[tuple[TopicIdPartition, _Part]]
 
 
 def handle(
@@ -131,20 +137,20 @@ class _Acknowledging(CancellablePending[_Response]):
     def __init__(self, fetch: Callable[[], _Fetched]) -> None:
         super().__init__()
         self._fetch = fetch
-        self._results: dict[Place, KafkaError | None] = {}
+        self._results: dict[TopicIdPartition, KafkaError | None] = {}
         self._missing = 0
         self._timeout: Timeout | None = None
         self._pending: CancellablePending[_Response] | None = None
 
-    def expect(self, place: Place) -> None:
+    def expect(self, topic_partition: TopicIdPartition) -> None:
         """The acknowledgements of a partition."""
         text = "it is unknown whether the acknowledgements were stored"
-        self._results[place] = KafkaError(ErrorCode.REQUEST_TIMED_OUT, text)
+        self._results[topic_partition] = KafkaError(ErrorCode.REQUEST_TIMED_OUT, text)
         self._missing += 1
 
-    def acknowledged(self, place: Place, error: KafkaError | None) -> None:
+    def acknowledged(self, topic_partition: TopicIdPartition, error: KafkaError | None) -> None:
         """Their result."""
-        self._results[place] = error
+        self._results[topic_partition] = error
         self._missing -= 1
         if not self._missing and self._timeout is not None:
             self._timeout.cancel()
@@ -179,10 +185,10 @@ class _Acknowledging(CancellablePending[_Response]):
             for topic in body.responses
             for part in topic.partitions
         }
-        for place, error in self._results.items():
-            part = parts.get(place)
+        for topic_partition, error in self._results.items():
+            part = parts.get(topic_partition)
             if part is None:
-                part = parts[place] = _part(place[1])
+                part = parts[topic_partition] = _part(topic_partition[1])
             if error is not None:
                 part.acknowledge_error_code = error.code.value
                 part.acknowledge_error_message = error.message
@@ -211,9 +217,9 @@ def _acknowledge(
         return fetch()
     answer = _Acknowledging(fetch)
     for topic_id, part in parts:
-        place = topic_id, part.partition_index
-        answer.expect(place)
-        done = partial(answer.acknowledged, place)
+        topic_partition = topic_id, part.partition_index
+        answer.expect(topic_partition)
+        done = partial(answer.acknowledged, topic_partition)
         acknowledge(services, context, name, request.is_renew_ack, topic_id, part, done)
     answer.begin(context, services.timeouts, context.received_us + TIMEOUT_US)
     return answer
@@ -225,10 +231,10 @@ def _acknowledge(
 class _Target:
     """A partition of the session."""
 
-    __slots__ = ("error", "led", "place", "replica")
+    __slots__ = ("error", "led", "topic_partition", "replica")
 
-    def __init__(self, place: Place) -> None:
-        self.place = place
+    def __init__(self, topic_partition: TopicIdPartition) -> None:
+        self.topic_partition = topic_partition
         self.replica: Replica | None = None
         self.led: LedSharePartition | None = None
         self.error: KafkaError | None = None
@@ -259,9 +265,11 @@ class SharePlan:
         self._max_bytes = max(0, min(request.max_bytes, most))
         self._max_records = max(0, request.max_records)
         self._exactly = request.share_acquire_mode == RECORD_LIMIT
-        places = list(session.places)
-        first = session.epoch % len(places) if places else 0
-        self.targets = [_Target(place) for place in places[first:] + places[:first]]
+        partitions = list(session.partitions)
+        first = session.epoch % len(partitions) if partitions else 0
+        self.targets = [
+            _Target(topic_partition) for topic_partition in partitions[first:] + partitions[:first]
+        ]
         """Each request begins with another one."""
         self.refresh()
 
@@ -271,7 +279,7 @@ class SharePlan:
             if target.error is not None:
                 continue
             try:
-                target.replica = leader_of(self._services, self._context, *target.place)
+                target.replica = leader_of(self._services, self._context, *target.topic_partition)
                 if target.led is None or target.led.closed is None:
                     target.led = self._services.share_groups.obtain(self._group_id, target.replica)
             except KafkaError as error:
@@ -303,7 +311,7 @@ class SharePlan:
             first = not total and bytes_left > 0
             part, count = self._read(target, bytes_left - total, left, how, first=first)
             if part is not None:
-                answers.append((target.place, part))
+                answers.append((target.topic_partition, part))
                 total += len(part.records or b"")
                 left -= count
                 failed = failed or bool(part.error_code)
@@ -337,7 +345,7 @@ class SharePlan:
             return self._failed(target, broken), 0
         if not acquired:
             return None, 0
-        part = _part(target.place[1])
+        part = _part(target.topic_partition[1])
         part.records = data
         part.acquired_records = [
             share_fetch.AcquiredRecords(first_offset=a, last_offset=b, delivery_count=n)
@@ -348,8 +356,8 @@ class SharePlan:
         return part, sum(last + 1 - first for first, last, _ in acquired)
 
     def _failed(self, target: _Target, error: KafkaError) -> _Part:
-        part = _part(target.place[1])
-        fail(self._services, target.place[0], part, error)
+        part = _part(target.topic_partition[1])
+        fail(self._services, target.topic_partition[0], part, error)
         return part
 
     def body(self, answers: _Parts) -> _Response:

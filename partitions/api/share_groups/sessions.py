@@ -19,7 +19,7 @@ EPOCH_MAX: Final = 2**31 - 1
 PARTITIONS_MAX: Final = 50_000
 """Partitions of all sessions."""
 
-Place = tuple[bytes, int]
+TopicIdPartition = tuple[bytes, int]
 """Topic id and number of a partition."""
 Name = tuple[str, str]
 """Group id and member id."""
@@ -33,16 +33,16 @@ class ShareSession:
         self.connection = connection
         self.epoch = FIRST_EPOCH
         """The epoch of the last request."""
-        self.places: dict[Place, None] = {}
+        self.partitions: dict[TopicIdPartition, None] = {}
 
     def update(self, request: wire.share_fetch.ShareFetchRequest) -> None:
         """Add and remove partitions."""
         for topic in request.topics:
             for part in topic.partitions:
-                self.places[topic.topic_id, part.partition_index] = None
+                self.partitions[topic.topic_id, part.partition_index] = None
         for forgotten in request.forgotten_topics_data:
             for partition in forgotten.partitions:
-                self.places.pop((forgotten.topic_id, partition), None)
+                self.partitions.pop((forgotten.topic_id, partition), None)
 
 
 class ShareSessions:
@@ -93,10 +93,10 @@ class ShareSessions:
     ) -> None:
         """Change the session's partitions. Raises KafkaError INVALID_REQUEST if there are too
         many."""
-        before = len(session.places)
+        before = len(session.partitions)
         session.update(request)
-        self.partitions += len(session.places) - before
-        if len(session.places) > partitions_max or self.partitions > PARTITIONS_MAX:
+        self.partitions += len(session.partitions) - before
+        if len(session.partitions) > partitions_max or self.partitions > PARTITIONS_MAX:
             self._remove(session.name)
             raise KafkaError(ErrorCode.INVALID_REQUEST, "the share session has too many partitions")
 
@@ -104,7 +104,7 @@ class ShareSessions:
         session = self._sessions.pop(name, None)
         if session is None:
             return None
-        self.partitions -= len(session.places)
+        self.partitions -= len(session.partitions)
         self._members -= Counter([name[0]])
         of_connection = self._of_connection[session.connection]
         del of_connection[name]
@@ -118,8 +118,8 @@ class ShareSessions:
         if session is None:
             return
         group_id, member_id = name
-        for place in session.places:
-            led = leader.find(ShareKey(group_id, *place))
+        for partition in session.partitions:
+            led = leader.find(ShareKey(group_id, *partition))
             if led is not None:
                 led.release(member_id)
         if group_id not in self._members:

@@ -74,7 +74,7 @@ def _add(
         coordinator = services.transactions.find(name)
     except KafkaError as error:
         code = error.code
-        return _results(wanted.topics, lambda place: code)
+        return _results(wanted.topics, lambda partition: code)
     faults = {
         (topic.name, number): _fault(services, context, topic.name, number)
         for topic in wanted.topics
@@ -82,7 +82,7 @@ def _add(
     }
     if any(faults.values()):
         return _results(wanted.topics, lambda at: faults[at] or ErrorCode.OPERATION_NOT_ATTEMPTED)
-    results = _results(wanted.topics, lambda place: OPEN)
+    results = _results(wanted.topics, lambda partition: OPEN)
 
     def done(error: ErrorCode) -> None:
         error = shown(error, version, ADDING_ABORTABLE_VERSION, FENCED_VERSION)
@@ -133,7 +133,7 @@ def refuse_add(
 ) -> adding.AddPartitionsToTxnResponse:
     """The error for every partition, or in later versions for the request."""
     code = shown(error.code, context.api_version, ADDING_ABORTABLE_VERSION, FENCED_VERSION)
-    results = _results(request.v3_and_below_topics, lambda place: code)
+    results = _results(request.v3_and_below_topics, lambda partition: code)
     return adding.AddPartitionsToTxnResponse(
         error_code=code.value, results_by_topic_v3_and_below=results
     )
@@ -166,8 +166,8 @@ def add_offsets(
             return
         try:
             coordinator = services.transactions.find(name)
-            places = [(CONSUMER_OFFSETS, partition)]
-            coordinator.add_partitions(name, producer, places, guarded(context, done))
+            partitions = [(CONSUMER_OFFSETS, partition)]
+            coordinator.add_partitions(name, producer, partitions, guarded(context, done))
         except KafkaError as error:
             done(error.code)
 

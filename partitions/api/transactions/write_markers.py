@@ -43,8 +43,8 @@ def handle(
         for topic in result.topics:
             for answer in topic.partitions:
                 gather.expect()
-                place = (topic.name, answer.partition_index)
-                services.markers.write(place, end, guarded(context, partial(done, answer)))
+                partition = (topic.name, answer.partition_index)
+                services.markers.write(partition, end, guarded(context, partial(done, answer)))
     producers = {marker.producer_id for marker in request.markers}
     services.access.audit.changed(context, [(f"producer:{each}", "STARTED") for each in producers])
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)

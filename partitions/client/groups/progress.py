@@ -57,11 +57,11 @@ class Progress(NamedTuple):
     def by_topic(self) -> dict[str, Progress]:
         """Split it into the progress in each topic."""
         found: dict[str, Progress] = {}
-        for place, each in self.partitions.items():
-            own = found.setdefault(place.topic, Progress({}, {}))
-            own.partitions[place] = each
-            if place in self.failures:
-                own.failures[place] = self.failures[place]
+        for partition, each in self.partitions.items():
+            own = found.setdefault(partition.topic, Progress({}, {}))
+            own.partitions[partition] = each
+            if partition in self.failures:
+                own.failures[partition] = self.failures[partition]
         return found
 
 
@@ -150,9 +150,9 @@ async def _compare(
     hidden = {p for p, end in ends.items() if isinstance(end, ClientError) and end.code == denied}
     found = {name: Progress({}, {}, len(hidden.intersection(own))) for name, own in wanted.items()}
     for group, known in groups:
-        for place in [each for each in wanted[group.name] if each not in hidden]:
-            start = starts.get(place) if place in unread[group.name] else None
-            _add(found[group.name], place, known.get(place), start, ends[place])
+        for partition in [each for each in wanted[group.name] if each not in hidden]:
+            start = starts.get(partition) if partition in unread[group.name] else None
+            _add(found[group.name], partition, known.get(partition), start, ends[partition])
     return found
 
 
@@ -169,8 +169,8 @@ async def _uncommitted(
     counts = Counter({topic.name or "": len(topic.partitions) for topic in listed})
     for group, known in counted:
         read = {each.topic for each in _assigned(group)}
-        places = uncommitted(known.keys(), read, counts.__getitem__, is_simple=group.simple)
-        found[group.name] = {TopicPartition(*each) for each in places}
+        partitions = uncommitted(known.keys(), read, counts.__getitem__, is_simple=group.simple)
+        found[group.name] = {TopicPartition(*each) for each in partitions}
     return found
 
 
@@ -180,7 +180,7 @@ def _assigned(group: Group) -> list[TopicPartition]:
 
 def _add(
     found: Progress,
-    place: TopicPartition,
+    partition: TopicPartition,
     at: Position | None,
     start: offsets.Offset | ClientError | None,
     end: offsets.Offset | ClientError,
@@ -188,10 +188,10 @@ def _add(
     last = end.offset if isinstance(end, offsets.Offset) else None
     if at is None:
         first = start.offset if isinstance(start, offsets.Offset) else None
-        found.partitions[place] = PartitionProgress(None, last, lag(None, first, last), None)
+        found.partitions[partition] = PartitionProgress(None, last, lag(None, first, last), None)
     else:
         behind = None if last is None else at.lag_until(last)
-        found.partitions[place] = PartitionProgress(at.offset, last, behind, at.metadata)
+        found.partitions[partition] = PartitionProgress(at.offset, last, behind, at.metadata)
     for said in (start, end):
         if isinstance(said, ClientError) and said.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-            found.failures[place] = said
+            found.failures[partition] = said

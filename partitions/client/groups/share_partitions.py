@@ -8,10 +8,10 @@ from partitions.wire import describe_share_partition as schema
 
 
 async def describe(
-    client: Client, group: str, place: TopicPartition
+    client: Client, group: str, topic_partition: TopicPartition
 ) -> schema.DescribeSharePartitionResponse:
     """Raises UNSUPPORTED_VERSION if the leader or the state's coordinator is too old."""
     request = schema.DescribeSharePartitionRequest(
-        group_id=group, topic=place.topic, partition=place.partition
+        group_id=group, topic=topic_partition.topic, partition=topic_partition.partition
     )
-    return await client.request(Leader(*place), request)
+    return await client.request(Leader(*topic_partition), request)

@@ -287,7 +287,9 @@ class Coordinator(PartitionCoordinator):
             if is_new or not offsets.keys() <= self.offsets(group_id).keys():
                 return ErrorCode.POLICY_VIOLATION
         if error is ErrorCode.NONE:
-            changes = [Change(OffsetKey(group_id, *place), v) for place, v in offsets.items()]
+            changes = [
+                Change(OffsetKey(group_id, *partition), v) for partition, v in offsets.items()
+            ]
             self._submit(changes, done, producer)
         return error
 
@@ -303,9 +305,9 @@ class Coordinator(PartitionCoordinator):
         return self._committed.live_bytes + self._open.size_bytes
 
     @only_reads
-    def is_unstable(self, group_id: str, place: TopicPartition) -> bool:
+    def is_unstable(self, group_id: str, partition: TopicPartition) -> bool:
         """Has an open transaction changed this offset?"""
-        return OffsetKey(group_id, *place) in self._open
+        return OffsetKey(group_id, *partition) in self._open
 
     @only_reads
     def offsets(self, group_id: str) -> Mapping[TopicPartition, CommittedOffset]:
@@ -313,7 +315,7 @@ class Coordinator(PartitionCoordinator):
         committed = self._committed.groups.get(group_id)
         return {} if committed is None else committed.offsets
 
-    def delete_offsets(self, group_id: str, places: list[TopicPartition], done: Done) -> None:
+    def delete_offsets(self, group_id: str, partitions: list[TopicPartition], done: Done) -> None:
         """Delete committed offsets; `done` is called later."""
 
         def settled(error: ErrorCode) -> None:
@@ -321,7 +323,7 @@ class Coordinator(PartitionCoordinator):
                 self._emptied[group_id] = None
             done(error)
 
-        keys = [OffsetKey(group_id, *place) for place in places]
+        keys = [OffsetKey(group_id, *partition) for partition in partitions]
         self._remove(keys, settled, late=[k for k in keys if self._appender.is_pending(k)])
 
     def _remove(
@@ -342,7 +344,7 @@ class Coordinator(PartitionCoordinator):
         error = group.delete()
         if error is ErrorCode.NONE:
             self._emptied.pop(group_id, None)
-            keys = [OffsetKey(group_id, *place) for place in self.offsets(group_id)]
+            keys = [OffsetKey(group_id, *partition) for partition in self.offsets(group_id)]
             late = sorted(k for k in self._appender.keys_of(group_id) if type(k) is OffsetKey)
             self._remove(keys, done, late=late)
         return error
@@ -395,9 +397,11 @@ class Coordinator(PartitionCoordinator):
         in_use |= {*filter(self._is_being_filled, {topic for topic, _ in committed.offsets})}
         if group_id.startswith(REPLAY_GROUP):  # Without these offsets, letters would be sent twice.
             in_use |= {topic for (topic, _), each in committed.offsets.items() if each.metadata}
-        places = expired(committed, in_use, left_ms, now_ms, retention_ms)
-        if places:
+        partitions = expired(committed, in_use, left_ms, now_ms, retention_ms)
+        if partitions:
             # refused deletions are repeated at the next check
-            self._remove([OffsetKey(group_id, *place) for place in places], lambda error: None)
+            self._remove(
+                [OffsetKey(group_id, *partition) for partition in partitions], lambda error: None
+            )
         elif group and not committed.offsets:
             group.expire()

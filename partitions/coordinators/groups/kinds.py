@@ -186,7 +186,7 @@ class Group(ABC):
 
     @abstractmethod
     def check_commit(
-        self, sender: Committer, places: Iterable[TopicPartition], *, transactional: bool
+        self, sender: Committer, partitions: Iterable[TopicPartition], *, transactional: bool
     ) -> ErrorCode:
         """May the sender commit offsets in these partitions?"""
 
@@ -290,7 +290,7 @@ class Classic(Group):
             self.delete()
 
     def check_commit(
-        self, sender: Committer, places: Iterable[TopicPartition], *, transactional: bool
+        self, sender: Committer, partitions: Iterable[TopicPartition], *, transactional: bool
     ) -> ErrorCode:
         error = self.machine.check_commit(self._now_us(), *sender, transactional=transactional)
         self.settle()
@@ -448,13 +448,13 @@ class Assigned(Group, Generic[R, A]):
             self.delete()
 
     def check_commit(
-        self, sender: Committer, places: Iterable[TopicPartition], *, transactional: bool
+        self, sender: Committer, partitions: Iterable[TopicPartition], *, transactional: bool
     ) -> ErrorCode:
         if not self.has_offsets:
             return ErrorCode.GROUP_ID_NOT_FOUND
         if transactional and sender == Committer():
             return ErrorCode.NONE  # producers need not say for which member they commit
-        error = self.machine.check_commit(sender.member_id, sender.generation, places)
+        error = self.machine.check_commit(sender.member_id, sender.generation, partitions)
         is_stale = transactional and error is ErrorCode.STALE_MEMBER_EPOCH
         return ErrorCode.ILLEGAL_GENERATION if is_stale else error
 

@@ -81,15 +81,15 @@ class CommittedGroups:
     def _offset(
         self, committed: CommittedGroup, key: OffsetKey, value: CommittedOffset | bytes | None
     ) -> None:
-        place = (key.topic, key.partition)
-        before = committed.offsets.get(place)
+        partition = (key.topic, key.partition)
+        before = committed.offsets.get(partition)
         if before is not None:
             self.live_bytes -= size_of(Change(key, before))
         if value is None:
-            committed.offsets.pop(place, None)
+            committed.offsets.pop(partition, None)
         else:
             assert type(value) is CommittedOffset
-            committed.offsets[place] = value
+            committed.offsets[partition] = value
             self.live_bytes += size_of(Change(key, value))
 
     def _members(
@@ -164,9 +164,9 @@ def expired(
     from the client expires at that time.
     """
     due = (
-        place
-        for place, offset in committed.offsets.items()
-        if place[0] not in in_use and now_ms >= _due_ms(offset, left_ms, retention_ms)
+        partition
+        for partition, offset in committed.offsets.items()
+        if partition[0] not in in_use and now_ms >= _due_ms(offset, left_ms, retention_ms)
     )
     return list(islice(due, EXPIRED_MAX))
 

@@ -133,9 +133,13 @@ class Rewinds:
             done(self._has_waited_for(wanted))
         partitions = self._image().groups
         for node, some in calls:
-            places = [[partitions[group].topic_id, partitions[group].partition] for group in some]
+            topic_partitions = [
+                [partitions[group].topic_id, partitions[group].partition] for group in some
+            ]
             terms = {group: self._term_of(group) for group in some}
-            self._rpc.call(node, OPERATION, places, partial(answered, terms), ASK_US, _ANSWER)
+            self._rpc.call(
+                node, OPERATION, topic_partitions, partial(answered, terms), ASK_US, _ANSWER
+            )
 
     def _by_leader(self, groups: Iterable[int]) -> list[tuple[int, Sequence[int]]]:
         """Return the node and the partitions of each call."""
@@ -162,8 +166,8 @@ class Rewinds:
             self._missed_us = {g: each for g, each in self._missed_us.items() if g in existing}
 
     def _serve(
-        self, sender: ReplicaId, places: tuple[tuple[bytes, int], ...], on_answer: OnAnswer
+        self, sender: ReplicaId, partitions: tuple[tuple[bytes, int], ...], on_answer: OnAnswer
     ) -> None:
-        replicas = [self._replica(*place) for place in places]
+        replicas = [self._replica(*partition) for partition in partitions]
         found = [each.histories if each is not None and each.is_leader else [] for each in replicas]
         on_answer(Answer([[list(history) for history in each] for each in found]))

@@ -394,9 +394,11 @@ class TransactionCoordinator(PartitionCoordinator):
 
         def run() -> None:
             del self._adds[name, producer]
-            places = frozenset().union(*[places for places, _ in adds])
+            topic_partitions = frozenset().union(
+                *[topic_partitions for topic_partitions, _ in adds]
+            )
             known = self.get(name)
-            add = partial(transaction.add_partitions, known, producer, places)
+            add = partial(transaction.add_partitions, known, producer, topic_partitions)
             self._change(name, known, add, lambda error, _: answer(error))
 
         def refuse(error: ErrorCode) -> None:
@@ -409,11 +411,11 @@ class TransactionCoordinator(PartitionCoordinator):
         self, name: str, producer: Producer, partitions: Iterable[TopicPartition], done: Done
     ) -> None:
         """Answer whether the partitions are part of the producer's open transaction."""
-        places = frozenset(partitions)
+        topic_partitions = frozenset(partitions)
 
         def run() -> None:
             try:
-                transaction.check_partitions(self.get(name), producer, places)
+                transaction.check_partitions(self.get(name), producer, topic_partitions)
             except KafkaError as error:
                 self._answer(error.code, done)
             else:

@@ -140,7 +140,7 @@ class MarkerSender:
                 continue
             if not task.missing:
                 self._finish(task)
-            for node, partitions in self._places(task).items():
+            for node, partitions in self._by_leader(task).items():
                 by_node.setdefault(node, []).append((task, partitions))
         for node, parts in by_node.items():
             for some in _requests(parts):
@@ -151,35 +151,35 @@ class MarkerSender:
         answered = partial(self._answered, parts)
         self._rpc.call(node, OPERATION, ends, answered, TIMEOUT_US, answer=_ERRORS)
 
-    def _places(self, task: _Task) -> dict[int, list[TopicPartition]]:
+    def _by_leader(self, task: _Task) -> dict[int, list[TopicPartition]]:
         """The missing partitions by the node of their leader."""
         found: dict[int, list[TopicPartition]] = {}
         image = self._image()
-        for place in sorted(task.missing):
-            topic = image.topic(place[0])
-            if topic is None or place[1] >= len(topic.partitions):
-                self._catch_up(partial(self._forget_deleted, task, place))
+        for partition in sorted(task.missing):
+            topic = image.topic(partition[0])
+            if topic is None or partition[1] >= len(topic.partitions):
+                self._catch_up(partial(self._forget_deleted, task, partition))
                 continue
-            leader = self._leaders.leader(topic.partitions[place[1]].group)
+            leader = self._leaders.leader(topic.partitions[partition[1]].group)
             if leader is None:
                 self._again(task)
             else:
-                found.setdefault(leader.node, []).append(place)
+                found.setdefault(leader.node, []).append(partition)
         return found
 
-    def _forget_deleted(self, task: _Task, place: TopicPartition, sure: bool) -> None:
+    def _forget_deleted(self, task: _Task, partition: TopicPartition, sure: bool) -> None:
         """A partition was not in the image, which is up to date now if `sure`."""
-        topic = self._image().topic(place[0])
-        if sure and (topic is None or place[1] >= len(topic.partitions)):
-            task.missing.discard(place)
+        topic = self._image().topic(partition[0])
+        if sure and (topic is None or partition[1] >= len(topic.partitions)):
+            task.missing.discard(partition)
         self._again(task)
 
     def _answered(self, parts: list[Part], answer: Answer) -> None:
         results = answer.value if answer.error is None else [()] * len(parts)
         for (task, partitions), errors in zip(parts, results, strict=False):
-            for place, error in zip(partitions, errors, strict=False):
+            for partition, error in zip(partitions, errors, strict=False):
                 if error in _WRITTEN:
-                    task.missing.discard(place)
+                    task.missing.discard(partition)
             if not task.missing:
                 self._finish(task)
             elif task.missing.intersection(partitions):
@@ -245,12 +245,12 @@ class MarkerWriter:
                 on_answer(Answer(results))
 
         for (*fields, partitions), row in zip(ends, results, strict=True):
-            for at, place in enumerate(partitions):
-                self.write(place, TransactionEnd(*fields), partial(settled, row, at))
+            for at, partition in enumerate(partitions):
+                self.write(partition, TransactionEnd(*fields), partial(settled, row, at))
 
-    def write(self, place: TopicPartition, end: TransactionEnd, done: Done) -> None:
+    def write(self, partition: TopicPartition, end: TransactionEnd, done: Done) -> None:
         """Write one marker; `done` is called once, at once or later."""
-        topic, number = place
+        topic, number = partition
         try:
             if topic == CONSUMER_OFFSETS:
                 self._groups.at(number).end_transaction(end, done)

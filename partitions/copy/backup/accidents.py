@@ -131,13 +131,13 @@ class Accidents:
     async def _has_expired(self, topic: Topic, before: Point) -> bool:
         """Would the retention that the topic had then have deleted these records by now?"""
         now = dict(topic.spans())
-        for old, place, copy, span in before.partitions():
-            if not (new := now.get(place)) or not span.start < span.end <= new.start:
+        for old, partition, copy, span in before.partitions():
+            if not (new := now.get(partition)) or not span.start < span.end <= new.start:
                 continue
             if new.start < new.end and int(old.effective.get("retention.bytes", -1)) >= 0:
                 continue
             age_ms = int(old.effective.get("retention.ms", -1))
-            segments = await self._repository.segments(layout.folder_of(place, copy.generation))
+            segments = await self._repository.segments(layout.folder_of(partition, copy.generation))
             latest_ms = max((e.latest_ms for e in segments if e.start < span.end), default=-1)
             if age_ms < 0 or latest_ms + age_ms > self._point.survey.taken_ms:
                 return False

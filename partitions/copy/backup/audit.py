@@ -7,19 +7,21 @@ from typing import Final
 from partitions.copy.backup import layout
 from partitions.copy.backup.layout import Audited, Point
 from partitions.copy.backup.repository import Repository, gaps
-from partitions.copy.model import Place, Span
+from partitions.copy.model import SourcePartition, Span
 
 PAGES_MAX: Final = 8
 OBJECTS_MAX: Final = 1000
 """A cycle asks for no further page after this many objects."""
 
 
-async def audit(repository: Repository, point: Point) -> tuple[Audited, dict[Place, Span]]:
+async def audit(
+    repository: Repository, point: Point
+) -> tuple[Audited, dict[SourcePartition, Span]]:
     """Go on where the point's cycle has stopped. Returns how far this has got, and the last
     missing offsets of partitions. After one such find, all partitions are checked."""
     copies = {
-        layout.folder_of(place, copy.generation): (place, span)
-        for _, place, copy, span in point.partitions()
+        layout.folder_of(partition, copy.generation): (partition, span)
+        for _, partition, copy, span in point.partitions()
         if span.start < span.end
     }
     at, objects = point.audited, 0
@@ -44,10 +46,10 @@ async def audit(repository: Repository, point: Point) -> tuple[Audited, dict[Pla
 
 
 async def _missing(
-    repository: Repository, copies: dict[str, tuple[Place, Span]]
-) -> dict[Place, Span]:
+    repository: Repository, copies: dict[str, tuple[SourcePartition, Span]]
+) -> dict[SourcePartition, Span]:
     found = {}
-    for folder, (place, span) in copies.items():
+    for folder, (partition, span) in copies.items():
         if missing := gaps(await repository.segments(folder), span.start, span.end):
-            found[place] = Span(*missing[-1])
+            found[partition] = Span(*missing[-1])
     return found

@@ -120,8 +120,8 @@ class BackupCycles:
         has_old_files = any(layout.number_of(f.key) != self.number for f in point.files.values())
         if (self.key if has_old_files else key) < decided.oldest_point:
             raise Outdated("a prune has overtaken this cycle")
-        for topic, place, copy, span in point.partitions():
-            if span.start < span.end and decided.condemns(place, copy.generation, span.start):
+        for topic, partition, copy, span in point.partitions():
+            if span.start < span.end and decided.condemns(partition, copy.generation, span.start):
                 raise Outdated(f"a prune has condemned records of {topic.name} during this cycle")
 
     async def hand_over(self) -> bool:
@@ -129,7 +129,9 @@ class BackupCycles:
         otherwise, only the points of later cycles are sure to have them."""
         assert self.point is not None
         copies = self.point.partitions()
-        generations = {layout.name_of(place): copy.generation for _, place, copy, _ in copies}
+        generations = {
+            layout.name_of(partition): copy.generation for _, partition, copy, _ in copies
+        }
         await self._log.publish(Decisions(full_point=self.key, full_generations=generations))
         notes, keys = await self._since(self.number)
         own = {self.key, layout.draft_key(self.key), layout.announcement_key(self.number)}

@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from partitions.copy.backup import layout
 from partitions.copy.backup.repository import Repository
-from partitions.copy.model import Damaged, Place, Unavailable
+from partitions.copy.model import Damaged, SourcePartition, Unavailable
 
 T = TypeVar("T", int, tuple[int, int])
 
@@ -29,9 +29,9 @@ class Decisions(Struct, frozen=True, kw_only=True):
     full_generations: dict[str, int] = {}
     """By partition, the lowest generation to continue, even if `full_point` is pruned."""
 
-    def condemns(self, place: Place, generation: int, offset: int) -> bool:
+    def condemns(self, partition: SourcePartition, generation: int, offset: int) -> bool:
         """May the segment with this offset be removed at any time?"""
-        name = layout.name_of(place)
+        name = layout.name_of(partition)
         is_early = (generation, offset) < self.starts.get(name, (0, 0))
         return is_early or generation in self.generations.get(name, ())
 

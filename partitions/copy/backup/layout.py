@@ -13,7 +13,16 @@ from crc32c import crc32c
 from msgspec import Struct
 from msgspec.structs import replace
 
-from partitions.copy.model import Chunk, Damaged, Fault, Place, Refused, Span, Survey, Topic
+from partitions.copy.model import (
+    Chunk,
+    Damaged,
+    Fault,
+    Refused,
+    SourcePartition,
+    Span,
+    Survey,
+    Topic,
+)
 from partitions.object_stores.seam import ObjectInfo
 
 T = TypeVar("T")
@@ -111,12 +120,14 @@ class Point(Struct, frozen=True, kw_only=True):
     setbacks: list[Setback] = []
     audited: Audited = Audited()
 
-    def partitions(self) -> Iterator[tuple[Topic, Place, Copy, Span]]:
+    def partitions(self) -> Iterator[tuple[Topic, SourcePartition, Copy, Span]]:
         """Yield each partition of which it has a copy."""
         for topic in self.survey.topics:
-            for (place, span), copy in zip(topic.spans(), self.copies[topic.id], strict=True):
+            for (topic_partition, span), copy in zip(
+                topic.spans(), self.copies[topic.id], strict=True
+            ):
                 if span and copy:
-                    yield topic, place, copy, span
+                    yield topic, topic_partition, copy, span
 
 
 class _Versioned(Struct):
@@ -142,7 +153,7 @@ class Segment(NamedTuple):
 class Owner(NamedTuple):
     """Says to which copy a segment belongs, and where it ends."""
 
-    place: Place
+    topic_partition: SourcePartition
     generation: int
     end: int
 
@@ -227,14 +238,14 @@ def is_file(key: str) -> bool:
     return _FILE.fullmatch(key) is not None
 
 
-def name_of(place: Place) -> str:
+def name_of(topic_partition: SourcePartition) -> str:
     """Return a partition's name, as keys and decisions have it."""
-    return f"{place.topic_id}/{place.partition}"
+    return f"{topic_partition.topic_id}/{topic_partition.partition}"
 
 
-def folder_of(place: Place, generation: int) -> str:
+def folder_of(topic_partition: SourcePartition, generation: int) -> str:
     """Where the segments of one copy of a partition are."""
-    return f"{RECORDS}/{name_of(place)}_{generation}"
+    return f"{RECORDS}/{name_of(topic_partition)}_{generation}"
 
 
 def segment_prefix(folder: str, start: int) -> str:
@@ -263,7 +274,7 @@ def owner_of(key: str) -> Owner | None:
     """Return None unless this is the key of a segment."""
     if (found := _SEGMENT.fullmatch(key)) is None:
         return None
-    return Owner(Place(found[1], int(found[2])), int(found[3]), int(found[5]))
+    return Owner(SourcePartition(found[1], int(found[2])), int(found[3]), int(found[5]))
 
 
 def is_point(key: str) -> bool:

@@ -27,8 +27,8 @@ from partitions.copy.model import (
     Group,
     Kind,
     Missing,
-    Place,
     Refused,
+    SourcePartition,
     Span,
     Survey,
     Topic,
@@ -75,7 +75,7 @@ class RestorePlan:
     """With the new names, and the offsets to restore."""
     origins: dict[str, Origin] = field(default_factory=dict)
     """By topic id."""
-    segments: dict[Place, Packed[Segment]] = field(default_factory=dict)
+    segments: dict[SourcePartition, Packed[Segment]] = field(default_factory=dict)
     notices: list[str] = field(default_factory=list)
     differences: list[str] = field(default_factory=list)
     """What will not be as it was."""
@@ -84,7 +84,7 @@ class RestorePlan:
 
     def of_topic(self, topic: Topic) -> Iterator[Segment]:
         """The segments of all its partitions."""
-        return (each for place, _ in topic.spans() for each in self.segments[place])
+        return (each for partition, _ in topic.spans() for each in self.segments[partition])
 
 
 async def make_plan(repository: Repository, keys: Packed[str], choice: Choice) -> RestorePlan:
@@ -253,13 +253,19 @@ async def _named(
     raise Missing(f"the backup has no topic {wanted}: `quorate backup list --topics` shows them")
 
 
-def copy_in(point: Point | None, place: Place) -> tuple[layout.Copy, Span] | None:
+def copy_in(
+    point: Point | None, topic_partition: SourcePartition
+) -> tuple[layout.Copy, Span] | None:
     """What a recovery point has of a partition."""
-    copies = point.copies.get(place.topic_id, []) if point else []
-    if point is None or place.partition >= len(copies) or not (copy := copies[place.partition]):
+    copies = point.copies.get(topic_partition.topic_id, []) if point else []
+    if (
+        point is None
+        or topic_partition.partition >= len(copies)
+        or not (copy := copies[topic_partition.partition])
+    ):
         return None
-    (topic,) = [each for each in point.survey.topics if each.id == place.topic_id]
-    span = topic.partitions[place.partition]
+    (topic,) = [each for each in point.survey.topics if each.id == topic_partition.topic_id]
+    span = topic.partitions[topic_partition.partition]
     return (copy, span) if span else None
 
 
@@ -269,9 +275,9 @@ async def _planned(
     topic = origin.topic
     if choice.all_records:
         plan.generations[topic.id] = await repository.folders(f"{layout.RECORDS}/{topic.id}")
-    places = [Place(topic.id, n) for n in range(len(origin.latest.copies[topic.id]))]
+    partitions = [SourcePartition(topic.id, n) for n in range(len(origin.latest.copies[topic.id]))]
     spans = await repository.each(
-        partial(_partition, repository, plan, origin, choice, place) for place in places
+        partial(_partition, repository, plan, origin, choice, partition) for partition in partitions
     )
     while len(spans) > len(topic.partitions) and spans[-1].start == spans[-1].end:
         spans.pop()  # it was added after the time
@@ -296,23 +302,27 @@ async def _planned(
 
 
 async def _partition(
-    repository: Repository, plan: RestorePlan, origin: Origin, choice: Choice, place: Place
+    repository: Repository,
+    plan: RestorePlan,
+    origin: Origin,
+    choice: Choice,
+    topic_partition: SourcePartition,
 ) -> Span:
-    where = f"{origin.topic.name}-{place.partition}"
-    before, after = copy_in(origin.before, place), copy_in(origin.after, place)
+    where = f"{origin.topic.name}-{topic_partition.partition}"
+    before, after = copy_in(origin.before, topic_partition), copy_in(origin.after, topic_partition)
     if before and after and before[0].generation != after[0].generation:
         after = None
         plan.differences.append(f"{where} was copied anew later, so it ends at the recovery point")
     if (earliest := before or after) is None:
-        plan.segments[place] = repository.packed(Segment)
+        plan.segments[topic_partition] = repository.packed(Segment)
         plan.differences.append(f"{where} is empty: the backup has never reached its leader")
         return Span(0, 0)
     copy, span = earliest
-    segments = await repository.segments(layout.folder_of(place, copy.generation))
+    segments = await repository.segments(layout.folder_of(topic_partition, copy.generation))
     start, end = span.start, span.end
     extra = repository.packed(Segment)
     if choice.all_records:
-        extra = await _deleted_records(repository, plan, place, segments, earliest)
+        extra = await _deleted_records(repository, plan, topic_partition, segments, earliest)
         if lacking := [each for each in extra if not each.key]:
             more = f", and {len(lacking) - 1} later range(s)" if lacking[1:] else ""
             first = offsets_text(lacking[0].start, lacking[0].end)
@@ -327,7 +337,7 @@ async def _partition(
             if not choice.skips_damage:
                 raise Damaged(f"{where}: {damage.text}")
             plan.differences.append(f"{where} may end too early: {damage.text}")
-    chosen = plan.segments[place] = repository.packed(
+    chosen = plan.segments[topic_partition] = repository.packed(
         Segment, chain(extra, cover(segments, start, end))
     )
     missing = next((each for each in chosen if not each.key and not each.is_extra), None)
@@ -342,20 +352,22 @@ async def _partition(
 async def _deleted_records(
     repository: Repository,
     plan: RestorePlan,
-    place: Place,
+    topic_partition: SourcePartition,
     own: Packed[Segment],
     kept: tuple[layout.Copy, Span],
 ) -> Packed[Segment]:
     """Return what the backup has before a partition's start, also in its earlier copies."""
     (copy, span), copies = kept, [own]
-    for name in plan.generations[place.topic_id] if copy.first else ():
+    for name in plan.generations[topic_partition.topic_id] if copy.first else ():
         partition, _, generation = name.partition("_")
         if (
-            partition == str(place.partition)
+            partition == str(topic_partition.partition)
             and generation.isdigit()
             and int(generation) < copy.generation
         ):
-            copies.append(await repository.segments(layout.folder_of(place, int(generation))))
+            copies.append(
+                await repository.segments(layout.folder_of(topic_partition, int(generation)))
+            )
     found = (
         each._replace(start=max(start, each.start), end=min(end, each.end), is_extra=True)
         for segments, start, end in (

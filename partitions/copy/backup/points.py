@@ -10,12 +10,12 @@ from msgspec.structs import replace
 from partitions.copy.backup import layout
 from partitions.copy.backup.decisions import Decisions
 from partitions.copy.backup.layout import Copy, Deleted, Point, Setback
-from partitions.copy.model import Fault, Group, Kind, Place, Position, Span, Survey, Topic
+from partitions.copy.model import Fault, Group, Kind, Position, SourcePartition, Span, Survey, Topic
 
 
 def make_point(
     survey: Survey,
-    positions: Mapping[Place, Position],
+    positions: Mapping[SourcePartition, Position],
     faults: list[Fault],
     base: tuple[str, Point | None],
     decided: Decisions,
@@ -37,7 +37,8 @@ def make_point(
     ]
     copies = {
         topic.id: [
-            _copy_of(positions[place], span) if span else None for place, span in topic.spans()
+            _copy_of(positions[partition], span) if span else None
+            for partition, span in topic.spans()
         ]
         for topic in topics
     }
@@ -74,11 +75,13 @@ def _faults_of_continued_copies(before: Point, after: Point) -> list[Fault]:
     slow = [f for f in before.faults if f.kind is Kind.TOMBSTONES and not f.is_copied_anew]
     if not slow:
         return []
-    earlier = {(place, copy.generation) for _, place, copy, _ in before.partitions()}
+    earlier = {
+        (topic_partition, copy.generation) for _, topic_partition, copy, _ in before.partitions()
+    }
     continued = {
-        (topic.name, place.partition)
-        for topic, place, copy, _ in after.partitions()
-        if (place, copy.generation) in earlier
+        (topic.name, topic_partition.partition)
+        for topic, topic_partition, copy, _ in after.partitions()
+        if (topic_partition, copy.generation) in earlier
     }
     return [fault for fault in slow if (fault.topic, fault.partition) in continued]
 
@@ -108,13 +111,13 @@ def setbacks(before: Point, before_key: str, after: Point, oldest_key: str = "")
     return [each for own in found.values() for each in own]
 
 
-def positions_of(point: Point) -> dict[Place, Position]:
+def positions_of(point: Point) -> dict[SourcePartition, Position]:
     """How far a recovery point has each partition."""
     return {
-        place: Position(
+        partition: Position(
             copy.first, span.end, copy.since_ms, copy.epoch, copy.generation, copy.last_batch
         )
-        for _, place, copy, span in point.partitions()
+        for _, partition, copy, span in point.partitions()
     }
 
 
@@ -130,19 +133,22 @@ def _with_offsets(groups: list[Group], earlier: Point, topic_ids: Collection[str
 
 
 def _as_copied(
-    topic: Topic, positions: Mapping[Place, Position], before: Topic | None, decided: Decisions
+    topic: Topic,
+    positions: Mapping[SourcePartition, Position],
+    before: Topic | None,
+    decided: Decisions,
 ) -> Topic:
     """Records beyond the survey's ends may lack their schemas, so they are left out."""
     earlier = dict(before.spans()) if before else {}
     spans: list[Span | None] = []
-    for place, surveyed in topic.spans():
-        if (position := positions.get(place)) is None:
+    for partition, surveyed in topic.spans():
+        if (position := positions.get(partition)) is None:
             spans.append(None)
             continue
-        span = surveyed or earlier.get(place) or Span(position.first, position.first)
+        span = surveyed or earlier.get(partition) or Span(position.first, position.first)
         end = max(position.first, min(position.offset, span.end))
         start = max(position.first, min(span.start, end))
-        is_lost = start < end and decided.condemns(place, position.generation, start)
+        is_lost = start < end and decided.condemns(partition, position.generation, start)
         # If the source can be read, `publish` refuses the point, and the cycle is repeated.
         is_unreadable = surveyed is None or topic is before
         spans.append(None if is_lost and is_unreadable else Span(start, end))

@@ -19,7 +19,7 @@ from partitions.copy.backup.decisions import DecisionLog, Decisions
 from partitions.copy.backup.layout import Point
 from partitions.copy.backup.packed import Packed
 from partitions.copy.backup.repository import Denied, Repository
-from partitions.copy.model import Damaged, Place, Unavailable
+from partitions.copy.model import Damaged, SourcePartition, Unavailable
 from partitions.object_stores.seam import ObjectInfo
 from raftlog.thresholds import threshold
 
@@ -59,7 +59,7 @@ class _Needs:
     """Collects what recovery points and drafts refer to."""
 
     def __init__(self, oldest_key: str = "") -> None:
-        self.starts: dict[tuple[Place, int], int] = {}
+        self.starts: dict[tuple[SourcePartition, int], int] = {}
         """The lowest offset of each partition and generation."""
         self.names: dict[str, str] = {}
         self.damage: dict[str, Damaged] = {}
@@ -72,15 +72,15 @@ class _Needs:
             return
         self._earlier_files |= {f.key for f in point.files.values() if f.key < self._files_from}
         self.names |= {topic.id: topic.name for topic in point.survey.topics}
-        for _, place, copy, span in point.partitions():
-            own = place, copy.generation
+        for _, topic_partition, copy, span in point.partitions():
+            own = topic_partition, copy.generation
             self.starts[own] = min(span.start, self.starts.get(own, span.start))
 
     def can_spare(self, key: str) -> bool:
         """Is this a segment or a file that none of the points needs?"""
         if (owner := layout.owner_of(key)) is not None:
-            place, generation, end = owner
-            return end <= self.starts.get((place, generation), end)
+            topic_partition, generation, end = owner
+            return end <= self.starts.get((topic_partition, generation), end)
         return layout.is_file(key) and key < self._files_from and key not in self._earlier_files
 
 
@@ -225,26 +225,26 @@ def _condemned(
     spare: Iterable[ObjectInfo], kept: _Needs, removed: _Needs, oldest: ObjectInfo
 ) -> Decisions:
     lowest = {
-        place: (generation, start)
-        for (place, generation), start in sorted(kept.starts.items(), reverse=True)
+        topic_partition: (generation, start)
+        for (topic_partition, generation), start in sorted(kept.starts.items(), reverse=True)
     }
-    starts, unknown, written_ms = {}, dict[tuple[Place, int], None](), dict[int, int]()
+    starts, unknown, written_ms = {}, dict[tuple[SourcePartition, int], None](), dict[int, int]()
     for each in spare:
         if (owner := layout.owner_of(each.key)) is None:
             continue
-        place, generation, _ = owner
-        if place in lowest and generation <= lowest[place][0]:
-            starts[layout.name_of(place)] = lowest[place]
-        elif (place, generation) not in kept.starts:
-            unknown[place, generation] = None
+        topic_partition, generation, _ = owner
+        if topic_partition in lowest and generation <= lowest[topic_partition][0]:
+            starts[layout.name_of(topic_partition)] = lowest[topic_partition]
+        elif (topic_partition, generation) not in kept.starts:
+            unknown[topic_partition, generation] = None
             written_ms[generation] = max(each.modified_ms, written_ms.get(generation, 0))
     last = dict(sorted(removed.starts))
     generations: dict[str, list[int]] = {}
-    for place, generation in unknown:
-        if place not in lowest and generation <= last.get(place, -1):
-            starts[layout.name_of(place)] = last[place] + 1, 0
+    for topic_partition, generation in unknown:
+        if topic_partition not in lowest and generation <= last.get(topic_partition, -1):
+            starts[layout.name_of(topic_partition)] = last[topic_partition] + 1, 0
         elif written_ms[generation] < oldest.modified_ms - ABANDONED_MS:
-            generations.setdefault(layout.name_of(place), []).append(generation)
+            generations.setdefault(layout.name_of(topic_partition), []).append(generation)
     return Decisions(oldest_point=oldest.key, starts=starts, generations=generations)
 
 
@@ -252,7 +252,7 @@ def _doomed(spare: Iterable[ObjectInfo], decided: Decisions, kept: _Needs) -> It
     for each in spare:
         owner = layout.owner_of(each.key)
         is_condemned = owner is None or decided.condemns(
-            owner.place, owner.generation, owner.end - 1
+            owner.topic_partition, owner.generation, owner.end - 1
         )
         if is_condemned and kept.can_spare(each.key):
             yield each

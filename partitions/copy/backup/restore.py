@@ -38,8 +38,8 @@ from partitions.copy.model import (
     Exists,
     Fault,
     Kind,
-    Place,
     Refused,
+    SourcePartition,
     Span,
     Subject,
     Topic,
@@ -373,9 +373,9 @@ class Restore:
         """Return the registry's topic. Version 1 does not name it, so there its records tell."""
         if id(point) not in self._registries:
             found = next((t for t in point.survey.topics if t.name == point.survey.registry), None)
-            for topic, place, copy, span in point.partitions() if point.version == 1 else ():
+            for topic, partition, copy, span in point.partitions() if point.version == 1 else ():
                 if not found and len(topic.partitions) == 1 and topic.tombstones_ms is not None:
-                    folder = layout.folder_of(place, copy.generation)
+                    folder = layout.folder_of(partition, copy.generation)
                     found = topic if await self._holds_schemas(folder, span) else None
             self._registries[id(point)] = found
         return self._registries[id(point)]
@@ -409,10 +409,10 @@ class Restore:
         differ, but later deletions are not."""
         point = origin.latest
         topic = await self._registry_of(point)
-        found = copy_in(point, Place(topic.id, 0)) if topic else None
+        found = copy_in(point, SourcePartition(topic.id, 0)) if topic else None
         if topic is None or found is None:
             return None
-        folder, span = layout.folder_of(Place(topic.id, 0), found[0].generation), found[1]
+        folder, span = layout.folder_of(SourcePartition(topic.id, 0), found[0].generation), found[1]
         if (folder, span.end) not in self._histories:
             history = self._histories[folder, span.end] = schemas.History()
             certain = _end_of_schemas(origin.before, topic.id)
@@ -432,9 +432,11 @@ class Restore:
             return set()
         known = history.known()
         used: set[int | bytes] = set()
-        for place, span in topic.spans():
+        for partition, span in topic.spans():
             assert span is not None
-            async with aclosing(self._read(topic.name, self.plan.segments[place], span)) as read:
+            async with aclosing(
+                self._read(topic.name, self.plan.segments[partition], span)
+            ) as read:
                 async for batches in read:
                     used |= schemas.named_by(batches) & known
         return used
@@ -463,5 +465,5 @@ class Restore:
 
 
 def _end_of_schemas(point: Point | None, topic_id: str) -> int:
-    found = copy_in(point, Place(topic_id, 0))
+    found = copy_in(point, SourcePartition(topic_id, 0))
     return found[1].end if found else 0

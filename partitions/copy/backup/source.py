@@ -15,9 +15,9 @@ from partitions.copy.model import (
     Chunk,
     Damaged,
     Kind,
-    Place,
     Position,
     ReadBack,
+    SourcePartition,
     Survey,
     Wanted,
     offsets_text,
@@ -37,7 +37,7 @@ class BackupSource:
         self,
         repository: Repository,
         survey: Survey,
-        segments: Mapping[Place, Packed[Segment]],
+        segments: Mapping[SourcePartition, Packed[Segment]],
         *,
         on_damage: Callable[[str], None] | None = None,
     ) -> None:
@@ -57,22 +57,22 @@ class BackupSource:
         return []
 
     async def check(
-        self, positions: Mapping[Place, Position], read_back: ReadBack
-    ) -> dict[Place, Position | Cause]:
+        self, positions: Mapping[SourcePartition, Position], read_back: ReadBack
+    ) -> dict[SourcePartition, Position | Cause]:
         """See `Source`. A recovery point never changes."""
         return {}
 
     async def read(
-        self, wanted: Mapping[Place, Wanted], bytes_max: int
-    ) -> dict[Place, Chunk | Cause]:
+        self, wanted: Mapping[SourcePartition, Wanted], bytes_max: int
+    ) -> dict[SourcePartition, Chunk | Cause]:
         """See `Source`. Small segments are joined."""
-        found: dict[Place, Chunk | Cause] = {}
-        chosen: list[tuple[Place, Segment, int]] = []
-        for place, (position, end) in wanted.items():
-            segments, at, size = self._segments[place], position.offset, 0
+        found: dict[SourcePartition, Chunk | Cause] = {}
+        chosen: list[tuple[SourcePartition, Segment, int]] = []
+        for partition, (position, end) in wanted.items():
+            segments, at, size = self._segments[partition], position.offset, 0
             if at > end:
                 text = f"the target has {offsets_text(end, at)}, which this restore has not"
-                found[place] = Cause(Kind.EXISTS, end, at, text)
+                found[partition] = Cause(Kind.EXISTS, end, at, text)
             if bytes_max <= 0 or len(chosen) >= SEGMENTS_MAX:
                 break
             number = bisect_right(segments, at, key=lambda each: each.end)
@@ -80,30 +80,32 @@ class BackupSource:
                 segment = segments[number]
                 if size and size + segment.size > CHUNK_BYTES:
                     break
-                chosen.append((place, segment, at))
+                chosen.append((partition, segment, at))
                 at, number = segment.end, number + 1
                 size, bytes_max = size + segment.size, bytes_max - segment.size
         read = await self._repository.each(
-            partial(read_segment, self._repository, segment, at, wanted[place].end)
-            for place, segment, at in chosen
+            partial(read_segment, self._repository, segment, at, wanted[partition].end)
+            for partition, segment, at in chosen
         )
-        parts: dict[Place, list[Chunk]] = {}
-        for (place, _, _), result in zip(chosen, read, strict=True):
-            result = self._skipped(place, result)
+        parts: dict[SourcePartition, list[Chunk]] = {}
+        for (partition, _, _), result in zip(chosen, read, strict=True):
+            result = self._skipped(partition, result)
             if isinstance(result, Cause):
-                found.setdefault(place, result)
-            elif place not in found:
-                parts.setdefault(place, []).append(result)
+                found.setdefault(partition, result)
+            elif partition not in found:
+                parts.setdefault(partition, []).append(result)
         return found | {
-            place: Chunk(own[0].start, own[-1].end, b"".join([each.batches for each in own]))
-            for place, own in parts.items()
+            partition: Chunk(own[0].start, own[-1].end, b"".join([each.batches for each in own]))
+            for partition, own in parts.items()
         }
 
-    def _skipped(self, place: Place, read: Chunk | Cause) -> Chunk | Cause:
+    def _skipped(self, topic_partition: SourcePartition, read: Chunk | Cause) -> Chunk | Cause:
         if isinstance(read, Chunk) or self._on_damage is None:
             return read
-        name = next(topic.name for topic in self._survey.topics if topic.id == place.topic_id)
-        self._on_damage(f"{name}-{place.partition}: {read.text}")
+        name = next(
+            topic.name for topic in self._survey.topics if topic.id == topic_partition.topic_id
+        )
+        self._on_damage(f"{name}-{topic_partition.partition}: {read.text}")
         return Chunk(read.start, read.end, b"")
 
 

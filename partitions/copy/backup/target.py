@@ -22,9 +22,9 @@ from partitions.copy.model import (
     Chunk,
     Fault,
     Kind,
-    Place,
     Position,
     Read,
+    SourcePartition,
     Span,
     Survey,
     offsets_text,
@@ -58,7 +58,7 @@ class BackupTarget:
         self._audited = Audited()
         self._published = 0
         self._other_bases: dict[str, Point] = {}
-        self._listed: set[Place] = set()
+        self._listed: set[SourcePartition] = set()
         """These partitions have no segments beyond their positions. A cycle that makes no recovery
         point may leave some, which nothing of another history may be written beside."""
 
@@ -67,7 +67,9 @@ class BackupTarget:
         """Has this writer made a recovery point?"""
         return bool(self._published)
 
-    async def begin(self, survey: Survey, positions: dict[Place, Position]) -> dict[str, Cause]:
+    async def begin(
+        self, survey: Survey, positions: dict[SourcePartition, Position]
+    ) -> dict[str, Cause]:
         """Continue each partition's newest copy that is neither condemned nor incomplete."""
         cycles, now_ms = self.cycles, self._repository.network.wall_ms()
         await cycles.claim(survey.cluster_id)
@@ -76,7 +78,7 @@ class BackupTarget:
             cycles.has_lost_objects = False
         if cycles.number != self._published + 1:
             self._listed.clear()
-        spans = {place: span for topic in survey.topics for place, span in topic.spans()}
+        spans = {partition: span for topic in survey.topics for partition, span in topic.spans()}
         self._other_bases = await self._read_other_bases(survey)
         bases = filter(None, [cycles.point, *self._other_bases.values()])
         offers = [positions, *map(positions_of, bases)]
@@ -95,31 +97,35 @@ class BackupTarget:
             else await self._audit(spans)
         )
 
-        async def choose(place: Place, span: Span | None) -> Position | None:
-            known = [_with_sane_time(own[place], now_ms) for own in offers if place in own]
-            usable = [at for at in known if self._is_usable(place, at, span, lowest)]
+        async def choose(partition: SourcePartition, span: Span | None) -> Position | None:
+            known = [_with_sane_time(own[partition], now_ms) for own in offers if partition in own]
+            usable = [at for at in known if self._is_usable(partition, at, span, lowest)]
             best = max(usable, key=lambda at: (at.generation, at.offset, at.since_ms), default=None)
-            if span is None or (best and place in positions and place in self._listed):
+            if span is None or (best and partition in positions and partition in self._listed):
                 return best
             first = Position(span.start, span.start, now_ms)
-            if best or (not known and self._is_usable(place, first, span, lowest)):
-                return await self._resumed(place, best, span)
+            if best or (not known and self._is_usable(partition, first, span, lowest)):
+                return await self._resumed(partition, best, span)
             return first._replace(generation=anew)
 
         chosen = await self._repository.each(partial(choose, *each) for each in spans.items())
         positions.clear()
-        positions |= {place: at for place, at in zip(spans, chosen, strict=True) if at}
+        positions |= {partition: at for partition, at in zip(spans, chosen, strict=True) if at}
         self._full_point = cycles.decided.full_point
         return {}
 
     def _is_usable(
-        self, place: Place, at: Position, span: Span | None, lowest: Mapping[Place, int]
+        self,
+        partition: SourcePartition,
+        at: Position,
+        span: Span | None,
+        lowest: Mapping[SourcePartition, int],
     ) -> bool:
-        full = self.cycles.decided.full_generations.get(layout.name_of(place), 0)
-        if span and at.generation < max(full, lowest.get(place, 0)):
+        full = self.cycles.decided.full_generations.get(layout.name_of(partition), 0)
+        if span and at.generation < max(full, lowest.get(partition, 0)):
             return False
         start = max(at.first, span.start) if span else at.offset
-        return not self.cycles.decided.condemns(place, at.generation, start)
+        return not self.cycles.decided.condemns(partition, at.generation, start)
 
     async def _read_other_bases(self, survey: Survey) -> dict[str, Point]:
         """Return, by key, the recovery points that are continued besides the newest: that of a new
@@ -137,23 +143,25 @@ class BackupTarget:
         }
         return {key: each for key, each in others.items() if isinstance(each, Point)}
 
-    async def _audit(self, spans: Mapping[Place, Span | None]) -> dict[Place, int]:
+    async def _audit(
+        self, spans: Mapping[SourcePartition, Span | None]
+    ) -> dict[SourcePartition, int]:
         """Return the lowest generation to continue, for partitions that have lost segments."""
-        cycles, lowest = self.cycles, dict[Place, int]()
+        cycles, lowest = self.cycles, dict[SourcePartition, int]()
         if cycles.point is None:
             return lowest
         self._audited, missing = await audit(self._repository, cycles.point)
         if missing and cycles.key < (await DecisionLog(self._repository).read()).oldest_point:
             raise Outdated("a prune has overtaken this cycle")
-        for topic, place, copy, _ in cycles.point.partitions() if missing else ():
+        for topic, topic_partition, copy, _ in cycles.point.partitions() if missing else ():
             if (
-                (lost := missing.get(place))
-                and (span := spans.get(place))
+                (lost := missing.get(topic_partition))
+                and (span := spans.get(topic_partition))
                 and lost.end > span.start
             ):
-                lowest[place] = copy.generation + 1
+                lowest[topic_partition] = copy.generation + 1
                 cycles.damage.append(
-                    f"{topic.name}-{place.partition}: the backup has lost "
+                    f"{topic.name}-{topic_partition.partition}: the backup has lost "
                     f"{offsets_text(lost.start, lost.end)}; the partition is copied anew"
                 )
         return lowest
@@ -163,17 +171,19 @@ class BackupTarget:
         base = self.cycles.point
         return [topic.name for topic in base.survey.topics] if base else []
 
-    async def _resumed(self, place: Place, known: Position | None, span: Span) -> Position | None:
+    async def _resumed(
+        self, partition: SourcePartition, known: Position | None, span: Span
+    ) -> Position | None:
         """The position after the segments that a writer has left without a recovery point."""
         if (known and known.offset >= span.end) or span.start == span.end == 0:
             return known
         start = known.offset if known else span.start
-        folder = layout.folder_of(place, known.generation if known else 0)
+        folder = layout.folder_of(partition, known.generation if known else 0)
         is_nested = bool(known and layout.number_of(self.cycles.key))
         segments = await self._repository.segments(
             folder, start if known else 0, only_nested=is_nested
         )
-        self._listed.add(place)
+        self._listed.add(partition)
         for segment in cover(segments, start, span.end):
             if not segment.key:
                 break
@@ -181,29 +191,31 @@ class BackupTarget:
             known = known._replace(offset=segment.end, epoch=segment.epoch, last_batch=None)
         return known
 
-    def read_back(self, place: Place, position: Position) -> Read:
+    def read_back(self, partition: SourcePartition, position: Position) -> Read:
         """See `Target`."""
-        return Tail(self._repository, layout.folder_of(place, position.generation)).read
+        return Tail(self._repository, layout.folder_of(partition, position.generation)).read
 
     async def write(
-        self, chunks: Mapping[Place, Chunk], positions: Mapping[Place, Position]
-    ) -> dict[Place, Cause]:
+        self, chunks: Mapping[SourcePartition, Chunk], positions: Mapping[SourcePartition, Position]
+    ) -> dict[SourcePartition, Cause]:
         """See `Target`."""
 
-        async def put(place: Place, chunk: Chunk) -> None:
-            folder = layout.folder_of(place, positions[place].generation)
+        async def put(partition: SourcePartition, chunk: Chunk) -> None:
+            folder = layout.folder_of(partition, positions[partition].generation)
             await self._repository.put(layout.segment_key(folder, chunk), chunk.batches)
 
-        refused = {place: cause for place, chunk in chunks.items() if (cause := _refusal(chunk))}
+        refused = {
+            partition: cause for partition, chunk in chunks.items() if (cause := _refusal(chunk))
+        }
         await self._repository.each(
-            partial(put, place, chunk)
-            for place, chunk in chunks.items()
-            if chunk.end > chunk.start and place not in refused
+            partial(put, partition, chunk)
+            for partition, chunk in chunks.items()
+            if chunk.end > chunk.start and partition not in refused
         )
         return refused
 
     async def finish(
-        self, survey: Survey, positions: Mapping[Place, Position], faults: list[Fault]
+        self, survey: Survey, positions: Mapping[SourcePartition, Position], faults: list[Fault]
     ) -> None:
         """See `Target`."""
         cycles, store = self.cycles, await self._store()

@@ -16,11 +16,11 @@ from partitions.copy.backup.packed import Packed, batched
 from partitions.copy.backup.repository import Repository, cover
 from partitions.copy.backup.source import read_segment
 from partitions.copy.comparison import compare
-from partitions.copy.model import Cause, Damaged, Fault, Kind, Place, Refused, Span
+from partitions.copy.model import Cause, Damaged, Fault, Kind, Refused, SourcePartition, Span
 from partitions.copy.pace import Pace
 
 BATCH: Final = 1000
-_Copy = tuple[Place, int]
+_Copy = tuple[SourcePartition, int]
 """A partition, with the generation of its copy."""
 
 
@@ -75,8 +75,12 @@ async def verify(
         (copy, cause) for copy, cause in reader.lost if _overlaps(needs.spans.get(copy, ()), cause)
     ]
     faults = [
-        Fault(topic=needs.names[place.topic_id], partition=place.partition, **cause._asdict())
-        for (place, _), cause in lost
+        Fault(
+            topic=needs.names[topic_partition.topic_id],
+            partition=topic_partition.partition,
+            **cause._asdict(),
+        )
+        for (topic_partition, _), cause in lost
     ]
     found = Verified(
         len(keys), reader.objects, reader.bytes, needs.missed + faults, damage, [], [], {}
@@ -86,11 +90,14 @@ async def verify(
 
 def _compared(found: Verified, point: Point, lost: list[tuple[_Copy, Cause]]) -> Verified:
     survey = replace(point.survey, topics=[replace(t, rooms=[]) for t in point.survey.topics])
-    spans = {(place, copy.generation): [span] for _, place, copy, span in point.partitions()}
+    spans = {
+        (partition, copy.generation): [span] for _, partition, copy, span in point.partitions()
+    }
     unread = {copy[0] for copy, cause in lost if _overlaps(spans.get(copy, ()), cause)}
     readable = [
         replace(
-            topic, partitions=[None if place in unread else span for place, span in topic.spans()]
+            topic,
+            partitions=[None if partition in unread else span for partition, span in topic.spans()],
         )
         for topic in survey.topics
     ]
@@ -129,10 +136,10 @@ class _Needs:
             self.missed += [each for each in point.faults if each.kind is Kind.OVERTAKEN]
         known = before.files if before else {}
         self.new_files += [file for name, file in point.files.items() if known.get(name) != file]
-        for topic, place, copy, span in point.partitions():
+        for topic, partition, copy, span in point.partitions():
             self.names[topic.id] = topic.name
             if span.start < span.end:
-                spans = self.spans.setdefault((place, copy.generation), [])
+                spans = self.spans.setdefault((partition, copy.generation), [])
                 spans[-1:] = _joined([*spans[-1:], span])
 
 

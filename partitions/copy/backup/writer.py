@@ -94,15 +94,15 @@ class BackupWriter(Copier):
         """Compare the recovery point of a finished cycle with the source."""
         point = self.target.cycles.point
         assert done.is_finished and point is not None
-        copied = {place: span for _, place, _, span in point.partitions()}
+        copied = {partition: span for _, partition, _, span in point.partitions()}
         topics = []
         for topic in done.survey.topics:
             # If the source has deleted records since the survey, the copier has judged that.
             spans = [
                 Span(max(span.start, own.start), max(span.end, own.start))
-                if span and (own := copied.get(place))
+                if span and (own := copied.get(partition))
                 else span
-                for place, span in topic.spans()
+                for partition, span in topic.spans()
             ]
             topics.append(replace(topic, partitions=spans, rooms=[]))
         source = replace(

@@ -35,7 +35,7 @@ async def commit(client: Client, group: Group, changes: Positions) -> None:
     """Set offsets of a group that has no members."""
 
     async def attempt() -> None:
-        plain = {place: each.offset for place, each in changes.items()}
+        plain = {partition: each.offset for partition, each in changes.items()}
         codes: Collection[int]
         if group.is_share:
             codes = (await resets.set_offsets(client, group.name, Kind.SHARE, plain)).values()
@@ -43,9 +43,9 @@ async def commit(client: Client, group: Group, changes: Positions) -> None:
             request = offsets.commit_request(group.name, plain)
             for topic in request.topics:
                 for part in topic.partitions:
-                    place = TopicPartition(topic.name, part.partition_index)
+                    partition = TopicPartition(topic.name, part.partition_index)
                     part.committed_leader_epoch = -1
-                    part.committed_metadata = changes[place].metadata or ""
+                    part.committed_metadata = changes[partition].metadata or ""
             response = await client.request(
                 Coordinator(group.name),
                 request,
@@ -94,12 +94,13 @@ class GroupWriter:
 
     async def _update(self, group: Group, wanted: Offsets) -> None:
         present, changes = await positions_of(self._client, group), {}
-        for place, each in wanted.items():
-            if place not in present:
-                changes[place] = Position(each.offset, each.metadata)
-            elif present[place].offset != each.offset:
+        for topic_partition, each in wanted.items():
+            if topic_partition not in present:
+                changes[topic_partition] = Position(each.offset, each.metadata)
+            elif present[topic_partition].offset != each.offset:
                 self._state.differs(
-                    f"group {group.name}: the offset in {place.topic}-{place.partition} stays "
-                    f"{present[place].offset}; the source has {each.offset}"
+                    f"group {group.name}: the offset in "
+                    f"{topic_partition.topic}-{topic_partition.partition} stays "
+                    f"{present[topic_partition].offset}; the source has {each.offset}"
                 )
         await commit(self._client, group, changes)

@@ -87,8 +87,8 @@ class RegistryFinder:
                 self._holds_schemas[name, ids[name]] = False
         starts = await offsets.list_offsets(client, dict.fromkeys(compacted, offsets.EARLIEST))
         fetches = {
-            place: records.fetch(client, place, start.offset, max_bytes=16 * 1024)
-            for place, start in starts.items()
+            partition: records.fetch(client, partition, start.offset, max_bytes=16 * 1024)
+            for partition, start in starts.items()
             if not isinstance(start, ClientError)
         }
         for (name, _), fetched in (await client.gather(fetches)).items():

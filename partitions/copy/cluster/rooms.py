@@ -24,25 +24,29 @@ async def with_states(
 ) -> list[Topic]:
     """Give rooms the states that they had `before` the ends of the topics were read. `ids` are
     those of all topics in the cluster."""
-    known = {place: data for place, data in before.items() if isinstance(data, bytes)}
+    known = {partition: data for partition, data in before.items() if isinstance(data, bytes)}
     busy = set()
     for some in pages(known):
-        said = await client.gather({place: delays.describe(client, *place) for place in some})
+        said = await client.gather(
+            {partition: delays.describe(client, *partition) for partition in some}
+        )
         busy |= {p for p, own in said.items() if isinstance(own, ClientError) or own.overdue}
     after = await delays.export_state(client, list(known))
     states = {p: RoomState(data, p in busy or after[p] != data) for p, data in known.items()}
 
     def room(topic: Topic) -> Topic:
-        places = [TopicPartition(topic.name, number) for number in range(len(topic.partitions))]
+        partitions = [TopicPartition(topic.name, number) for number in range(len(topic.partitions))]
         is_too_old = all(
-            isinstance(error := before[place], ClientError)
+            isinstance(error := before[partition], ClientError)
             and error.code is ErrorCode.UNSUPPORTED_VERSION
-            for place in places
+            for partition in partitions
         )
         # A room on a standby is not bound yet, but is meant to be.
         is_bound = imports.SOURCE in topic.settings or topic.effective.get(DELAY_TARGET_ID) in ids
         return replace(
-            topic, rooms=[] if is_too_old else [states.get(p) for p in places], is_bound=is_bound
+            topic,
+            rooms=[] if is_too_old else [states.get(p) for p in partitions],
+            is_bound=is_bound,
         )
 
     return [room(topic) if topic.room_target else topic for topic in topics]
@@ -50,9 +54,12 @@ async def with_states(
 
 async def write_states(client: Client, states: Mapping[TopicPartition, bytes]) -> None:
     """Tell rooms that are being filled which of their records are done. Raises Unavailable."""
-    for place, error in (await delays.import_state(client, states)).items():
+    for topic_partition, error in (await delays.import_state(client, states)).items():
         if error is not None:
-            raise Unavailable(f"{place.topic}-{place.partition} does not take its state: {error}")
+            raise Unavailable(
+                f"{topic_partition.topic}-{topic_partition.partition} "
+                f"does not take its state: {error}"
+            )
 
 
 async def open_topics(

@@ -39,16 +39,18 @@ class History:
 
     def apply(self, record: Record, *, only_adds: bool = False) -> None:
         """`only_adds`: ignore it unless it is a new version."""
-        place = None
+        subject_version = None
         with suppress(MsgspecError, ValueError, RecursionError):
             key = records.decode_key(record.key or b"")
             if key.keytype == "SCHEMA" and key.subject is not None and key.version is not None:
-                place = key.subject, key.version
-        if only_adds and (place is None or record.value is None or self.state.version(*place)):
+                subject_version = key.subject, key.version
+        if only_adds and (
+            subject_version is None or record.value is None or self.state.version(*subject_version)
+        ):
             return
         self.state.apply(record)
-        if place is not None and (version := self.state.version(*place)):
-            self.ever.setdefault(_id(version.schema), {})[place] = version
+        if subject_version is not None and (version := self.state.version(*subject_version)):
+            self.ever.setdefault(_id(version.schema), {})[subject_version] = version
 
     def is_within(self, state: State) -> bool:
         """Has this registry all the schemas, under their ids?"""
@@ -98,13 +100,19 @@ class History:
         )
 
     def _referred(self, versions: list[Version]) -> list[Version]:
-        known = {place: each for own in self.ever.values() for place, each in own.items()}
+        known = {
+            subject_version: each
+            for own in self.ever.values()
+            for subject_version, each in own.items()
+        }
         found: dict[tuple[str, int], Version] = {}
         waiting = list(versions)
         while waiting:
-            for place in sorted(waiting.pop().schema.targets()):
-                if place not in found and (each := self.state.version(*place) or known.get(place)):
-                    found[place] = each
+            for subject_version in sorted(waiting.pop().schema.targets()):
+                if subject_version not in found and (
+                    each := self.state.version(*subject_version) or known.get(subject_version)
+                ):
+                    found[subject_version] = each
                     waiting.append(each)
         return list(found.values())
 
@@ -157,7 +165,9 @@ class Additions:
 
     def check(self, state: State) -> None:
         """Raises Refused if records would be decoded with other schemas than their own."""
-        referred = {place for each in self.versions for place in each.schema.targets()}
+        referred = {
+            subject_version for each in self.versions for subject_version in each.schema.targets()
+        }
         firsts: dict[Id, Schema] = {}
         for each in self.versions:
             first = firsts.setdefault(_id(each.schema), _find(state, each.schema) or each.schema)
@@ -217,23 +227,29 @@ class Additions:
     def _lacking_versions(self, state: State, differs: Callable[[str], None]) -> Iterator[Record]:
         """A subject that has gone another way there keeps its latest version: it only gets the
         schemas whose ids are missing, as soft-deleted versions."""
-        referred = {place for each in self.versions for place in each.schema.targets()}
+        referred = {
+            subject_version for each in self.versions for subject_version in each.schema.targets()
+        }
         taken = self._diverged_subjects(state)
         written: dict[tuple[str, int], Id] = {}
         for each in sorted(self.versions, key=lambda each: (each.schema.id, each.number)):
-            place, own = (each.subject, each.number), _id(each.schema)
-            is_free = not state.version(*place) and place not in written
-            if is_free and (each.subject not in taken or place in referred):
-                written[place] = own
-                yield records.schema(*place, replace(each.schema.value, deleted=each.is_deleted))
-            elif each.subject in taken or written.get(place, own) != own:
+            subject_version, own = (each.subject, each.number), _id(each.schema)
+            is_free = not state.version(*subject_version) and subject_version not in written
+            if is_free and (each.subject not in taken or subject_version in referred):
+                written[subject_version] = own
+                yield records.schema(
+                    *subject_version, replace(each.schema.value, deleted=each.is_deleted)
+                )
+            elif each.subject in taken or written.get(subject_version, own) != own:
                 differs(f"subject {each.subject} has other versions here, and keeps its latest")
                 if not _find(state, each.schema) and own not in written.values():
-                    places = [*written, *[(v.subject, v.number) for v in self.versions]]
-                    last = max([number for subject, number in places if subject == each.subject])
-                    place = each.subject, max(last + 1, state.next_version(each.subject))
-                    written[place] = own
-                    yield records.schema(*place, replace(each.schema.value, deleted=True))
+                    subject_versions = [*written, *[(v.subject, v.number) for v in self.versions]]
+                    last = max(
+                        [number for subject, number in subject_versions if subject == each.subject]
+                    )
+                    subject_version = each.subject, max(last + 1, state.next_version(each.subject))
+                    written[subject_version] = own
+                    yield records.schema(*subject_version, replace(each.schema.value, deleted=True))
 
 
 def _lacking(

@@ -35,10 +35,10 @@ from partitions.copy.model import (
     CopyError,
     Group,
     Kind,
-    Place,
     Position,
     ReadBack,
     Selection,
+    SourcePartition,
     Span,
     Survey,
     Topic,
@@ -78,7 +78,7 @@ class ClusterSource:
         self._groups: list[Group] = []
         self._finder = RegistryFinder(client)
         self._sees_all_groups = False
-        self._checked: dict[Place, tuple[Connection, int, int]] = {}
+        self._checked: dict[SourcePartition, tuple[Connection, int, int]] = {}
         """The connection that has the log of a copy, and that copy's generation and end."""
 
     async def survey(self) -> Survey:
@@ -103,27 +103,33 @@ class ClusterSource:
         return await hidden(self._client, filter(self._wanted, names))
 
     async def read(
-        self, wanted: Mapping[Place, Wanted], bytes_max: int
-    ) -> dict[Place, Chunk | Cause]:
+        self, wanted: Mapping[SourcePartition, Wanted], bytes_max: int
+    ) -> dict[SourcePartition, Chunk | Cause]:
         """See `Source`. One fetch from each leader."""
-        places = {self._partition(place): place for place in wanted}
+        partitions = {
+            self._partition(topic_partition): topic_partition for topic_partition in wanted
+        }
         connections: dict[TopicPartition, Connection] = {}
 
         async def fetch(
             leader: Address, own: list[TopicPartition]
         ) -> dict[TopicPartition, Fetched | ClientError]:
-            asked = {each: (places[each], wanted[places[each]].position.offset) for each in own}
+            asked = {
+                each: (partitions[each], wanted[partitions[each]].position.offset) for each in own
+            }
             connection = await self._client.connect(leader)
-            fetched = await self._fetch(leader, asked, max(1, bytes_max * len(own) // len(places)))
+            fetched = await self._fetch(
+                leader, asked, max(1, bytes_max * len(own) // len(partitions))
+            )
             if connection is not await self._client.connect(leader):
                 raise ClientError(_RECONNECTED, address=leader)
             connections.update(dict.fromkeys(own, connection))
             return fetched
 
-        found: dict[Place, Chunk | Cause] = {}
-        for partition, fetched in (await self._client.per_leader(places, fetch)).items():
-            place = places[partition]
-            want, at = wanted[place], wanted[place].position
+        found: dict[SourcePartition, Chunk | Cause] = {}
+        for partition, fetched in (await self._client.per_leader(partitions, fetch)).items():
+            topic_partition = partitions[partition]
+            want, at = wanted[topic_partition], wanted[topic_partition].position
             try:
                 result = await self._result(partition, want, fetched)
             except (ClientError, KafkaError) as error:
@@ -131,36 +137,43 @@ class ClusterSource:
                 text = f"{offsets_text(at.offset, want.end)} cannot be read: {error}"
                 result = Cause(kind, at.offset, want.end, text)
             if isinstance(result, Cause):
-                found[place] = result
-            elif result and self._is_checked(place, at, connections[partition]):
-                self._checked[place] = connections[partition], at.generation, result.end
-                found[place] = result
+                found[topic_partition] = result
+            elif result and self._is_checked(topic_partition, at, connections[partition]):
+                self._checked[topic_partition] = connections[partition], at.generation, result.end
+                found[topic_partition] = result
         return found | await self._purges(found)
 
-    async def _purges(self, read: Mapping[Place, Chunk | Cause]) -> dict[Place, Cause]:
+    async def _purges(
+        self, read: Mapping[SourcePartition, Chunk | Cause]
+    ) -> dict[SourcePartition, Cause]:
         """Find the deletions that no group suffers from. The survey's offsets are too old for that,
         because an application commits just before it purges."""
         overtaken = {
-            place: cause
-            for place, cause in read.items()
+            topic_partition: cause
+            for topic_partition, cause in read.items()
             if isinstance(cause, Cause) and cause.kind is Kind.OVERTAKEN
         }
         if not overtaken or not self._sees_all_groups:
             return {}
         groups, found = await group_positions(self._client, self._groups), {}
-        for place, (_, start, end, _) in overtaken.items():
-            partition = self._partition(place)
+        for topic_partition, (_, start, end, _) in overtaken.items():
+            partition = self._partition(topic_partition)
             readers = [
                 own[partition].offset for own in groups.positions.values() if partition in own
             ]
             if is_purge(readers, end) and not groups.denied:
-                found[place] = Cause(Kind.PURGED, start, end, purge_text(start, end))
+                found[topic_partition] = Cause(Kind.PURGED, start, end, purge_text(start, end))
         return found
 
     async def _fetch(
-        self, leader: Address, asked: Mapping[TopicPartition, tuple[Place, int]], bytes_max: int
+        self,
+        leader: Address,
+        asked: Mapping[TopicPartition, tuple[SourcePartition, int]],
+        bytes_max: int,
     ) -> dict[TopicPartition, Fetched | ClientError]:
-        names = {bytes.fromhex(place.topic_id): each.topic for each, (place, _) in asked.items()}
+        names = {
+            bytes.fromhex(partition.topic_id): each.topic for each, (partition, _) in asked.items()
+        }
         ids = {name: topic_id for topic_id, name in names.items()}
         topics = [
             wire.fetch.FetchTopic(
@@ -189,9 +202,11 @@ class ClusterSource:
         }
         for topic in response.responses:
             for part in topic.partitions:
-                place = TopicPartition(topic.topic or names[topic.topic_id], part.partition_index)
+                partition = TopicPartition(
+                    topic.topic or names[topic.topic_id], part.partition_index
+                )
                 code = part.error_code
-                found[place] = ClientError.of(code, address=leader) if code else part
+                found[partition] = ClientError.of(code, address=leader) if code else part
         return found
 
     async def _result(
@@ -255,50 +270,55 @@ class ClusterSource:
     # --- the check of a copy's end
 
     async def check(
-        self, positions: Mapping[Place, Position], read_back: ReadBack
-    ) -> dict[Place, Position | Cause]:
+        self, positions: Mapping[SourcePartition, Position], read_back: ReadBack
+    ) -> dict[SourcePartition, Position | Cause]:
         """See `Source`."""
-        places = {self._partition(p): p for p, at in positions.items() if at.first < at.offset}
+        partitions = {self._partition(p): p for p, at in positions.items() if at.first < at.offset}
 
         async def connect(
             leader: Address, own: list[TopicPartition]
         ) -> dict[TopicPartition, Connection]:
             return dict.fromkeys(own, await self._client.connect(leader))
 
-        found: dict[Place, Position | Cause] = {}
+        found: dict[SourcePartition, Position | Cause] = {}
         doubted = []
-        for partition, connection in (await self._client.per_leader(places, connect)).items():
-            place = places[partition]
+        for partition, connection in (await self._client.per_leader(partitions, connect)).items():
+            topic_partition = partitions[partition]
             if isinstance(connection, ClientError):
-                found[place] = _unchecked(positions[place], connection)
-            elif not self._is_checked(place, positions[place], connection):
-                doubted.append(place)
+                found[topic_partition] = _unchecked(positions[topic_partition], connection)
+            elif not self._is_checked(topic_partition, positions[topic_partition], connection):
+                doubted.append(topic_partition)
         for some in pages(doubted, CHECKS_AT_ONCE):
-            works = [self._check(place, positions[place], read_back) for place in some]
-            for place, result in zip(some, await self._client.network.gather(works), strict=True):
+            works = [
+                self._check(topic_partition, positions[topic_partition], read_back)
+                for topic_partition in some
+            ]
+            for topic_partition, result in zip(
+                some, await self._client.network.gather(works), strict=True
+            ):
                 if isinstance(result, CopyError):
                     raise result
-                found[place] = result
+                found[topic_partition] = result
         return found
 
-    def _is_checked(self, place: Place, at: Position, connection: Connection) -> bool:
+    def _is_checked(self, partition: SourcePartition, at: Position, connection: Connection) -> bool:
         is_empty = at.first == at.offset
-        return is_empty or self._checked.get(place) == (connection, at.generation, at.offset)
+        return is_empty or self._checked.get(partition) == (connection, at.generation, at.offset)
 
     async def _check(
-        self, place: Place, at: Position, read_back: ReadBack
+        self, topic_partition: SourcePartition, at: Position, read_back: ReadBack
     ) -> Position | Cause | CopyError:
-        partition = self._partition(place)
+        partition = self._partition(topic_partition)
 
         async def attempt(
             leader: Address, own: list[TopicPartition]
         ) -> dict[TopicPartition, Position | Cause]:
             connection = await self._client.connect(leader)
-            result = await self._compared(leader, place, at, read_back)
+            result = await self._compared(leader, topic_partition, at, read_back)
             if connection is not await self._client.connect(leader):
                 raise ClientError(_RECONNECTED, address=leader)
             if isinstance(result, Position):
-                self._checked[place] = connection, at.generation, at.offset
+                self._checked[topic_partition] = connection, at.generation, at.offset
             return {partition: result}
 
         try:
@@ -310,11 +330,11 @@ class ClusterSource:
         return _unchecked(at, result) if isinstance(result, ClientError) else result
 
     async def _compared(
-        self, leader: Address, place: Place, at: Position, read_back: ReadBack
+        self, leader: Address, topic_partition: SourcePartition, at: Position, read_back: ReadBack
     ) -> Position | Cause:
         """The last batch is enough, if the source has it as it was. Else the records decide."""
-        partition = self._partition(place)
-        fetched = await self._fetch_one(leader, place, at.offset - 1, 1)
+        partition = self._partition(topic_partition)
+        fetched = await self._fetch_one(leader, topic_partition, at.offset - 1, 1)
         batches = split_batches(whole(fetched.records or b"")) if fetched else []
         last_batch = last_batch_of(batches[0][1], at.offset) if batches else None
         if last_batch and last_batch == at.last_batch:
@@ -322,19 +342,19 @@ class ClusterSource:
         if (end := await self._offset(partition, offsets.LATEST)) < at.offset:
             return truncated(end, at.offset)
         cause = await diverged(
-            partial(self._read_one, leader, place),
-            read_back(place, at),
+            partial(self._read_one, leader, topic_partition),
+            read_back(topic_partition, at),
             Span(max(at.first, await self._offset(partition, offsets.EARLIEST)), at.offset),
-            is_compacted=self._topics[place.topic_id].tombstones_ms is not None,
+            is_compacted=self._topics[topic_partition.topic_id].tombstones_ms is not None,
             source_end=partial(self._offset, partition, offsets.LATEST, committed=True),
         )
         return cause or at._replace(last_batch=last_batch)
 
     async def _fetch_one(
-        self, leader: Address, place: Place, offset: int, bytes_max: int
+        self, leader: Address, partition: SourcePartition, offset: int, bytes_max: int
     ) -> Fetched | None:
         """Return None if the offset is out of range."""
-        asked = {self._partition(place): (place, offset)}
+        asked = {self._partition(partition): (partition, offset)}
         (fetched,) = (await self._fetch(leader, asked, bytes_max)).values()
         if not isinstance(fetched, ClientError):
             return fetched
@@ -342,16 +362,20 @@ class ClusterSource:
             raise fetched
         return None
 
-    async def _read_one(self, leader: Address, place: Place, start: int, end: int) -> Chunk | Cause:
-        if fetched := await self._fetch_one(leader, place, start, CHECK_BYTES):
+    async def _read_one(
+        self, leader: Address, partition: SourcePartition, start: int, end: int
+    ) -> Chunk | Cause:
+        if fetched := await self._fetch_one(leader, partition, start, CHECK_BYTES):
             if (chunk := fetched_chunk(fetched, start, end)).end > start:
                 return chunk
-        elif cause := await self._out_of_range(self._partition(place), start):
+        elif cause := await self._out_of_range(self._partition(partition), start):
             return cause
         raise ClientError.of(ErrorCode.OFFSET_NOT_AVAILABLE, address=leader)
 
-    def _partition(self, place: Place) -> TopicPartition:
-        return TopicPartition(self._topics[place.topic_id].name, place.partition)
+    def _partition(self, topic_partition: SourcePartition) -> TopicPartition:
+        return TopicPartition(
+            self._topics[topic_partition.topic_id].name, topic_partition.partition
+        )
 
 
 def _unchecked(at: Position, error: ClientError | KafkaError) -> Cause:

@@ -243,13 +243,17 @@ def _partitions_of(topics: Mapping[str, Listed]) -> list[TopicPartition]:
 
 
 async def _spans(client: Client, topics: Mapping[str, Listed]) -> dict[TopicPartition, Span]:
-    places = _partitions_of(topics)
-    ends = await offsets.list_offsets(client, dict.fromkeys(places, offsets.LATEST), committed=True)
-    known = {place: end.offset for place, end in ends.items() if not isinstance(end, ClientError)}
+    partitions = _partitions_of(topics)
+    ends = await offsets.list_offsets(
+        client, dict.fromkeys(partitions, offsets.LATEST), committed=True
+    )
+    known = {
+        partition: end.offset for partition, end in ends.items() if not isinstance(end, ClientError)
+    }
     starts = await offsets.list_offsets(client, dict.fromkeys(known, offsets.EARLIEST))
     return {
-        place: Span(start.offset, max(start.offset, known[place]))
-        for place, start in starts.items()
+        partition: Span(start.offset, max(start.offset, known[partition]))
+        for partition, start in starts.items()
         if not isinstance(start, ClientError)
     }
 
@@ -261,7 +265,7 @@ def _topic(
     watermarks: Mapping[TopicPartition, int],
 ) -> Topic:
     name, own = listed.name or "", values_of(entries, ConfigSource.DYNAMIC_TOPIC)
-    places = [TopicPartition(name, number) for number in range(len(listed.partitions))]
+    partitions = [TopicPartition(name, number) for number in range(len(listed.partitions))]
     return Topic(
         id=id_of(listed),
         name=name,
@@ -269,11 +273,12 @@ def _topic(
         replication_factor=min([len(part.replica_nodes) for part in listed.partitions], default=1),
         settings=own,
         inherited={k: e.value for k, e in entries.items() if e.value is not None and k not in own},
-        partitions=[spans.get(place) for place in places],
+        partitions=[spans.get(topic_partition) for topic_partition in partitions],
         watermarks={
-            place.partition: watermarks[place]
-            for place in places
-            if place in spans and watermarks.get(place, 0) > spans[place].end
+            topic_partition.partition: watermarks[topic_partition]
+            for topic_partition in partitions
+            if topic_partition in spans
+            and watermarks.get(topic_partition, 0) > spans[topic_partition].end
         },
     )
 
@@ -408,11 +413,13 @@ def _coordinators(metadata: wire.metadata.MetadataResponse) -> list[tuple[int, i
 
 
 async def _high_watermarks(
-    client: Client, places: Sequence[TopicPartition]
+    client: Client, partitions: Sequence[TopicPartition]
 ) -> dict[TopicPartition, int]:
     """The lag of a share group counts up to these, and not up to the last stable offsets."""
-    ends = await offsets.list_offsets(client, dict.fromkeys(places, offsets.LATEST))
-    return {place: end.offset for place, end in ends.items() if not isinstance(end, ClientError)}
+    ends = await offsets.list_offsets(client, dict.fromkeys(partitions, offsets.LATEST))
+    return {
+        partition: end.offset for partition, end in ends.items() if not isinstance(end, ClientError)
+    }
 
 
 def _groups_in(
@@ -421,12 +428,14 @@ def _groups_in(
     by_name, groups = {topic.name: topic for topic in topics}, {}
     for (name, is_share), own in positions.items():
         committed = []
-        for place, at in sorted(own.items()):
-            topic = by_name.get(place.topic)
-            if topic is not None and place.partition < len(topic.partitions):
-                span = topic.partitions[place.partition]
-                done = _done(at, span, watermarks.get(place)) if is_share else 0
-                committed.append(Committed(topic.id, place.partition, at.offset, at.metadata, done))
+        for topic_partition, at in sorted(own.items()):
+            topic = by_name.get(topic_partition.topic)
+            if topic is not None and topic_partition.partition < len(topic.partitions):
+                span = topic.partitions[topic_partition.partition]
+                done = _done(at, span, watermarks.get(topic_partition)) if is_share else 0
+                committed.append(
+                    Committed(topic.id, topic_partition.partition, at.offset, at.metadata, done)
+                )
         if committed:
             groups[name] = Group(name, is_share, committed)
     return [groups[name] for name in sorted(groups)]

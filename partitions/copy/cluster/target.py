@@ -44,9 +44,9 @@ from partitions.copy.model import (
     Fault,
     Group,
     Kind,
-    Place,
     Position,
     Read,
+    SourcePartition,
     Subject,
     Survey,
     Topic,
@@ -98,8 +98,8 @@ class ClusterTarget:
         """The ids that they have here."""
         self._rooms: set[str] = set()
         """The source's ids of those that are waiting rooms here."""
-        self._room_states: dict[Place, bytes] = {}
-        self._starts: dict[Place, int] = {}
+        self._room_states: dict[SourcePartition, bytes] = {}
+        self._starts: dict[SourcePartition, int] = {}
 
     def differs(self, text: str) -> None:
         """Note that something is not as in the source."""
@@ -155,7 +155,9 @@ class ClusterTarget:
         )
         return Cause(Kind.EXISTS, 0, -1, text)
 
-    async def begin(self, source: Survey, positions: dict[Place, Position]) -> dict[str, Cause]:
+    async def begin(
+        self, source: Survey, positions: dict[SourcePartition, Position]
+    ) -> dict[str, Cause]:
         """See `Target`."""
         await imports.require(self._client)
         present = await self.existing()
@@ -269,14 +271,14 @@ class ClusterTarget:
         listed: survey.Listed,
         entries: survey.Entries,
         defaults: Mapping[str, str],
-        positions: dict[Place, Position],
+        positions: dict[SourcePartition, Position],
     ) -> None:
         """Give a copy the partitions and settings that its source has now."""
         if self._ids.get(topic.id) != listed.topic_id:  # a copy that was deleted begins again
             self._ids[topic.id] = listed.topic_id
-            for place, _ in topic.spans():
-                positions.pop(place, None)
-                self._room_states.pop(place, None)
+            for partition, _ in topic.spans():
+                positions.pop(partition, None)
+                self._room_states.pop(partition, None)
         if len(listed.partitions) < len(topic.partitions):
             try:
                 await topics.grow(self._client, topic.name, len(topic.partitions))
@@ -310,64 +312,73 @@ class ClusterTarget:
         await self.state.attempt(f"the settings of topic {topic.name}", change)
         return self.state.refusals == refusals
 
-    async def _recheck(self, positions: dict[Place, Position]) -> None:
+    async def _recheck(self, positions: dict[SourcePartition, Position]) -> None:
         """Others may have changed the target, and a forced recovery may have cost it records."""
         self.state.forget()
         self._groups.forget()
         self._room_states = {}
-        places = [p for t in self._topics.values() for p, _ in t.spans() if p in positions]
-        for some in pages(places, 1000):
+        partitions = [p for t in self._topics.values() for p, _ in t.spans() if p in positions]
+        for some in pages(partitions, 1000):
             ends = await self._append(dict.fromkeys(some, imports.Piece(0, b"", 0)))
-            for place, filled in ends.items():
-                if isinstance(filled, imports.Filled) and filled.end != positions[place].offset:
-                    del positions[place]
+            for partition, filled in ends.items():
+                if isinstance(filled, imports.Filled) and filled.end != positions[partition].offset:
+                    del positions[partition]
         self._recheck_s = self._client.network.now_s() + RECHECK_S
 
-    async def _find(self, positions: dict[Place, Position]) -> None:
+    async def _find(self, positions: dict[SourcePartition, Position]) -> None:
         """Ask where the copies end that are not known."""
-        places = [p for t in self._topics.values() for p, _ in t.spans() if p not in positions]
-        for some in pages(places, 1000):
+        partitions = [p for t in self._topics.values() for p, _ in t.spans() if p not in positions]
+        for some in pages(partitions, 1000):
             ends = results(await self._append(dict.fromkeys(some, imports.Piece(0, b"", 0))))
-            begun = {place: filled for place, filled in ends.items() if filled.end}
-            works = {place: self._position(place, filled) for place, filled in begun.items()}
+            begun = {partition: filled for partition, filled in ends.items() if filled.end}
+            works = {
+                partition: self._position(partition, filled) for partition, filled in begun.items()
+            }
             positions |= results(await self._client.gather(works))
 
-    async def _position(self, place: Place, filled: imports.Filled) -> Position:
+    async def _position(self, partition: SourcePartition, filled: imports.Filled) -> Position:
         return Position(filled.log_start, filled.end, self._client.network.wall_ms())
 
     # --- records
 
-    def _partition(self, place: Place) -> TopicPartition:
-        return TopicPartition(self._topics[place.topic_id].name, place.partition)
+    def _partition(self, topic_partition: SourcePartition) -> TopicPartition:
+        return TopicPartition(
+            self._topics[topic_partition.topic_id].name, topic_partition.partition
+        )
 
     async def _append(
-        self, pieces: Mapping[Place, imports.Piece]
-    ) -> dict[Place, imports.Filled | ClientError]:
+        self, pieces: Mapping[SourcePartition, imports.Piece]
+    ) -> dict[SourcePartition, imports.Filled | ClientError]:
         """A new topic or partition takes a moment to be known to all brokers."""
-        network, found = self._client.network, dict[Place, imports.Filled | ClientError]()
+        network, found = self._client.network, dict[SourcePartition, imports.Filled | ClientError]()
         deadline_s = network.now_s() + self._client.timeout_s
         while True:
-            places = {self._partition(place): place for place in pieces}
+            partitions = {
+                self._partition(topic_partition): topic_partition for topic_partition in pieces
+            }
             sent = {
-                partition: pieces[place]._replace(topic_id=self._ids[place.topic_id])
-                for partition, place in places.items()
+                partition: pieces[topic_partition]._replace(
+                    topic_id=self._ids[topic_partition.topic_id]
+                )
+                for partition, topic_partition in partitions.items()
             }
             for partition, result in (await imports.append(self._client, sent)).items():
-                found[places[partition]] = result
+                found[partitions[partition]] = result
                 if not isinstance(result, ClientError):
-                    self._starts[places[partition]] = result.log_start
+                    self._starts[partitions[partition]] = result.log_start
             pieces = {
-                place: piece
-                for place, piece in pieces.items()
-                if isinstance(error := found[place], ClientError) and error.code in _TOO_NEW
+                topic_partition: piece
+                for topic_partition, piece in pieces.items()
+                if isinstance(error := found[topic_partition], ClientError)
+                and error.code in _TOO_NEW
             }
             if not pieces or network.now_s() > deadline_s:
                 return found
             await network.sleep(self._client.retry.backoff_s)
 
-    def read_back(self, place: Place, position: Position) -> Read:
+    def read_back(self, partition: SourcePartition, position: Position) -> Read:
         """See `Target`."""
-        return partial(self._read, self._partition(place))
+        return partial(self._read, self._partition(partition))
 
     async def _read(self, partition: TopicPartition, start: int, end: int) -> Chunk | Cause:
         try:
@@ -384,17 +395,17 @@ class ClusterTarget:
         return chunk
 
     async def write(
-        self, chunks: Mapping[Place, Chunk], positions: Mapping[Place, Position]
-    ) -> dict[Place, Cause]:
+        self, chunks: Mapping[SourcePartition, Chunk], positions: Mapping[SourcePartition, Position]
+    ) -> dict[SourcePartition, Cause]:
         """See `Target`."""
-        calls: list[dict[Place, imports.Piece]] = []
+        calls: list[dict[SourcePartition, imports.Piece]] = []
         size = CALL_BYTES
-        for place, chunk in chunks.items():
+        for partition, chunk in chunks.items():
             if (size := size + len(chunk.batches)) > CALL_BYTES or not calls:
                 calls.append({})
                 size = len(chunk.batches)
-            is_first = chunk.start == positions[place].first
-            calls[-1][place] = imports.Piece(
+            is_first = chunk.start == positions[partition].first
+            calls[-1][partition] = imports.Piece(
                 offset=0 if is_first else chunk.start,
                 batches=chunk.batches,
                 end=chunk.end,
@@ -402,16 +413,16 @@ class ClusterTarget:
             )
         failed = {}
         for found in await self._client.network.gather([self._append(each) for each in calls]):
-            for place, result in found.items():
+            for partition, result in found.items():
                 if isinstance(result, ClientError):
-                    failed[place] = _unwritten(chunks[place], result)
+                    failed[partition] = _unwritten(chunks[partition], result)
                     self._recheck_s = 0.0
         return failed
 
     # --- all else
 
     async def finish(
-        self, source: Survey, positions: Mapping[Place, Position], faults: list[Fault]
+        self, source: Survey, positions: Mapping[SourcePartition, Position], faults: list[Fault]
     ) -> None:
         """See `Target`."""
         stopped = {fault.topic for fault in faults if fault.kind is not Kind.UNAVAILABLE}
@@ -420,11 +431,11 @@ class ClusterTarget:
             [t for t in source.topics if t.id in self._rooms and t.id in self._topics], positions
         )
         trims = {
-            place: imports.Piece(at.offset, b"", at.offset, span.start)
+            partition: imports.Piece(at.offset, b"", at.offset, span.start)
             for topic in self._topics.values()
-            for place, span in topic.spans()
-            if span and (at := positions.get(place))
-            if self._starts.get(place, 0) < span.start <= at.offset
+            for partition, span in topic.spans()
+            if span and (at := positions.get(partition))
+            if self._starts.get(partition, 0) < span.start <= at.offset
         }
         if trims:
             results(await self._append(trims))
@@ -433,29 +444,37 @@ class ClusterTarget:
         await self._groups.write(offsets_by_group)
         await self.state.security(source)
 
-    async def _write_rooms(self, topics: list[Topic], positions: Mapping[Place, Position]) -> None:
+    async def _write_rooms(
+        self, topics: list[Topic], positions: Mapping[SourcePartition, Position]
+    ) -> None:
         """If a backup does not say which records are done, all of them count as done."""
         states = {}
         for topic in topics:
-            for place in [place for place, _ in topic.spans() if place in positions]:
+            for topic_partition in [
+                topic_partition
+                for topic_partition, _ in topic.spans()
+                if topic_partition in positions
+            ]:
                 if not topic.rooms and self._restore:
-                    states[place] = delays.all_done(positions[place].offset)
-                elif topic.rooms and (state := topic.rooms[place.partition]) and state.data:
-                    states[place] = state.data
+                    states[topic_partition] = delays.all_done(positions[topic_partition].offset)
+                elif (
+                    topic.rooms and (state := topic.rooms[topic_partition.partition]) and state.data
+                ):
+                    states[topic_partition] = state.data
         new = {
             self._partition(p): own for p, own in states.items() if self._room_states.get(p) != own
         }
         await rooms.write_states(self._client, new)
         self._room_states = states
 
-    def _offsets(self, group: Group, positions: Mapping[Place, Position]) -> Offsets:
+    def _offsets(self, group: Group, positions: Mapping[SourcePartition, Position]) -> Offsets:
         """A group is never ahead of the records that are here."""
         found = {}
         for each in group.offsets:
-            place = Place(each.topic_id, each.partition)
-            if each.topic_id in self._topics and place in positions:
-                found[self._partition(place)] = replace(
-                    each, offset=min(each.offset, positions[place].offset), done=0
+            partition = SourcePartition(each.topic_id, each.partition)
+            if each.topic_id in self._topics and partition in positions:
+                found[self._partition(partition)] = replace(
+                    each, offset=min(each.offset, positions[partition].offset), done=0
                 )
         return found
 

@@ -40,10 +40,10 @@ from partitions.copy.model import (
     Exists,
     Fault,
     Kind,
-    Place,
     Position,
     Refused,
     Selection,
+    SourcePartition,
     Survey,
     Topic,
 )
@@ -103,7 +103,9 @@ class MirrorTarget(ClusterTarget):
             return Cause(Kind.RECREATED, 0, -1, text)
         return super().obstacle(source, topic, entries)
 
-    async def begin(self, source: Survey, positions: dict[Place, Position]) -> dict[str, Cause]:
+    async def begin(
+        self, source: Survey, positions: dict[SourcePartition, Position]
+    ) -> dict[str, Cause]:
         """Create or update the copies of the topics, and return why some cannot be written. After
         a promotion of all, this raises NothingToMirror before it changes even a setting."""
         await imports.require(self._client)
@@ -176,64 +178,67 @@ class MirrorTarget(ClusterTarget):
 
     async def _go_on_if_purged(self, source: Survey, topic: Topic) -> None:
         """Earlier releases stopped at every purge, and groups may have moved on since a stop."""
-        spans = {TopicPartition(topic.name, place.partition): span for place, span in topic.spans()}
+        spans = {
+            TopicPartition(topic.name, topic_partition.partition): span
+            for topic_partition, span in topic.spans()
+        }
         ends = await offsets.list_offsets(self._client, dict.fromkeys(spans, offsets.LATEST))
-        for place, span in spans.items():
-            if span is None or isinstance(end := ends[place], ClientError):
+        for topic_partition, span in spans.items():
+            if span is None or isinstance(end := ends[topic_partition], ClientError):
                 return
-            if end.offset < span.start and not is_purged(source, topic, place.partition):
+            if end.offset < span.start and not is_purged(source, topic, topic_partition.partition):
                 return
         change = {imports.SOURCE: marks.encode(self.mark(source, topic))}
         await configs.alter(self._client, ResourceType.TOPIC, {topic.name: change})
 
-    async def _position(self, place: Place, filled: imports.Filled) -> Position:
+    async def _position(self, topic_partition: SourcePartition, filled: imports.Filled) -> Position:
         """Timestamps of records are their producers' own. So the journal says how old the copy of a
         compacted topic is."""
-        position = await super()._position(place, filled)
-        topic, partition = self._topics[place.topic_id], self._partition(place)
+        position = await super()._position(topic_partition, filled)
+        topic, partition = self._topics[topic_partition.topic_id], self._partition(topic_partition)
         if topic.tombstones_ms is None:
             return position._replace(
                 last_batch=await resuming.last_batch(self._client, partition, filled)
             )
-        recorded = self.journal.section(CURRENT).get(_key(place))
+        recorded = self.journal.section(CURRENT).get(_key(topic_partition))
         if recorded is None:
-            await self._doubts.add_precaution(*self._in_copy(place), filled.end)
+            await self._doubts.add_precaution(*self._in_copy(topic_partition), filled.end)
         since_ms, end = map(int, recorded or ["0", "0"])
         if end <= filled.end and 0 <= position.since_ms - since_ms < topic.tombstones_ms / 2:
             return position._replace(since_ms=since_ms)
         return position._replace(since_ms=0)
 
-    def _in_copy(self, place: Place) -> tuple[str, int]:
-        return self._ids[place.topic_id].hex(), place.partition
+    def _in_copy(self, topic_partition: SourcePartition) -> tuple[str, int]:
+        return self._ids[topic_partition.topic_id].hex(), topic_partition.partition
 
     async def write(
-        self, chunks: Mapping[Place, Chunk], positions: Mapping[Place, Position]
-    ) -> dict[Place, Cause]:
+        self, chunks: Mapping[SourcePartition, Chunk], positions: Mapping[SourcePartition, Position]
+    ) -> dict[SourcePartition, Cause]:
         """Record first what a later process could not tell from the records."""
         now_ms, begun, doubts = self._client.network.wall_ms(), {}, {}
-        for place, chunk in chunks.items():
-            topic, at = self._topics[place.topic_id], positions[place]
+        for partition, chunk in chunks.items():
+            topic, at = self._topics[partition.topic_id], positions[partition]
             if topic.tombstones_ms is not None and at.offset == at.first:
-                begun[_key(place)] = [str(at.since_ms), "0"]
+                begun[_key(partition)] = [str(at.since_ms), "0"]
             if may_lack_tombstones(topic, at, chunk, now_ms):
-                doubts[self._in_copy(place)] = chunk.end
+                doubts[self._in_copy(partition)] = chunk.end
         await self.journal.record(CURRENT, begun)
         await self._doubts.add(doubts)
         return await super().write(chunks, positions)
 
     async def compare_keys(
-        self, positions: Mapping[Place, Position], skipped: Collection[str]
+        self, positions: Mapping[SourcePartition, Position], skipped: Collection[str]
     ) -> list[tuple[Topic, int, Cause]]:
         """Settle the doubts about partitions that are copied to their ends, except in the topics
         with these names."""
         found = []
         for topic in [each for each in self._topics.values() if each.name not in skipped]:
-            for place, span in topic.spans():
-                copy_id, number = self._in_copy(place)
-                end, at = self._doubts.end(copy_id, number), positions.get(place)
+            for topic_partition, span in topic.spans():
+                copy_id, number = self._in_copy(topic_partition)
+                end, at = self._doubts.end(copy_id, number), positions.get(topic_partition)
                 if end is None or not span or not at or at.offset < max(end, span.end):
                     continue
-                partition = self._partition(place)
+                partition = self._partition(topic_partition)
                 if cause := await self._doubts.settle(
                     self._source, self._client, partition, copy_id
                 ):
@@ -264,7 +269,9 @@ class MirrorTarget(ClusterTarget):
             self.differs(text)
         await self._settings.follow(topic, own, changes, partial(self._alter, topic))
 
-    async def _write_rooms(self, topics: list[Topic], positions: Mapping[Place, Position]) -> None:
+    async def _write_rooms(
+        self, topics: list[Topic], positions: Mapping[SourcePartition, Position]
+    ) -> None:
         known = self.journal.section(ROOMS)
         upgraded = [topic.id for topic in topics if any(topic.rooms) and known.get(topic.id)]
         stateless = {t.id: [STATELESS] for t in topics if not t.rooms and t.id not in known}
@@ -272,13 +279,13 @@ class MirrorTarget(ClusterTarget):
         await super()._write_rooms(topics, positions)
         await self.journal.record(ROOMS, {topic.id: [] for topic in topics if any(topic.rooms)})
 
-    async def _record_times(self, positions: Mapping[Place, Position]) -> None:
+    async def _record_times(self, positions: Mapping[SourcePartition, Position]) -> None:
         known, times = self.journal.section(CURRENT), {}
-        for place, at in positions.items():
-            if (topic := self._topics.get(place.topic_id)) and topic.tombstones_ms is not None:
-                moved_ms = abs(at.since_ms - int(known.get(_key(place), ["0"])[0]))
-                if _key(place) not in known or 0 < topic.tombstones_ms < 10 * moved_ms:
-                    times[_key(place)] = [str(at.since_ms), str(at.offset)]
+        for partition, at in positions.items():
+            if (topic := self._topics.get(partition.topic_id)) and topic.tombstones_ms is not None:
+                moved_ms = abs(at.since_ms - int(known.get(_key(partition), ["0"])[0]))
+                if _key(partition) not in known or 0 < topic.tombstones_ms < 10 * moved_ms:
+                    times[_key(partition)] = [str(at.since_ms), str(at.offset)]
         await self.journal.record(CURRENT, times)
 
     async def _is_promoted(self, topic: Topic, here: survey.Listed) -> bool:
@@ -300,7 +307,7 @@ class MirrorTarget(ClusterTarget):
         return [name for name in self._held if self._wanted(name)]
 
     async def finish(
-        self, source: Survey, positions: Mapping[Place, Position], faults: list[Fault]
+        self, source: Survey, positions: Mapping[SourcePartition, Position], faults: list[Fault]
     ) -> None:
         """Write the groups, rules, quotas and users. The groups of a topic that was promoted during
         this cycle keep the offsets that they have here."""
@@ -353,7 +360,7 @@ class Mirror(Copier):
         )
         self._clients = source, target
 
-    async def _copy(self, tasks: dict[Place, Task], survey: Survey) -> None:
+    async def _copy(self, tasks: dict[SourcePartition, Task], survey: Survey) -> None:
         """Keys are compared after the records, and before anything counts on these."""
         await super()._copy(tasks, survey)
         faulty = {fault.topic for fault in self._faults}
@@ -389,8 +396,8 @@ class Mirror(Copier):
         return done
 
 
-def _key(place: Place) -> str:
-    return f"{place.topic_id} {place.partition}"
+def _key(topic_partition: SourcePartition) -> str:
+    return f"{topic_partition.topic_id} {topic_partition.partition}"
 
 
 async def _is_one_cluster(source: Client, target: Client) -> bool:

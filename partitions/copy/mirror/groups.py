@@ -63,13 +63,13 @@ class GroupFollower(GroupWriter):
         # Another copier may have had a later survey, so only the source can confirm a reset.
         latest = await positions_of(self._source, group) if ahead else {}
         changes, claims = {}, {}
-        for place, each in wanted.items():
-            key, here = _key(group, each), present.get(place)
+        for partition, each in wanted.items():
+            key, here = _key(group, each), present.get(partition)
             recorded = self._recorded(group, each)
             own = _own_offset(recorded, here, each.offset)
             offset = each.offset
             if here and here.offset > offset:
-                offset = min(here.offset, max(own, latest.get(place, here).offset))
+                offset = min(here.offset, max(own, latest.get(partition, here).offset))
             if own > each.offset:
                 self._state.differs(
                     f"group {group.name} has committed in this cluster, and is not set back"
@@ -78,14 +78,14 @@ class GroupFollower(GroupWriter):
                 here and own < offset == each.offset and here.metadata != each.metadata
             )
             if here is None or here.offset != offset or has_new_metadata:
-                changes[place] = Position(offset, each.metadata)
-            if place in changes or not recorded:
+                changes[partition] = Position(offset, each.metadata)
+            if partition in changes or not recorded:
                 claims[key] = [str(own), str(here.offset if here else offset), str(offset)]
         await self._journal.record(OFFSETS, claims)
         changes = await _unless_moved(self._client, group, changes, present)
         await commit(self._client, group, changes)
         # From now on, a commit of the former offset is the group's own.
-        written = [_key(group, wanted[place]) for place in changes]
+        written = [_key(group, wanted[partition]) for partition in changes]
         await self._journal.record(OFFSETS, {k: [claims[k][0], claims[k][-1]] for k in written})
 
     async def remove_deleted(self, source: Survey, topics: Mapping[str, Topic]) -> None:
@@ -96,8 +96,8 @@ class GroupFollower(GroupWriter):
         for key in self._journal.section(OFFSETS):
             topic_id, number, name = key.split(" ", 2)
             if key not in live and topic_id in topics:
-                place = TopicPartition(topics[topic_id].name, int(number))
-                missing.setdefault(name, {})[place] = key
+                partition = TopicPartition(topics[topic_id].name, int(number))
+                missing.setdefault(name, {})[partition] = key
         if not missing:
             return
         listed, failures = await descriptions.list_groups(self._client)
@@ -120,17 +120,17 @@ class GroupFollower(GroupWriter):
             in_source = await survey.positions_by_name(self._source, group.name, group.is_share)
         except ClientError:  # The offsets stay, and `status` names them.
             return
-        filled = await imports.sources(self._client, {place.topic for place in keys})
+        filled = await imports.sources(self._client, {partition.topic for partition in keys})
         gone = {p: key for p, key in keys.items() if p not in in_source and p.topic in filled}
         present = await positions_of(self._client, group)
         recorded = self._journal.section(OFFSETS)
-        places = {
-            place
-            for place, at in present.items()
-            if place in gone and _is_the_mirrors(recorded.get(gone[place], ()), at.offset)
+        partitions = {
+            partition
+            for partition, at in present.items()
+            if partition in gone and _is_the_mirrors(recorded.get(gone[partition], ()), at.offset)
         }
         try:
-            await _delete(self._client, group, places, present)
+            await _delete(self._client, group, partitions, present)
         except ClientError as error:
             if error.code not in _IN_USE:  # else the offsets are those of its members now
                 raise
@@ -143,16 +143,16 @@ def _is_the_mirrors(recorded: Sequence[str], offset: int) -> bool:
 
 
 async def _delete(
-    client: Client, group: Group, places: Collection[TopicPartition], present: Positions
+    client: Client, group: Group, partitions: Collection[TopicPartition], present: Positions
 ) -> None:
     """A share group can only lose the offsets of whole topics."""
     codes: Collection[int] = ()
     if group.is_share:
-        names = {p.topic for p in places} - {p.topic for p in present if p not in places}
+        names = {p.topic for p in partitions} - {p.topic for p in present if p not in partitions}
         if names:
             codes = (await resets.forget_topics(client, group.name, sorted(names))).values()
-    elif places:
-        codes = (await resets.delete_offsets(client, group.name, sorted(places))).values()
+    elif partitions:
+        codes = (await resets.delete_offsets(client, group.name, sorted(partitions))).values()
     for code in filter(None, codes):
         raise ClientError.of(code)
 
@@ -180,9 +180,10 @@ async def _unless_moved(
     """Kafka has no conditional commit, so this looks once more just before it."""
     now = await positions_of(client, group) if changes else {}
     return {
-        place: change
-        for place, change in changes.items()
-        if place not in now or (place in before and now[place].offset == before[place].offset)
+        partition: change
+        for partition, change in changes.items()
+        if partition not in now
+        or (partition in before and now[partition].offset == before[partition].offset)
     }
 
 

@@ -129,12 +129,12 @@ class Opening:
             await self._without_state(room, redelivers=redelivers, is_forced=is_forced)
         return None
 
-    def _places(self, room: str) -> list[TopicPartition]:
+    def _topic_partitions(self, room: str) -> list[TopicPartition]:
         return [TopicPartition(room, number) for number in range(len(self._ends[room]))]
 
     async def _has_progress(self, room: str) -> bool:
         """The journal may be lost, and that must not cost the records that wait."""
-        states = results(await delays.export_state(self._target, self._places(room)))
+        states = results(await delays.export_state(self._target, self._topic_partitions(room)))
         return any(state != delays.all_done(0) for state in states.values())
 
     async def _without_state(self, room: str, *, redelivers: bool, is_forced: bool) -> None:
@@ -142,7 +142,11 @@ class Opening:
         if redelivers or is_forced:
             self.differences.append(rooms.stateless_text(room, redelivers=redelivers))
         if not redelivers:
-            places = self._places(room)
-            ends = await offsets.list_offsets(self._target, dict.fromkeys(places, offsets.LATEST))
-            states = {place: delays.all_done(end.offset) for place, end in results(ends).items()}
+            partitions = self._topic_partitions(room)
+            ends = await offsets.list_offsets(
+                self._target, dict.fromkeys(partitions, offsets.LATEST)
+            )
+            states = {
+                partition: delays.all_done(end.offset) for partition, end in results(ends).items()
+            }
             await rooms.write_states(self._target, states)

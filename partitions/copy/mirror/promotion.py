@@ -191,19 +191,19 @@ class Promotion:
 
     async def _tail(self, source: Client, there: Survey, partition: Partition) -> str | None:
         """Equal ends do not show equal records: a source may have lost some, and got others."""
-        place, end = TopicPartition(*partition[:2]), partition.end or 0
-        (topic,) = [each for each in there.topics if each.name == place.topic]
-        span = topic.partitions[place.partition]
+        topic_partition, end = TopicPartition(*partition[:2]), partition.end or 0
+        (topic,) = [each for each in there.topics if each.name == topic_partition.topic]
+        span = topic.partitions[topic_partition.partition]
         start = max(end - tails.TAIL_OFFSETS, span.start if span else end)
-        theirs = await tails.between(source, place, start, end)
-        ours = await tails.between(self._target, place, start, end)
+        theirs = await tails.between(source, topic_partition, start, end)
+        ours = await tails.between(self._target, topic_partition, start, end)
         if theirs is None or ours is None:
             return None
         # Each cluster compacts by itself.
         is_compacted = topic.tombstones_ms is not None
         compared = theirs.keys() & ours.keys() if is_compacted else theirs.keys() | ours.keys()
         differing = [each for each in sorted(compared) if theirs.get(each) != ours.get(each)]
-        name = f"{place.topic}-{place.partition}"
+        name = f"{topic_partition.topic}-{topic_partition.partition}"
         return f"{name}: the record at offset {differing[0]} differs" if differing else None
 
 

@@ -72,8 +72,10 @@ async def status(target: Client, source: Client | None, wanted: Callable[[str], 
     mirrored = await marks.mirrored(target)
     own = {name: mark for name, mark in mirrored.items() if wanted(name)}
     listed = (await target.metadata(own)).topics if own else []
-    places = [TopicPartition(t.name or "", n) for t in listed for n in range(len(t.partitions))]
-    found = await offsets.list_offsets(target, dict.fromkeys(places, offsets.LATEST))
+    topic_partitions = [
+        TopicPartition(t.name or "", n) for t in listed for n in range(len(t.partitions))
+    ]
+    found = await offsets.list_offsets(target, dict.fromkeys(topic_partitions, offsets.LATEST))
     ends = {p: None if isinstance(at, ClientError) else at.offset for p, at in found.items()}
     there, findings = None, list[Finding]()
     reasons = {name: mark.stopped for name, mark in own.items()}
@@ -296,17 +298,22 @@ def _why_stopped(mark: CopyMark, source: Survey, topic: Topic | None) -> str | N
 
 
 def _partition(
-    place: TopicPartition, end: int | None, topics: Mapping[str, Topic], reason: str | None
+    topic_partition: TopicPartition,
+    end: int | None,
+    topics: Mapping[str, Topic],
+    reason: str | None,
 ) -> Partition:
-    spans = topics[place.topic].partitions if place.topic in topics else []
-    span: Span | None = spans[place.partition] if place.partition < len(spans) else None
+    spans = topics[topic_partition.topic].partitions if topic_partition.topic in topics else []
+    span: Span | None = (
+        spans[topic_partition.partition] if topic_partition.partition < len(spans) else None
+    )
     if reason is not None:
-        return Partition(*place, State.STOPPED, end, reason=reason)
+        return Partition(*topic_partition, State.STOPPED, end, reason=reason)
     if span is None or end is None:
-        return Partition(*place, State.UNKNOWN, end, None if span is None else span.end)
+        return Partition(*topic_partition, State.UNKNOWN, end, None if span is None else span.end)
     if end > span.end:
         reason = f"the source ends at offset {span.end}, before the copy: it has lost records"
-        return Partition(*place, State.STOPPED, end, span.end, reason=reason)
-    watermark = topics[place.topic].watermarks.get(place.partition, span.end)
+        return Partition(*topic_partition, State.STOPPED, end, span.end, reason=reason)
+    watermark = topics[topic_partition.topic].watermarks.get(topic_partition.partition, span.end)
     state = State.CURRENT if end == watermark else State.BEHIND
-    return Partition(*place, state, end, span.end, watermark - max(end, span.start))
+    return Partition(*topic_partition, state, end, span.end, watermark - max(end, span.start))

@@ -18,10 +18,10 @@ async def has_the_last_records(source: Client, target: Client, topic: Topic) -> 
     """Does the target have the last records of each partition, at their offsets? A topic without
     records proves nothing, so the answer is no."""
     is_shown = False
-    for place, span in topic.spans():
+    for topic_partition, span in topic.spans():
         if span is None:
             return False
-        partition = TopicPartition(topic.name, place.partition)
+        partition = TopicPartition(topic.name, topic_partition.partition)
         start = max(span.end - TAIL_OFFSETS, span.start)
         ours = await between(target, partition, start, span.end)
         if ours is None or ours != await between(source, partition, start, span.end):
@@ -31,14 +31,14 @@ async def has_the_last_records(source: Client, target: Client, topic: Topic) -> 
 
 
 async def between(
-    client: Client, place: TopicPartition, start: int, end: int
+    client: Client, partition: TopicPartition, start: int, end: int
 ) -> dict[int, Record] | None:
     """Return the records that consumers see between two offsets, or None if they are deleted or
     cannot be read."""
     found: dict[int, Record] = {}
     try:
         while start < end:
-            some, start = await read_some(client, place, start, end)
+            some, start = await read_some(client, partition, start, end)
             found |= {each.offset: each for each in some}
     except Unavailable:
         return None
@@ -50,12 +50,14 @@ async def between(
 
 
 async def read_some(
-    client: Client, place: TopicPartition, start: int, end: int
+    client: Client, topic_partition: TopicPartition, start: int, end: int
 ) -> tuple[list[Record], int]:
     """Return the records of one fetch that consumers see, and the offset after them."""
-    part = await records.fetch(client, place, start, committed=True)
+    part = await records.fetch(client, topic_partition, start, committed=True)
     aborted = [(e.first_offset, e.producer_id) for e in part.aborted_transactions or ()]
-    unreadable = f"{place.topic}-{place.partition} cannot be read at offset {start}"
+    unreadable = (
+        f"{topic_partition.topic}-{topic_partition.partition} cannot be read at offset {start}"
+    )
     try:
         chunk = chunk_of(whole(part.records or b""), start, end, aborted)
         batches = split_batches(chunk.batches)

@@ -56,15 +56,15 @@ class Doubts:
         ]
 
     async def settle(
-        self, source: Client, target: Client, place: TopicPartition, copy_id: str
+        self, source: Client, target: Client, topic_partition: TopicPartition, copy_id: str
     ) -> Cause | None:
         """Compare the keys, and end the doubt. Returns why the copy is not known to be right."""
-        key = _key(copy_id, place.partition)
+        key = _key(copy_id, topic_partition.partition)
         if (recorded := self._journal.section(DOUBTS).get(key)) is None:
             return None
         end = int(recorded[0])
         try:
-            if count := await deleted_keys(source, target, place):
+            if count := await deleted_keys(source, target, topic_partition):
                 text = f"the copy has {count} key(s) whose tombstones the source has removed"
                 return Cause(Kind.TOMBSTONES, 0, end, text)
         except TooManyKeys:
@@ -83,33 +83,33 @@ def _key(copy_id: str, partition: int) -> str:
     return f"{copy_id} {partition}"
 
 
-async def deleted_keys(source: Client, target: Client, place: TopicPartition) -> int:
+async def deleted_keys(source: Client, target: Client, partition: TopicPartition) -> int:
     """Count the keys that have a value in the copy, and no record in the source. Both clusters may
     compact meanwhile. Raises TooManyKeys, ClientError and Unavailable."""
-    start = await _offset(source, place, offsets.EARLIEST)
-    keys = await _keys_with_values(target, place, start)
+    start = await _offset(source, partition, offsets.EARLIEST)
+    keys = await _keys_with_values(target, partition, start)
     # A record that is compacted before it is read has a successor, perhaps beyond the former end.
     at = start
     for _ in range(_PASSES_MAX):
-        if not keys or at >= (end := await _offset(source, place, offsets.LATEST)):
+        if not keys or at >= (end := await _offset(source, partition, offsets.LATEST)):
             break
         while keys and at < end:
-            found, at = await tails.read_some(source, place, at, end)
+            found, at = await tails.read_some(source, partition, at, end)
             keys.difference_update([hash(record.key) for record in found])
     if keys:
         # Retention may have moved on. And the target may have removed a value with its tombstone
         # after the value was read.
-        start = await _offset(source, place, offsets.EARLIEST)
-        keys &= await _keys_with_values(target, place, start)
+        start = await _offset(source, partition, offsets.EARLIEST)
+        keys &= await _keys_with_values(target, partition, start)
     return len(keys)
 
 
-async def _keys_with_values(client: Client, place: TopicPartition, start: int) -> set[int]:
+async def _keys_with_values(client: Client, partition: TopicPartition, start: int) -> set[int]:
     keys: set[int] = set()
-    at = max(start, await _offset(client, place, offsets.EARLIEST))
-    end = await _offset(client, place, offsets.LATEST)
+    at = max(start, await _offset(client, partition, offsets.EARLIEST))
+    end = await _offset(client, partition, offsets.LATEST)
     while at < end:
-        found, at = await tails.read_some(client, place, at, end)
+        found, at = await tails.read_some(client, partition, at, end)
         for record in found:
             (keys.discard if record.value is None else keys.add)(hash(record.key))
         if len(keys) > KEYS_MAX:
@@ -117,5 +117,7 @@ async def _keys_with_values(client: Client, place: TopicPartition, start: int) -
     return keys
 
 
-async def _offset(client: Client, place: TopicPartition, time: int) -> int:
-    return results(await offsets.list_offsets(client, {place: time}, committed=True))[place].offset
+async def _offset(client: Client, partition: TopicPartition, time: int) -> int:
+    return results(await offsets.list_offsets(client, {partition: time}, committed=True))[
+        partition
+    ].offset

@@ -19,9 +19,9 @@ from partitions.delays.index.run_format import (
     HEADER_BYTES,
     Chunk,
     Extent,
+    FileRange,
     Keys,
     Page,
-    Place,
     decode_directory,
     decode_header,
 )
@@ -55,7 +55,9 @@ class Run:
         self.path = path
         self.extent = extent
         self.count = pages[-1].stop if pages else 0
-        self.size_bytes = pages[-1].place.position + pages[-1].place.length if pages else 0
+        self.size_bytes = (
+            pages[-1].file_range.position + pages[-1].file_range.length if pages else 0
+        )
         self.unwritten: bytes | None = None
         """The content of the file, until that is written."""
         self.replaces: list[str] = []
@@ -82,8 +84,10 @@ class Run:
         header = decode_header(_read(files, path, HEADER_BYTES, 0))
         if header is None:
             raise Damaged(path, "it has no intact header")
-        extent, place = header
-        data = _checked(path, place, _read(files, path, place.length, place.position))
+        extent, file_range = header
+        data = _checked(
+            path, file_range, _read(files, path, file_range.length, file_range.position)
+        )
         return cls(files, path, extent, decode_directory(data))
 
     def is_finished(self, progress: DeliveryProgress) -> bool:
@@ -243,18 +247,18 @@ class Run:
 
     def _keys(self, page: Page) -> Keys:
         name = self._id, page.start
-        return self._files.tables.get(name, lambda: Keys(page, self._bytes(page.place)))
+        return self._files.tables.get(name, lambda: Keys(page, self._bytes(page.file_range)))
 
     def _chunk(self, page: Page, keys: Keys, at: int) -> Chunk:
-        size, place = keys.chunk(at)
+        size, file_range = keys.chunk(at)
         start = keys.chunk_stops[at - 1] if at else page.start
-        return Chunk(start, keys.chunk_stops[at], size, self._bytes(place))
+        return Chunk(start, keys.chunk_stops[at], size, self._bytes(file_range))
 
-    def _bytes(self, place: Place) -> bytes:
+    def _bytes(self, file_range: FileRange) -> bytes:
         if self.unwritten is not None:
-            return self.unwritten[place.position : place.position + place.length]
-        data = _read(self._files, self.path, place.length, place.position)
-        return _checked(self.path, place, data)
+            return self.unwritten[file_range.position : file_range.position + file_range.length]
+        data = _read(self._files, self.path, file_range.length, file_range.position)
+        return _checked(self.path, file_range, data)
 
 
 def _count_to(keys: Keys, key: Key) -> int:
@@ -284,7 +288,7 @@ def _read(files: FileCache, path: str, length: int, position: int) -> bytes:
         raise Damaged(path, "it is missing or unreadable") from error
 
 
-def _checked(path: str, place: Place, data: bytes) -> bytes:
-    if len(data) != place.length or crc32c(data) != place.crc:
-        raise Damaged(path, f"the {place.length} bytes at {place.position} have changed")
+def _checked(path: str, file_range: FileRange, data: bytes) -> bytes:
+    if len(data) != file_range.length or crc32c(data) != file_range.crc:
+        raise Damaged(path, f"the {file_range.length} bytes at {file_range.position} have changed")
     return data

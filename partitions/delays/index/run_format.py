@@ -1,12 +1,12 @@
 """The file of a run, and its writer.
 
-    header      the range of offsets, and the place of the directory
+    header      the range of offsets, and the file range of the directory
     for each page:
         chunks  the ends of some bodies, and those bodies; LZ4
-        keys    the due times and the offsets of the page's records, and the places of its chunks
+        keys    the due times and offsets of the page's records, and the file ranges of its chunks
     directory   a `Page` for each page
 
-A place has the CRC of the bytes at it, so all that is read is checked up to the header. Numbers are
+A file range has its bytes' CRC, so all that is read is checked up to the header. Numbers are
 in the machine's byte order; elsewhere the version does not match, and the run is rebuilt.
 """
 
@@ -37,7 +37,7 @@ _PAGE: Final = Struct("=11q")
 _CHUNK_FIELDS: Final = 5
 
 
-class Place(NamedTuple):
+class FileRange(NamedTuple):
     """Some bytes of the file."""
 
     position: int
@@ -68,7 +68,7 @@ class Page(NamedTuple):
     start: int
     stop: int
     """They are the run's records number `start` to `stop` - 1."""
-    place: Place
+    file_range: FileRange
 
 
 class Keys:
@@ -83,10 +83,10 @@ class Keys:
         """For each chunk, the number in the run of the record after it."""
         self.memory_bytes = len(data) + 600
 
-    def chunk(self, at: int) -> tuple[int, Place]:
-        """The decompressed size and the place of the page's chunk number `at`."""
+    def chunk(self, at: int) -> tuple[int, FileRange]:
+        """The decompressed size and the file range of the page's chunk number `at`."""
         _, size, position, length, crc = self._chunks[at * _CHUNK_FIELDS : (at + 1) * _CHUNK_FIELDS]
-        return size, Place(position, length, crc)
+        return size, FileRange(position, length, crc)
 
 
 class Chunk:
@@ -114,21 +114,21 @@ def _ends_bytes(count: int) -> int:
     return 4 * (count + 1)
 
 
-def decode_header(data: bytes) -> tuple[Extent, Place] | None:
-    """The extent and the place of the directory; None unless this is an intact header."""
+def decode_header(data: bytes) -> tuple[Extent, FileRange] | None:
+    """The extent and the file range of the directory; None unless this is an intact header."""
     fields = data[: _HEADER.size]
     if len(data) != HEADER_BYTES or data[_HEADER.size :] != _CRC.pack(crc32c(fields)):
         return None
     magic, version, *numbers = _HEADER.unpack(fields)
     if (magic, version) != (_MAGIC, _VERSION):
         return None
-    return Extent(*numbers[:4]), Place(*numbers[4:])
+    return Extent(*numbers[:4]), FileRange(*numbers[4:])
 
 
 def decode_directory(data: bytes) -> list[Page]:
     """The pages of a run."""
     return [
-        Page(row[:2], row[2:4], row[4], row[5], row[6], row[7], Place(row[8], row[9], row[10]))
+        Page(row[:2], row[2:4], row[4], row[5], row[6], row[7], FileRange(row[8], row[9], row[10]))
         for row in _PAGE.iter_unpack(data)
     ]
 
@@ -169,7 +169,9 @@ class RunWriter:
         """End the file, and return its header."""
         if self._dues:
             self._end_page()
-        rows = [_PAGE.pack(*page.first, *page.last, *page[2:6], *page.place) for page in self.pages]
+        rows = [
+            _PAGE.pack(*page.first, *page.last, *page[2:6], *page.file_range) for page in self.pages
+        ]
         fields = _HEADER.pack(_MAGIC, _VERSION, *extent, *self._put(b"".join(rows)))
         return fields + _CRC.pack(crc32c(fields))
 
@@ -179,10 +181,10 @@ class RunWriter:
         self._output, self.taken = [], self.size
         return data
 
-    def _put(self, data: bytes) -> Place:
+    def _put(self, data: bytes) -> FileRange:
         self._output.append(data)
         self.size += len(data)
-        return Place(self.size - len(data), len(data), crc32c(data))
+        return FileRange(self.size - len(data), len(data), crc32c(data))
 
     def _cut_chunks(self) -> None:
         ends, start = list(accumulate(map(len, self._bodies), initial=0)), 0
@@ -195,17 +197,19 @@ class RunWriter:
         del self._bodies[:count]
         ends = array("I", accumulate(map(len, bodies), initial=_ends_bytes(count)))
         data = ends.tobytes() + b"".join(bodies)
-        place = self._put(bytes(compress(Codec.LZ4, data)))
-        self._chunks += [self._count + len(self._dues) - len(self._bodies), len(data), *place]
+        file_range = self._put(bytes(compress(Codec.LZ4, data)))
+        self._chunks += [self._count + len(self._dues) - len(self._bodies), len(data), *file_range]
 
     def _end_page(self) -> None:
         if self._bodies:
             self._end_chunk(len(self._bodies))
         dues, offsets, start = self._dues, self._offsets, self._count
-        place = self._put(array("q", dues + offsets + self._chunks).tobytes())
+        file_range = self._put(array("q", dues + offsets + self._chunks).tobytes())
         self._count += len(dues)
         first, last = (dues[0], offsets[0]), (dues[-1], offsets[-1])
-        self.pages.append(Page(first, last, min(offsets), max(offsets), start, self._count, place))
+        self.pages.append(
+            Page(first, last, min(offsets), max(offsets), start, self._count, file_range)
+        )
         dues.clear()
         offsets.clear()
         self._chunks.clear()

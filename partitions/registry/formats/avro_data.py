@@ -204,7 +204,7 @@ class Converter:
     def _record(self, one: Type, value: dict[str, Any], path: str) -> dict[str, object]:
         unknown = value.keys() - {each.name for each in one.fields}
         if unknown and not self._is_default:
-            raise InvalidData(f"{_place(f'{path}.{min(unknown)}')} is not in {one.short_name}.")
+            raise InvalidData(f"{_location(f'{path}.{min(unknown)}')} is not in {one.short_name}.")
         record = {}
         for each in one.fields:
             inner = f"{path}.{each.name}"
@@ -214,7 +214,7 @@ class Converter:
                 defaults = Converter(self._budget, is_default=True)
                 record[each.name] = defaults.datum(each.type, each.source["default"], inner)
             else:
-                raise InvalidData(f"{_place(inner)} is missing, and has no default.")
+                raise InvalidData(f"{_location(inner)} is missing, and has no default.")
         return record
 
     def _branch(self, union: Type, value: Any, path: str) -> tuple[str, object]:
@@ -308,8 +308,8 @@ def _mismatch(path: str, value: object, expected: str) -> InvalidData:
     if isinstance(value, str):
         shown = f'"{brief(value, 60)}"'
     shown = shown or brief(value, 60).lower()
-    return InvalidData(f"{_place(path)} is {shown}, but must be {brief(expected, 300)}.")
+    return InvalidData(f"{_location(path)} is {shown}, but must be {brief(expected, 300)}.")
 
 
-def _place(path: str) -> str:
+def _location(path: str) -> str:
     return f"The field {brief(path.removeprefix('.'))}" if path else "It"

@@ -36,7 +36,7 @@ KEYWORDS: Final = {
 @dataclass(eq=False, slots=True)
 class Node:
     kind: str  # It is a type, a combination, or any, nothing, enum, const, not, if or ref.
-    place: str
+    pointer: str
     source: dict[str, Any] = field(default_factory=dict)
     parts: list[Node] = field(default_factory=list)  # These are alternatives, or a tuple's items.
     properties: dict[str, Node] = field(default_factory=dict)
@@ -67,19 +67,19 @@ class Builder:
     def build(self, document: Any, resolver: Resolver[Any]) -> Node:
         root = self._node(document, "#", resolver, enters=False)
         for node, ref, scope in self._refs:  # The list grows meanwhile.
-            node.parts.append(self._follow(ref, node.place, scope))
+            node.parts.append(self._follow(ref, node.pointer, scope))
         for node, _, _ in self._refs:
             chain = {node: None}
             while (last := next(reversed(chain)).parts[0]).kind == "ref":
                 self._budget.step()
                 if last in chain:
-                    raise InvalidSchema(f"The $ref at {brief(node.place)} leads only to itself.")
+                    raise InvalidSchema(f"The $ref at {brief(node.pointer)} leads only to itself.")
                 chain[last] = None
             for link in chain:
                 link.parts[0] = last
         return root
 
-    def _follow(self, ref: str, place: str, resolver: Resolver[Any]) -> Node:
+    def _follow(self, ref: str, pointer: str, resolver: Resolver[Any]) -> Node:
         self._budget.look()
         if urlsplit(ref).hostname == "json-schema.org":
             return Node("const", ref, {"const": ref})  # A meta-schema is compatible with itself.
@@ -87,71 +87,79 @@ class Builder:
             found = resolver.lookup(ref)
         except Unresolvable:
             raise InvalidSchema(
-                f'The $ref "{brief(ref)}" at {brief(place)} is neither in the schema nor in its '
+                f'The $ref "{brief(ref)}" at {brief(pointer)} is neither in the schema nor in its '
                 "references. Files and URLs are never read: register that schema under a "
                 "subject, and name it in a reference."
             ) from None
         return self._node(found.contents, ref, found.resolver, enters=False)
 
-    def _node(self, source: Any, place: str, resolver: Resolver[Any], enters: bool = True) -> Node:
+    def _node(
+        self, source: Any, pointer: str, resolver: Resolver[Any], enters: bool = True
+    ) -> Node:
         self._budget.step()
-        place = place if len(place) < 400 else "..." + place[-300:]
+        pointer = pointer if len(pointer) < 400 else "..." + pointer[-300:]
         if isinstance(source, bool):
-            return Node("any" if source else "nothing", place)
+            return Node("any" if source else "nothing", pointer)
         if not isinstance(source, dict):
             raise InvalidSchema(
-                f"What is at {brief(place)} is no schema: not an object or boolean."
+                f"What is at {brief(pointer)} is no schema: not an object or boolean."
             )
         if id(source) not in self._nodes:
             if enters:
                 resolver = resolver.in_subresource(self._draft.create_resource(source))
-            parts = self._parts(source, place, resolver) or [Node("any", place, source)]
-            whole = parts[0] if len(parts) == 1 else Node("allOf", place, source, parts)
+            parts = self._parts(source, pointer, resolver) or [Node("any", pointer, source)]
+            whole = parts[0] if len(parts) == 1 else Node("allOf", pointer, source, parts)
             self._nodes[id(source)] = whole
         return self._nodes[id(source)]
 
-    def _parts(self, source: dict[str, Any], place: str, resolver: Resolver[Any]) -> list[Node]:
+    def _parts(self, source: dict[str, Any], pointer: str, resolver: Resolver[Any]) -> list[Node]:
         parts = []
         if isinstance(source.get("$ref"), str):
-            parts.append(Node("ref", place, source))
+            parts.append(Node("ref", pointer, source))
             self._refs.append((parts[0], source["$ref"], resolver))
             if not self._is_modern:
                 return parts
-        parts += [Node(kind, place, source) for kind in ("enum", "const") if kind in source]
+        parts += [Node(kind, pointer, source) for kind in ("enum", "const") if kind in source]
         for kind in COMBINATIONS:
             if isinstance(source.get(kind), list):
-                parts.append(Node(kind, place, source, self._each(source, kind, place, resolver)))
+                parts.append(
+                    Node(kind, pointer, source, self._each(source, kind, pointer, resolver))
+                )
         if "not" in source:
-            parts.append(Node("not", place, source, [self._node(source["not"], place, resolver)]))
-        return parts + self._typed_parts(source, place, resolver)
+            parts.append(
+                Node("not", pointer, source, [self._node(source["not"], pointer, resolver)])
+            )
+        return parts + self._typed_parts(source, pointer, resolver)
 
     def _typed_parts(
-        self, source: dict[str, Any], place: str, resolver: Resolver[Any]
+        self, source: dict[str, Any], pointer: str, resolver: Resolver[Any]
     ) -> list[Node]:
         implied = [kind for kind, words in KEYWORDS.items() if source.keys() & words.split()]
         stated = source.get("type", [])
         kinds = stated if isinstance(stated, list) else [stated]
         if any(kind not in _TYPES for kind in kinds):
-            raise InvalidSchema(f"The type {brief(stated)} at {brief(place)} is not one of JSON's.")
-        parts = [self._typed(kind, source, place, resolver) for kind in dict.fromkeys(kinds)]
+            raise InvalidSchema(
+                f"The type {brief(stated)} at {brief(pointer)} is not one of JSON's."
+            )
+        parts = [self._typed(kind, source, pointer, resolver) for kind in dict.fromkeys(kinds)]
         if parts and isinstance(stated, list):
-            parts = [Node("anyOf", place, source, parts)]
+            parts = [Node("anyOf", pointer, source, parts)]
         others = [kind for kind in implied if not kinds or kind == "if"]
-        return parts + [self._typed(kind, source, place, resolver) for kind in others]
+        return parts + [self._typed(kind, source, pointer, resolver) for kind in others]
 
     def _typed(
-        self, kind: str, source: dict[str, Any], place: str, resolver: Resolver[Any]
+        self, kind: str, source: dict[str, Any], pointer: str, resolver: Resolver[Any]
     ) -> Node:
-        node = Node(kind, place, source)
+        node = Node(kind, pointer, source)
 
         def one(keyword: str) -> Node | None:
             if keyword not in source or (keyword.startswith("uneval") and not self._is_modern):
                 return None
-            return self._node(source[keyword], f"{place}/{keyword}", resolver)
+            return self._node(source[keyword], f"{pointer}/{keyword}", resolver)
 
         def named(keyword: str) -> dict[str, Node]:
             return {
-                name: self._node(inner, f"{place}/{keyword}/{name}", resolver)
+                name: self._node(inner, f"{pointer}/{keyword}/{name}", resolver)
                 for name, inner in (node.get(keyword, dict) or {}).items()
                 if not isinstance(inner, list)
             }
@@ -163,12 +171,12 @@ class Builder:
             node.unevaluated = one("unevaluatedProperties")
         elif kind == "array":
             if node.get("items", list) is not None:
-                node.parts = self._each(source, "items", place, resolver)
+                node.parts = self._each(source, "items", pointer, resolver)
                 node.additional = one("additionalItems")
             elif self._is_modern and (
                 node.get("prefixItems", list) or source.get("items") is False
             ):
-                node.parts = self._each(source, "prefixItems", place, resolver)
+                node.parts = self._each(source, "prefixItems", pointer, resolver)
                 node.additional = one("items")
             else:
                 node.items, node.additional = one("items"), one("additionalItems")
@@ -184,9 +192,9 @@ class Builder:
         return node
 
     def _each(
-        self, source: dict[str, Any], keyword: str, place: str, resolver: Resolver[Any]
+        self, source: dict[str, Any], keyword: str, pointer: str, resolver: Resolver[Any]
     ) -> list[Node]:
         return [
-            self._node(inner, f"{place}/{keyword}/{index}", resolver)
+            self._node(inner, f"{pointer}/{keyword}/{index}", resolver)
             for index, inner in enumerate(source.get(keyword, ()))
         ]

@@ -109,7 +109,7 @@ class Rules:
         if self._matched(fitting) >= min(len(ours), len(theirs)):
             return []
         cause = f"has parts in {self.sides.writer} that no part of its {reader.kind} accepts"
-        return [*nearest, Break("COMBINED_TYPE_SUBSCHEMAS_CHANGED", reader.place, cause)]
+        return [*nearest, Break("COMBINED_TYPE_SUBSCHEMAS_CHANGED", reader.pointer, cause)]
 
     def _distinct(self, node: Node) -> list[Node]:
         """The parts, with each repeated one once."""
@@ -159,7 +159,7 @@ class Rules:
                 kind = "NARROWED" if ours.keys() <= theirs.keys() else "CHANGED"
                 values = ", ".join(map(compact, lost[:20]))
                 cause = f"can be {values} in {self.sides.writer}, but not in {self.sides.reader}"
-                yield Break(f"ENUM_ARRAY_{kind}", reader.place, cause)
+                yield Break(f"ENUM_ARRAY_{kind}", reader.pointer, cause)
         elif reader.kind == "string" and (pattern := reader.get("pattern", str)) is not None:
             if (written := writer.get("pattern", str)) is None:
                 yield self._only("PATTERN_ADDED", reader, f"has the pattern {pattern}")
@@ -207,7 +207,9 @@ class Rules:
             elif not _is_open(writer) or ours.kind != "any":
                 model = "OPEN" if _is_open(writer) else "UNOPEN"
                 cause = f"is required without a default, and missing in {self.sides.writer}"
-                yield Break(f"REQUIRED_PROPERTY_ADDED_TO_{model}_CONTENT_MODEL", ours.place, cause)
+                yield Break(
+                    f"REQUIRED_PROPERTY_ADDED_TO_{model}_CONTENT_MODEL", ours.pointer, cause
+                )
 
     def _dependencies(self, reader: Node, writer: Node) -> Iterator[Break]:
         ours, theirs = (
@@ -245,13 +247,13 @@ class Rules:
                 return []
             cause = f"is not in {self.sides.writer}, which is open, so it can have any value there"
             cause += f". {_CLOSE_IT}" if what == "PROPERTY" else ""
-            return [Break(f"{what}_ADDED_TO_OPEN_CONTENT_MODEL", ours.place, cause)]
+            return [Break(f"{what}_ADDED_TO_OPEN_CONTENT_MODEL", ours.pointer, cause)]
         theirs = _covering(writer, name, self.sides.budget)
         found = list((yield ours, theirs)) if theirs else []
         if found and not is_forgiven:
             cause = f"does not accept all that {self.sides.writer} permits in its place"
             kind = f"{what}_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL"
-            found.append(Break(kind, ours.place, cause))
+            found.append(Break(kind, ours.pointer, cause))
         return found
 
     def _removed(self, reader: Node, theirs: Node, name: str, what: str) -> Steps[Node]:
@@ -264,11 +266,11 @@ class Rules:
             return found
         if not ours:
             cause = f"is not in {self.sides.reader}, which is closed"
-            found.append(Break(f"{what}_REMOVED_FROM_CLOSED_CONTENT_MODEL", theirs.place, cause))
+            found.append(Break(f"{what}_REMOVED_FROM_CLOSED_CONTENT_MODEL", theirs.pointer, cause))
         elif found:
             cause = f"does not fit what {self.sides.reader} permits in its place"
             kind = f"{what}_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL"
-            found.append(Break(kind, theirs.place, cause))
+            found.append(Break(kind, theirs.pointer, cause))
         return found
 
     def _further(self, reader: Node, writer: Node, what: str) -> Steps[Node]:
@@ -290,11 +292,11 @@ class Rules:
 
     def _only(self, kind: str, node: Node, demand: str) -> Break:
         cause = f"{brief(demand)} in {self.sides.reader}, but not in {self.sides.writer}"
-        return Break(kind, node.place, cause)
+        return Break(kind, node.pointer, cause)
 
     def _changed(self, kind: str, node: Node, verb: str, ours: object, theirs: object) -> Break:
         cause = f"{verb} {brief(theirs)} in {self.sides.writer}, but {brief(ours)} in "
-        return Break(kind, node.place, cause + self.sides.reader)
+        return Break(kind, node.pointer, cause + self.sides.reader)
 
 
 def _described(node: Node) -> str:

@@ -90,8 +90,8 @@ class JsonSchema(Schema):
             raise InvalidData(f"The schema cannot be applied: {brief(failure)}.") from None
         if error:
             path = error.json_path.removeprefix("$").removeprefix(".")
-            place = f"The field {brief(path)}" if path else "It"
-            raise InvalidData(f"{place} does not fit: {brief(error.message)}.")
+            location = f"The field {brief(path)}" if path else "It"
+            raise InvalidData(f"{location} does not fit: {brief(error.message)}.")
         return text.strip()  # Numbers keep all their digits.
 
 
@@ -186,7 +186,7 @@ def _check(document: Any, draft: _Draft, budget: limits.Budget) -> None:
     validator = jsonschema.validators.extend(draft.validator, keywords)
     first = next(validator(meta_schema, registry=_meta_schemas()).iter_errors(document), None)
     if error := first and best_match([first]):
-        place = "/".join(["#", *map(str, error.absolute_path)])
+        location = "/".join(["#", *map(str, error.absolute_path)])
         raise InvalidSchema(
-            f"The JSON Schema is invalid at {brief(place)}: {brief(error.message)}."
+            f"The JSON Schema is invalid at {brief(location)}: {brief(error.message)}."
         )

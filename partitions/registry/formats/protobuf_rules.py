@@ -62,7 +62,7 @@ class Message:
             return "map"
         return "group" if member.type == Field.TYPE_GROUP else "message"
 
-    def place(self, member: Field) -> str:
+    def location(self, member: Field) -> str:
         return f"the field {self.name}.{member.name} (number {member.number})"
 
 
@@ -108,24 +108,26 @@ class Rules:
     def _field(
         self, reader: Message, ours: Field, writer: Message, theirs: Field
     ) -> Steps[Message]:
-        place = "" if reader.proto.options.map_entry else reader.place(ours)
+        location = "" if reader.proto.options.map_entry else reader.location(ours)
         names = type_name(ours).removeprefix("."), type_name(theirs).removeprefix(".")
         kind = reader.kind(ours)
         if kind != writer.kind(theirs):
             kinds = f"a {kind} ({names[0]})", f"a {writer.kind(theirs)} ({names[1]})"
-            return [self._changed("FIELD_KIND_CHANGED", place, *kinds)]
+            return [self._changed("FIELD_KIND_CHANGED", location, *kinds)]
         if kind != "scalar":
             inner = reader.types[ours.type_name], writer.types[theirs.type_name]
             if kind != "map" and inner[0].name != inner[1].name:
-                return [self._changed("FIELD_NAMED_TYPE_CHANGED", place, *names)]
-            return [one._replace(field=one.field or place) for one in (yield inner)]
+                return [self._changed("FIELD_NAMED_TYPE_CHANGED", location, *names)]
+            return [one._replace(field=one.field or location) for one in (yield inner)]
         if _FAMILIES[ours.type] != _FAMILIES[theirs.type]:
-            return [self._changed("FIELD_SCALAR_KIND_CHANGED", place, *names)]
+            return [self._changed("FIELD_SCALAR_KIND_CHANGED", location, *names)]
         label, written = reader.label(ours), writer.label(theirs)
         # Repeated numbers are packed, and a reader that expects a single one drops them all.
         differs = label != written and (written == "repeated" or (label and written))
-        if differs and place and _FAMILIES[ours.type] != Field.TYPE_STRING:
-            return [self._changed("FIELD_NUMERIC_LABEL_CHANGED", place, label or "single", written)]
+        if differs and location and _FAMILIES[ours.type] != Field.TYPE_STRING:
+            return [
+                self._changed("FIELD_NUMERIC_LABEL_CHANGED", location, label or "single", written)
+            ]
         return []
 
     def _presence(self, reader: Message, writer: Message) -> Iterator[Break]:
@@ -134,7 +136,7 @@ class Rules:
         for one in reader.proto.field:
             if one.number not in theirs and one.label == Field.LABEL_REQUIRED:
                 cause = f"is required, and missing in {self.sides.writer}"
-                yield Break("REQUIRED_FIELD_ADDED", reader.place(one), cause)
+                yield Break("REQUIRED_FIELD_ADDED", reader.location(one), cause)
         # A oneof may go as a whole. Otherwise a lost member looks like a oneof that is not set.
         kept = {reader.oneof(one) for one in reader.proto.field}
         kept |= {writer.oneof(one) for one in writer.proto.field if one.number in ours}
@@ -142,10 +144,10 @@ class Rules:
             oneof = writer.oneof(one)
             if one.number not in ours and oneof and oneof in kept:
                 cause = f"of the oneof {oneof} is missing in {self.sides.reader}"
-                yield Break("ONEOF_FIELD_REMOVED", writer.place(one), cause)
+                yield Break("ONEOF_FIELD_REMOVED", writer.location(one), cause)
             elif one.number not in ours and one.label == Field.LABEL_REQUIRED:
                 cause = f"is required, and missing in {self.sides.reader}"
-                yield Break("REQUIRED_FIELD_REMOVED", writer.place(one), cause)
+                yield Break("REQUIRED_FIELD_REMOVED", writer.location(one), cause)
 
     def _oneofs(self, reader: Message, writer: Message) -> Iterator[Break]:
         """Fields that a writer can set together must not exclude each other for the reader."""
@@ -167,6 +169,6 @@ class Rules:
                     f"of which {self.sides.writer} can set several",
                 )
 
-    def _changed(self, kind: str, place: str, ours: str, theirs: str) -> Break:
+    def _changed(self, kind: str, location: str, ours: str, theirs: str) -> Break:
         cause = f"is {theirs} in {self.sides.writer}, but {ours} in {self.sides.reader}"
-        return Break(kind, place, cause)
+        return Break(kind, location, cause)

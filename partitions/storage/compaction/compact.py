@@ -1,9 +1,9 @@
 """The compaction of a log: reads its files, and writes new ones with the latest values.
 
-There are two passes, as in Kafka. The first reads the dirty part, for the last place of every key.
-The second reads everything, and writes what remains. If the keys do not fit in memory, the first
-covers a part only, and both are repeated on the new files. The log uses the result when it has
-adopted it: a crash leaves files that nothing refers to.
+There are two passes, as in Kafka. The first reads the dirty part, for the last position of every
+key. The second reads everything, and writes what remains. If the keys do not fit in memory, the
+first covers a part only, and both are repeated on the new files. The log uses the result when it
+has adopted it: a crash leaves files that nothing refers to.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from partitions.storage.compaction.filtering import (
     without_records,
 )
 from partitions.storage.compaction.job import Compacted, CompactionJob, Failure, Source
-from partitions.storage.compaction.latest_places import LatestPlaces
+from partitions.storage.compaction.latest_positions import LatestPositions
 from partitions.storage.compaction.pace import Pace
 from partitions.storage.compaction.reading import Reader
 from partitions.storage.compaction.transactions import AbortedTransactions
@@ -77,7 +77,7 @@ class _Rounds:
     def run(self) -> None:
         """Compact as much as fits in the key map."""
         job = self._job
-        latest = LatestPlaces(self._dirty_from)
+        latest = LatestPositions(self._dirty_from)
         if latest.read(self._keyed_batches(), job.key_map_bytes):
             latest.end = self._end
         is_last = latest.end == self._end
@@ -108,7 +108,7 @@ class _Rounds:
                 if not self._aborted.contain(header):
                     yield header, batch
 
-    def _rewrite(self, latest: LatestPlaces, writer: Writer) -> tuple[int, int, int]:
+    def _rewrite(self, latest: LatestPositions, writer: Writer) -> tuple[int, int, int]:
         """Write what remains; returns the records read, the records kept, and the unreadable
         batches."""
         now_ms = self._job.now_ms

@@ -18,7 +18,7 @@ from partitions.storage.compaction.job import CompactedSegment, Source
 from partitions.storage.errors import ADVICE
 from partitions.storage.files import FileCache
 from partitions.storage.offset_index import SparseIndex
-from partitions.storage.segment import BatchFile, Place
+from partitions.storage.segment import BatchFile, FilePosition
 from raftlog.errors import CorruptLog
 from raftlog.seams import File
 from raftlog.thresholds import threshold
@@ -78,9 +78,9 @@ class CompactedFile(BatchFile):
         """The file and its index."""
         return self.log_path, self.index_path
 
-    def place_before(self, offset: int) -> Place:
+    def position_before(self, offset: int) -> FilePosition:
         point = self.points.floor_offset(max(0, offset - self.base))
-        return Place(point.position, self.base + point.offset)
+        return FilePosition(point.position, self.base + point.offset)
 
     def read(self, length: int, position: int) -> bytes:
         """Bytes of the file, fewer if there are thousands of batches. Raises CorruptLog if a header
@@ -102,9 +102,9 @@ class CompactedFile(BatchFile):
         the file's bytes from `begin` on: most headers are there."""
         found, count, last = 0, 0, len(data) - CHECKED_BYTES
         while at < stop:
-            place = at - begin
-            if 0 <= place <= last:
-                header = data[place : place + CHECKED_BYTES]
+            position = at - begin
+            if 0 <= position <= last:
+                header = data[position : position + CHECKED_BYTES]
             else:
                 header = self.files.read(self.log_path, CHECKED_BYTES, at)
             found = crc32c(header, found)
@@ -114,12 +114,12 @@ class CompactedFile(BatchFile):
             raise self.corrupt(stop, "a batch's header before has changed")
         return count
 
-    def batch_at(self, position: int) -> Place:
+    def batch_at(self, position: int) -> FilePosition:
         """The start of the batch that has byte `position`, which is in the file."""
         point = self.points.point(self.points.number_at(position))
         for start, header in self.headers(point.position, self.size, self.base + point.offset):
             if start + header.size > position:
-                return Place(start, header.base_offset)
+                return FilePosition(start, header.base_offset)
         raise self.corrupt(position, "a batch is missing")
 
 

@@ -26,7 +26,7 @@ from partitions.records.compression import decompress, has_linked_blocks
 from partitions.records.header import CODEC_MASK, DELETE_HORIZON, HEADER_BYTES, NO_TIMESTAMP
 from partitions.records.record import read_varint, write_varint
 from partitions.records.scan import hides_time, latest_timestamp
-from partitions.storage.compaction.latest_places import LatestPlaces
+from partitions.storage.compaction.latest_positions import LatestPositions
 from partitions.storage.compaction.transactions import AbortedTransactions, OpenTransactions
 from raftlog.types import Buffer
 
@@ -47,7 +47,7 @@ class Filter:
     """Filters the batches of a log, which must be given in order."""
 
     def __init__(
-        self, latest: LatestPlaces, aborted: AbortedTransactions, horizon: Horizon
+        self, latest: LatestPositions, aborted: AbortedTransactions, horizon: Horizon
     ) -> None:
         self.unreadable = 0
         """Batches that could not be read; they are kept as they are."""

@@ -39,7 +39,7 @@ from partitions.storage.log.saved_states import StatesScan
 from partitions.storage.recovery import Loaded, create_log, installed_log, load_log
 from partitions.storage.remote.reading import RemotePart
 from partitions.storage.remote.tier import NO_TIER, LocalTrim, TierControl, Uploaded
-from partitions.storage.segment import TAIL_ENTRIES, BatchFile, Place, Segment
+from partitions.storage.segment import TAIL_ENTRIES, BatchFile, FilePosition, Segment
 from partitions.storage.sidecar import Aborted, Record, Start, Term, Times, Truncate, ZeroEntry
 from partitions.storage.snapshot_install import SnapshotReceiver
 from partitions.storage.snapshot_manifest import (
@@ -453,15 +453,15 @@ class PartitionLog:
             scan = self._scan = StatesScan(self.files, self.path, self.config, segments, offset)
         if reactor is None or may_wait:
             return scan.result or scan.run()
-        return scan.get(reactor, self._place_after)
+        return scan.get(reactor, self._position_after)
 
-    def _place_after(self, position: LogPosition) -> Place | None:
+    def _position_after(self, position: LogPosition) -> FilePosition | None:
         """See `StatesScan.get`."""
         if not self._meta.position.index < position.index <= self._segments[-1].last_index:
             return None
-        place = self._segment_of(position.index).locate(position.index + 1)
-        is_same = (self._runs.term(position.index), place.offset) == position[1:]
-        return place if is_same else None
+        file_position = self._segment_of(position.index).locate(position.index + 1)
+        is_same = (self._runs.term(position.index), file_position.offset) == position[1:]
+        return file_position if is_same else None
 
     # --- appends
 
@@ -647,9 +647,9 @@ class PartitionLog:
         """Read what `truncate(first)` needs, so that it finds it in memory."""
         if self._meta.position.index < first <= self._segments[-1].last_index:
             active = self._segment_of(max(first - 1, self._segments[0].first_index))
-            place = active.plan_cut(first).end
-            if not self.states.can_revert(place.offset):
-                self._states_at(place.offset)
+            file_position = active.plan_cut(first).end
+            if not self.states.can_revert(file_position.offset):
+                self._states_at(file_position.offset)
 
     def truncate(self, first: int) -> None:
         """Remove entries from `first` on. Beyond the end, it only reverts producer state of
@@ -668,15 +668,15 @@ class PartitionLog:
             while active is not self._segments[-1]:
                 self.sync.remove(self._segments.pop())
             self.catalog.truncated([active], active.base)
-        place = cut.end
-        self.sync.cut(active.log_path, place.position, active.size)
+        file_position = cut.end
+        self.sync.cut(active.log_path, file_position.position, active.size)
         active.cut(cut, self.config.index_interval_bytes)
-        self._write_sidecar(active, [Truncate(first, place.offset, place.position)])
+        self._write_sidecar(active, [Truncate(first, file_position.offset, file_position.position)])
         self._runs.cut(first)
         while self._configurations and self._configurations[-1][0] >= first:
             self._configurations.pop()
-        if not self.states.truncated(first, place.offset):
-            self.states.restore(self._states_at(place.offset), self.controls())
+        if not self.states.truncated(first, file_position.offset):
+            self.states.restore(self._states_at(file_position.offset), self.controls())
         self._scan = None
 
     # --- the log's start

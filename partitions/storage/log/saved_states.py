@@ -16,7 +16,7 @@ from partitions.records.header import HEADER_BYTES, plausible
 from partitions.storage.config import LogConfig
 from partitions.storage.errors import ADVICE
 from partitions.storage.files import FileCache
-from partitions.storage.segment import Place, Segment
+from partitions.storage.segment import FilePosition, Segment
 from partitions.storage.snapshot_manifest import (
     MANIFEST_NAME,
     RECENT_NAME,
@@ -69,7 +69,7 @@ class StatesScan:
         self._found: tuple[StatesSnapshot | None, tuple[LogPosition, StatesSnapshot] | None] | None
         self._found = None
         """The nearest table of a segment or of the manifest, and the log's recent one."""
-        self._next: Place | None = None
+        self._next: FilePosition | None = None
         """The next batch."""
         self._begin = 0
         """Batches below this offset are in the table."""
@@ -83,9 +83,9 @@ class StatesScan:
         return self.result
 
     def get(
-        self, reactor: Reactor, place_of: Callable[[LogPosition], Place | None]
+        self, reactor: Reactor, locate: Callable[[LogPosition], FilePosition | None]
     ) -> StatesSnapshot:
-        """The result, or WouldBlock for the next step. `place_of` is where an entry ends in its
+        """The result, or WouldBlock for the next step. `locate` is where an entry ends in its
         segment; None if it is not in the log."""
         if self._error is not None:
             raise self._error
@@ -95,14 +95,14 @@ class StatesScan:
             raise WouldBlock(partial(self._offload, reactor, self._find))
         if self._next is None:
             saved, recent = self._found
-            place = None
+            file_position = None
             if (
                 recent is not None
                 and (saved.offset if saved else 0) < recent[0].offset <= self.offset
             ):
-                place = place_of(recent[0])
-                saved = saved if place is None else recent[1]
-            self._start(saved, place)
+                file_position = locate(recent[0])
+                saved = saved if file_position is None else recent[1]
+            self._start(saved, file_position)
         raise WouldBlock(partial(self._offload, reactor, self._step))
 
     def _offload(self, reactor: Reactor, job: Callable[[], None], done: ReadDone, _: bool) -> None:
@@ -140,16 +140,16 @@ class StatesScan:
         with closing(self._fs.open(path)) as file:
             return decode(file.pread(file.size(), 0), path)
 
-    def _start(self, saved: StatesSnapshot | None, place: Place | None) -> None:
+    def _start(self, saved: StatesSnapshot | None, file_position: FilePosition | None) -> None:
         if saved is not None:
             self._states.restore(saved)
             self._begin = saved.offset
         self._sources = [each for each in self._sources if each.end_offset > self._begin]
         if not self._sources:
-            place = Place(0, self.offset)
-        elif place is None or place.offset <= self._sources[0].base:
-            place = Place(0, self._sources[0].base)
-        self._next = place
+            file_position = FilePosition(0, self.offset)
+        elif file_position is None or file_position.offset <= self._sources[0].base:
+            file_position = FilePosition(0, self._sources[0].base)
+        self._next = file_position
 
     # --- the batches
 
@@ -166,15 +166,15 @@ class StatesScan:
                     self._read(file, path, self._next, end)
         if self._next.offset >= source.end_offset:
             del self._sources[0]
-            self._next = Place(0, source.end_offset)
+            self._next = FilePosition(0, source.end_offset)
 
-    def _read(self, file: File, path: str, place: Place, end: int) -> None:
+    def _read(self, file: File, path: str, file_position: FilePosition, end: int) -> None:
         """Apply the batches below offset `end` whose headers are in one read."""
-        data, at, offset = file.pread(READ_BYTES, place.position), 0, place.offset
+        data, at, offset = file.pread(READ_BYTES, file_position.position), 0, file_position.offset
         if len(data) < HEADER_BYTES:
-            raise _corrupt(path, place.position, offset)
+            raise _corrupt(path, file_position.position, offset)
         while at + HEADER_BYTES <= len(data) and offset < end:
-            header, position = parse_header(data, at), place.position + at
+            header, position = parse_header(data, at), file_position.position + at
             if not plausible(header) or header.base_offset != offset:
                 raise _corrupt(path, position, offset)
             batch = file.pread(header.size, position) if header.control else b""
@@ -183,7 +183,7 @@ class StatesScan:
             if offset >= self._begin:
                 self._states.batch_appended(header, batch)
             at, offset = at + header.size, header.next_offset
-            self._next = Place(place.position + at, offset)
+            self._next = FilePosition(file_position.position + at, offset)
 
 
 def _corrupt(path: str, position: int, offset: int) -> CorruptLog:

@@ -53,7 +53,7 @@ class UploadPlanner:
         file = self.next_sealed(stable_offset)
         if log.is_restoring or file is None:
             return None
-        base = start if start == tiered_end else max(tiered_end, file.place_before(start).offset)
+        base = start if start == tiered_end else max(tiered_end, file.position_before(start).offset)
         return self._upload_of(base, file.end_offset)
 
     def upload_again(self, segment: RemoteSegment) -> Upload | None:

@@ -43,7 +43,7 @@ class Upload(NamedTuple):
     further: tuple[tuple[int, str], ...] = ()
     """Files in which the bytes go on, each after so many of them: replicas roll on their own."""
 
-    def place_of(self, position: int) -> tuple[str, int, int]:
+    def locate(self, position: int) -> tuple[str, int, int]:
         """The file that has this byte, its position there, and the bytes from there on."""
         path, shift, end = self.path, self.position, self.size
         for start, following in self.further:
@@ -94,7 +94,7 @@ class Packer:
         return data
 
     def _read_file(self, position: int, length: int) -> bytes:
-        path, at, left = self._upload.place_of(position)
+        path, at, left = self._upload.locate(position)
         length = min(length, left)
         with closing(self._fs.try_open(path)) as file:
             data = file.pread_nowait(length, at)  # what was not cached does not become so
@@ -175,5 +175,5 @@ class Packer:
         self._due = header.next_offset
 
     def _corrupt(self, text: str) -> CorruptLog:
-        path, position, _ = self._upload.place_of(self._position)
+        path, position, _ = self._upload.locate(self._position)
         return CorruptLog(f"{path} at byte {position}: {text}. {ADVICE}")

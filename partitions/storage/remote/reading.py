@@ -15,7 +15,7 @@ from partitions.storage.remote.index import RemoteIndex
 from partitions.storage.remote.reader import Read, RemoteReader, RemoteWouldBlock
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.storage.remote.tier import Tier
-from partitions.storage.segment import BatchFile, Place
+from partitions.storage.segment import BatchFile, FilePosition
 from partitions.storage.states.transactions import AbortedTransaction
 from raftlog.types import Buffer
 
@@ -52,9 +52,9 @@ class RemoteFile(BatchFile):
     def points(self) -> SparseIndex:
         return self.index.points
 
-    def place_before(self, offset: int) -> Place:
+    def position_before(self, offset: int) -> FilePosition:
         point = self.points.floor_offset(max(0, offset - self.base))
-        return Place(point.position, self.base + point.offset)
+        return FilePosition(point.position, self.base + point.offset)
 
     def read(self, length: int, position: int) -> bytes:
         data = self._reader.read(self.segment, length, position, self.used)
@@ -107,7 +107,7 @@ class RemotePart:
             raise
         if found:
             end = end_of(found)
-            rest = file.size if end >= file.end_offset else file.place_before(end).position
+            rest = file.size if end >= file.end_offset else file.position_before(end).position
             read = Read(len(found), file.read_to, rest, end >= self._high, file.used)
             self._reader.reads_on(self._segments(offset), read)
             if offset < self._tier.restored_end:

@@ -225,7 +225,7 @@ async def scan(
 
 
 async def next_due(
-    client: Client, places: Iterable[tuple[str, int]], limit: int, key: bytes | None = None
+    client: Client, partitions: Iterable[tuple[str, int]], limit: int, key: bytes | None = None
 ) -> list[Waiting]:
     """The first `limit` records of these partitions of rooms; with `key`, of those that have it."""
     found: list[Waiting] = []
@@ -236,11 +236,11 @@ async def next_due(
         return not (page and len(found) == limit and page[-1][:4] >= found[-1][:4])
 
     size = min(limit, delays.PAGE_RECORDS) if key is None else delays.PAGE_RECORDS
-    for room, partition in places:
+    for room, partition in partitions:
         await scan(client, room, partition, take, size)
     return found
 
 
-def places_of(rooms: Iterable[Room]) -> list[tuple[str, int]]:
+def partitions_in(rooms: Iterable[Room]) -> list[tuple[str, int]]:
     """All their partitions."""
     return [(room.name, number) for room in rooms for number in range(room.partitions)]

@@ -392,6 +392,6 @@ def _out_of_service(rows: list[dict[str, Any]], partitions: Partitions) -> list[
     return reasons
 
 
-def _count(places: list[str], what: str) -> list[str]:
-    noun = "partition" if len(places) == 1 else "partitions"
-    return [f"{len(places)} {noun} {what}"] if places else []
+def _count(partitions: list[str], what: str) -> list[str]:
+    noun = "partition" if len(partitions) == 1 else "partitions"
+    return [f"{len(partitions)} {noun} {what}"] if partitions else []

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Container, Iterable, Mapping
 from typing import Any
 
-from metadata.cluster.decisions.balance import Place
+from metadata.cluster.decisions.balance import TopicAndPartition
 from partitions import wire
 from partitions.client import Client, ClientError, by_topic
 from partitions.errors import ErrorCode
@@ -51,19 +51,21 @@ def without_copies(rows: Iterable[Mapping[str, Any]], topics: Iterable[str]) -> 
 
 
 async def ask(
-    client: Client, address: Address, places: Iterable[Place] | None = None
+    client: Client, address: Address, partitions: Iterable[TopicAndPartition] | None = None
 ) -> wire.describe_log_dirs.DescribeLogDirsResponse:
     """These replicas of one broker, or all. The size of the answer is limited by their number."""
     request = wire.describe_log_dirs.DescribeLogDirsRequest(topics=None)
-    if places is not None:
+    if partitions is not None:
         request.topics = [
             wire.describe_log_dirs.DescribableLogDirTopic(topic=name, partitions=numbers)
-            for name, numbers in by_topic(places).items()
+            for name, numbers in by_topic(partitions).items()
         ]
     return await client.send(address, request)
 
 
-def sizes(answer: wire.describe_log_dirs.DescribeLogDirsResponse | ClientError) -> dict[Place, int]:
+def sizes(
+    answer: wire.describe_log_dirs.DescribeLogDirsResponse | ClientError,
+) -> dict[TopicAndPartition, int]:
     """Bytes of each replica on one broker; empty without an answer."""
     if isinstance(answer, ClientError):
         return {}

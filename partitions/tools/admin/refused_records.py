@@ -25,11 +25,11 @@ class Kept(NamedTuple):
 
 
 async def listed(
-    client: Client, places: Iterable[tuple[str, int]], limit: int, *, with_contents: bool = True
+    client: Client, partitions: Iterable[tuple[str, int]], limit: int, *, with_contents: bool = True
 ) -> list[Kept]:
     """Return the first `limit` records of these partitions of rooms."""
     found: list[Kept] = []
-    for room, partition in places:
+    for room, partition in partitions:
         for each in await _kept_in(client, room, partition, limit - len(found), with_contents):
             headers = [(header.key, header.value) for header in each.headers]
             record = Waiting(

@@ -14,7 +14,7 @@ from partitions.tools.admin.connecting import failure
 from partitions.tools.errors import BadReference, Denied, Failed, NotFound, TimedOut, Unavailable
 from partitions.tools.notices import waiting
 
-Place = tuple[str, int]
+TopicAndPartition = tuple[str, int]
 """Topic and partition."""
 SIMILAR = 0.75
 """Names that have this share of their letters in common are taken for a slip."""
@@ -126,8 +126,8 @@ class Positions(NamedTuple):
 
     def required(self) -> dict[TopicPartition, int]:
         """The offsets of all partitions; raises the first failure."""
-        for place in self.gone:
-            raise NotFound(f"{place[0]} has no partition {place[1]} any more")
+        for partition in self.gone:
+            raise NotFound(f"{partition[0]} has no partition {partition[1]} any more")
         for failed in self.failures.values():
             raise failed
         return self.offsets
@@ -141,13 +141,13 @@ async def positions(
     found = Positions({}, set(), {})
     with waiting("asking for offsets: waiting for the leaders of all these partitions"):
         answers = await list_offsets(client, times, committed=committed)
-    for place, answer in answers.items():
+    for partition, answer in answers.items():
         if not isinstance(answer, ClientError):
-            found.offsets[place] = answer.offset
+            found.offsets[partition] = answer.offset
         elif answer.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-            found.gone.add(place)
+            found.gone.add(partition)
         else:
-            found.failures[place] = offsets_failure(place, answer)
+            found.failures[partition] = offsets_failure(partition, answer)
     return found
 
 

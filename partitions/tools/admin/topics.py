@@ -55,11 +55,13 @@ async def add_offsets(client: Client, rows: list[dict[str, Any]]) -> list[Failed
     failures: dict[TopicPartition, Failed] = {}
     wanted = [TopicPartition(row["topic"], row["partition"]) for row in rows]
     for key, time in (("first_offset", EARLIEST), ("next_offset", LATEST)):
-        found = await positions(client, {place: time for place in wanted if place not in failures})
-        for row, place in zip(rows, wanted, strict=True):
-            row[key] = found.offsets.get(place)
+        found = await positions(
+            client, {partition: time for partition in wanted if partition not in failures}
+        )
+        for row, partition in zip(rows, wanted, strict=True):
+            row[key] = found.offsets.get(partition)
         failures |= found.failures
-    return [failures[place] for place in sorted(failures)]
+    return [failures[partition] for partition in sorted(failures)]
 
 
 async def add_sizes(client: Client, rows: list[dict[str, Any]]) -> None:
@@ -72,7 +74,9 @@ async def add_sizes(client: Client, rows: list[dict[str, Any]]) -> None:
     limit_s = step_s(ASK_S, client.timeout_s)
     answers = await client.gather(
         {
-            node: ask(client, client.routes.brokers[node], limit_s, partial(_sizes, places=own))
+            node: ask(
+                client, client.routes.brokers[node], limit_s, partial(_sizes, topic_partitions=own)
+            )
             for node, own in led.items()
         }
     )
@@ -87,9 +91,9 @@ async def add_sizes(client: Client, rows: list[dict[str, Any]]) -> None:
 
 
 async def _sizes(
-    client: Client, leader: Address, places: Sequence[TopicPartition]
+    client: Client, leader: Address, topic_partitions: Sequence[TopicPartition]
 ) -> dict[tuple[str, int], int]:
-    answer = await log_dirs.ask(client, leader, places)
+    answer = await log_dirs.ask(client, leader, topic_partitions)
     if answer.error_code:
         raise ClientError.of(answer.error_code)
     return log_dirs.sizes(answer)
@@ -199,18 +203,18 @@ async def preview_trim(
     client: Client, wanted: PartitionSelection, before: int | None
 ) -> dict[TopicPartition, int | ClientError]:
     """The first offsets that `trim` would leave."""
-    places = await existing(client, [wanted])
-    firsts = await list_offsets(client, dict.fromkeys(places, EARLIEST))
-    ends = await list_offsets(client, dict.fromkeys(places, LATEST))
+    topic_partitions = await existing(client, [wanted])
+    firsts = await list_offsets(client, dict.fromkeys(topic_partitions, EARLIEST))
+    ends = await list_offsets(client, dict.fromkeys(topic_partitions, LATEST))
     found: dict[TopicPartition, int | ClientError] = {}
-    for place in places:
-        first, end = firsts[place], ends[place]
+    for partition in topic_partitions:
+        first, end = firsts[partition], ends[partition]
         if isinstance(first, ClientError):
-            found[place] = first
+            found[partition] = first
         elif isinstance(end, ClientError):
-            found[place] = end
+            found[partition] = end
         elif before is not None and before > end.offset:
-            found[place] = ClientError.of(ErrorCode.OFFSET_OUT_OF_RANGE)
+            found[partition] = ClientError.of(ErrorCode.OFFSET_OUT_OF_RANGE)
         else:
-            found[place] = end.offset if before is None else max(before, first.offset)
+            found[partition] = end.offset if before is None else max(before, first.offset)
     return found

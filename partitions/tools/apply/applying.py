@@ -66,17 +66,17 @@ class _Run:
             progress.look(number, f", of {len(steps)}")
             if step.warning and step.warning not in self._warnings:
                 self._warnings.add(step.warning)
-                note(f"quorate: warning: {step.place}: {step.warning}")
+                note(f"quorate: warning: {step.location}: {step.warning}")
             if step.take is not None and not self._dry_run:
-                _take(step.take, step.place)
+                _take(step.take, step.location)
             for each in step.differences:
                 if (change := each._replace(before=None)) not in self.changes:
                     self.changes.add(change)
                     self._on_change(each)
 
 
-def _take(take: Callable[[], object], place: str) -> None:
-    with at(place):
+def _take(take: Callable[[], object], location: str) -> None:
+    with at(location):
         take()
 
 
@@ -89,7 +89,7 @@ def _verify(client: Client, compare: Callable[[], list[Step]], run: _Run, wait_s
     while True:
         steps = compare()
         grown = {each.name for each in run.changes if each.change in ("create", "grow")}
-        missing = [f"{each.place} still differs" for each in steps if each.take]
+        missing = [f"{each.location} still differs" for each in steps if each.take]
         if missing and retakes < RETAKES_MAX and now_s() >= taken_s + RETAKE_S:
             run.take(steps)
             taken_s, retakes = now_s(), retakes + 1

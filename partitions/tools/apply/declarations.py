@@ -1,4 +1,4 @@
-"""What a file declares, and the steps that lead there. A `place` is a key of the file."""
+"""What a file declares, and the steps that lead there. A `location` is a key of the file."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from partitions.tools.errors import Failed
 class DeclaredSettings:
     """The settings of a group or a topic."""
 
-    place: str
+    location: str
     name: str
     config: Mapping[str, str]
     defaults: Mapping[str, str] = field(default_factory=dict)
@@ -33,7 +33,7 @@ class DeclaredTopic(DeclaredSettings):
 
 
 class DeclaredSchema(NamedTuple):
-    place: str
+    location: str
     subject: str
     type: str
     text: str
@@ -76,19 +76,19 @@ class Step(NamedTuple):
     A step without `take` only has a `warning`, about a difference that has to stay.
     """
 
-    place: str
+    location: str
     differences: list[Difference]
     take: Callable[[], object] | None
     warning: str = ""
 
 
 @contextmanager
-def at(place: str) -> Iterator[None]:
-    """Name the place in the failures of the block."""
+def at(location: str) -> Iterator[None]:
+    """Name the location in the failures of the block."""
     try:
         yield
     except ClientError as error:
-        raise failure(error, place) from error
+        raise failure(error, location) from error
     except Failed as error:
-        error.reason = f"{place}: {error.reason}"
+        error.reason = f"{location}: {error.reason}"
         raise

@@ -70,7 +70,7 @@ def read_declarations(path: Path) -> Declarations:
     groups = []
     for name, table in root.entries("queues"):
         settings = table.options(queues.OPTIONS, group_definition)
-        groups.append(DeclaredSettings(table.place, name, settings, queues.of_workers(name)))
+        groups.append(DeclaredSettings(table.location, name, settings, queues.of_workers(name)))
         own = _topic(name, table)
         if PREFIX + name not in root.table("topics").values:
             topics.append(replace(own, name=PREFIX + name, config=_size_limit(own), partitions=1))
@@ -101,20 +101,20 @@ class _Table:
 
     def __init__(self, prefix: str, values: Mapping[str, Any], mistakes: list[str]) -> None:
         self._prefix, self.values, self.mistakes = prefix, values, mistakes
-        self.place = prefix.removesuffix(".")
+        self.location = prefix.removesuffix(".")
 
-    def _place_of(self, key: str) -> str:
+    def _location_of(self, key: str) -> str:
         is_bare = re.fullmatch("[A-Za-z0-9_-]+", key)
         return self._prefix + (key if is_bare else json.dumps(key, ensure_ascii=False))[:300]
 
-    def note(self, place: str, cause: str) -> None:
-        if (line := printable(f"{place}: {cause}")) not in self.mistakes:
+    def note(self, location: str, cause: str) -> None:
+        if (line := printable(f"{location}: {cause}")) not in self.mistakes:
             self.mistakes.append(line)
         if len(self.mistakes) == MISTAKES_MAX:
             raise SettingsRefused("\n".join([*self.mistakes, "the rest was not checked"]))
 
     def refuse(self, key: str, cause: str) -> None:
-        self.note(self._place_of(key), cause)
+        self.note(self._location_of(key), cause)
 
     @contextmanager
     def checking(self, key: str) -> Iterator[None]:
@@ -160,7 +160,7 @@ class _Table:
         return value
 
     def table(self, key: str) -> _Table:
-        return _Table(f"{self._place_of(key)}.", self.get(key, {}), self.mistakes)
+        return _Table(f"{self._location_of(key)}.", self.get(key, {}), self.mistakes)
 
     def entries(self, section: str) -> Iterator[tuple[str, _Table]]:
         if isinstance(self.values.get(section), list):
@@ -209,7 +209,7 @@ class _Table:
 
 def _topic(name: str, table: _Table) -> DeclaredTopic:
     return DeclaredTopic(
-        table.place,
+        table.location,
         name,
         table.config(),
         partitions=table.count("partitions", PARTITIONS_PER_REQUEST_MAX),
@@ -235,19 +235,19 @@ def _room(name: str, table: _Table) -> DeclaredTopic:
         own = config | {DELAY_TARGET: "target"}
         check_kind(name, None, own, NO_LAYERS)
         check_room(MetadataImage(), name, own, NO_LAYERS)
-    return DeclaredTopic(table.place, name, config, target=target)
+    return DeclaredTopic(table.location, name, config, target=target)
 
 
 def _schema(subject: str, table: _Table, folder: Path) -> DeclaredSchema:
     kind, text = table.choice("type", TYPES), ""
     if not subject.strip():
-        table.note(table.place, "the subject's name is empty")
+        table.note(table.location, "the subject's name is empty")
     if file := table.required("file"):
         with table.checking("file"):
             kind, text = read_schema(folder.absolute() / files.expanded(file), kind or None)
     references = table.dotted("references")
     return DeclaredSchema(
-        table.place,
+        table.location,
         subject,
         kind,
         text,
@@ -263,10 +263,10 @@ def _check_names(topics: list[DeclaredTopic], root: _Table) -> None:
     for each in topics:
         first = seen.setdefault(each.name.replace(".", "_"), each)
         if fault := name_fault(each.name):
-            root.note(each.place, f"a topic's name {fault}")
+            root.note(each.location, f"a topic's name {fault}")
         elif first is not each:
-            other = first.place.removeprefix(root.place)
-            root.note(each.place, f"the topic {each.name} collides with that of {other}")
+            other = first.location.removeprefix(root.location)
+            root.note(each.location, f"the topic {each.name} collides with that of {other}")
 
 
 def _ordered(

@@ -43,12 +43,14 @@ class SchemaComparison:
     def steps(self) -> Iterator[Step]:
         """A subject's level is set before its schema is registered."""
         for subject, schema in self._declared.items():
-            with at(schema.place):
+            with at(schema.location):
                 level = schema.compatibility or self._client.level(subject)
                 if schema.compatibility and level != (before := self._client.own_level(subject)):
                     self._refuse_modes(subject, _READ_ONLY)
                     row = Difference("schema", subject, "set", "compatibility", before, level)
-                    yield Step(schema.place, [row], partial(self._client.set_level, subject, level))
+                    yield Step(
+                        schema.location, [row], partial(self._client.set_level, subject, level)
+                    )
                 versions = self._live_versions(subject)
                 found = self._versions[subject] = self._look_up(schema) if versions else None
                 if found is None:
@@ -57,9 +59,9 @@ class SchemaComparison:
                         raise Failed(f"the registry does not support the type {schema.type}")
                     self._check(schema, level, versions)
                     row = Difference("schema", subject, "register", "type", None, schema.type)
-                    yield Step(schema.place, [row], partial(self._register, schema))
+                    yield Step(schema.location, [row], partial(self._register, schema))
                 elif found < versions[0]:
-                    yield Step(schema.place, [], None, _not_latest(subject, found, versions[0]))
+                    yield Step(schema.location, [], None, _not_latest(subject, found, versions[0]))
 
     @cached_property
     def _types(self) -> Sequence[str]:

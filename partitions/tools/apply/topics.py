@@ -52,10 +52,10 @@ class TopicComparison:
     def steps(self) -> Iterator[Step]:
         """Groups come first, so that no worker of a queue begins with the default settings."""
         for group in self._declared.groups:
-            with at(group.place):
+            with at(group.location):
                 yield from self._altering(Owner(GROUP, group.name), group)
         for topic in self._declared.topics:
-            with at(topic.place):
+            with at(topic.location):
                 count = self._room_partitions(topic) if topic.target else topic.partitions
                 self._counts[topic.name] = max(count, self._counts.get(topic.name, -1))
                 if topic.name in self._present:
@@ -119,9 +119,9 @@ class TopicComparison:
             complete(two_replicas.warn(client, [name], factor))
 
         if not topic.target:
-            return Step(topic.place, rows, create_and_warn)
+            return Step(topic.location, rows, create_and_warn)
         rows[0] = Difference("room", name, "create", "target", None, topic.target)
-        return Step(topic.place, rows, partial(self._create_room, topic, count, config))
+        return Step(topic.location, rows, partial(self._create_room, topic, count, config))
 
     def _create_room(self, room: DeclaredTopic, count: int, config: dict[str, str]) -> None:
         create = partial(delays.create, self._client, room.target, room.name, config, True)
@@ -163,7 +163,7 @@ class TopicComparison:
             # A room is refused for as long as its target has fewer partitions.
             must_wait = topic.target and len(self._present.get(topic.target, ())) < count
             if must_wait or self._grow(name, count, validate_only=True):
-                yield Step(topic.place, [row], partial(self._grow, name, count))
+                yield Step(topic.location, [row], partial(self._grow, name, count))
         elif 1 < count < len(present):
             yield _staying(topic, "partitions", len(present), count, "none can be removed")
         factor = min((len(each.replica_nodes) for each in present), default=-1)
@@ -183,12 +183,12 @@ class TopicComparison:
             changes = [configs.Change("set", row.setting or "", row.after) for row in rows]
             alter = partial(configs.alter, self._client, owner, changes)
             complete(alter(validate_only=True))
-            yield Step(wanted.place, rows, lambda: complete(alter()))
+            yield Step(wanted.location, rows, lambda: complete(alter()))
 
 
 def _staying(topic: DeclaredTopic, what: str, present: int, wanted: int, why: str) -> Step:
     warning = f"the number of {what} of {topic.name} stays {present}, not {wanted}: {why}"
-    return Step(topic.place, [], None, warning)
+    return Step(topic.location, [], None, warning)
 
 
 def _number(count: int) -> str:

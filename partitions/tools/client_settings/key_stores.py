@@ -87,10 +87,10 @@ def _from_pkcs12(data: bytes, path: str, password: str) -> str:
     return b"".join(parts).decode()
 
 
-def _needed(text: str, kind: str, name: str, place: str) -> str:
+def _needed(text: str, kind: str, name: str, location: str) -> str:
     if found := _blocks(text, kind):
         return found
-    cause = f"{place} is not usable PEM: it has no {kind.lower()}"
+    cause = f"{location} is not usable PEM: it has no {kind.lower()}"
     raise Invalid(f"client setting {name}: {cause}")
 
 

@@ -45,7 +45,7 @@ def resolved(given: Sequence[Property], path: Path) -> list[Property]:
     return result
 
 
-def _value(values: Mapping[str, str], provider: str, place: str, key: str) -> str:
+def _value(values: Mapping[str, str], provider: str, location: str, key: str) -> str:
     kind = values.get(f"{_PROVIDERS}.{provider}.class", "").rpartition(".")[2]
     if kind not in _KINDS:
         raise ValueError(f"the class of its provider is none of {', '.join(_KINDS)}")
@@ -53,21 +53,21 @@ def _value(values: Mapping[str, str], provider: str, place: str, key: str) -> st
         if f"{_PROVIDERS}.{provider}.param.{name}" in values:
             raise ValueError(f"its provider's {name} is not supported")
     try:
-        return _KINDS[kind](place, key)
+        return _KINDS[kind](location, key)
     except KeyError:
-        raise ValueError(f"there is no {key[:80]!r} in {place or 'the environment'}") from None
+        raise ValueError(f"there is no {key[:80]!r} in {location or 'the environment'}") from None
 
 
-def _from_file(place: str, key: str) -> str:
-    text = files.read_text(files.expanded(place).absolute(), files.PASSWORDS, latin1=True)
-    return {each.name: each.value for each in parse_properties(text, place)}[key]
+def _from_file(location: str, key: str) -> str:
+    text = files.read_text(files.expanded(location).absolute(), files.PASSWORDS, latin1=True)
+    return {each.name: each.value for each in parse_properties(text, location)}[key]
 
 
-def _from_directory(place: str, key: str) -> str:
-    return files.read_text(files.expanded(place).absolute() / key, files.PASSWORDS).strip()
+def _from_directory(location: str, key: str) -> str:
+    return files.read_text(files.expanded(location).absolute() / key, files.PASSWORDS).strip()
 
 
-def _from_environment(place: str, key: str) -> str:
+def _from_environment(location: str, key: str) -> str:
     if not is_utf8(os.environ[key]):
         raise ValueError(f"{key} is not UTF-8")
     return os.environ[key]

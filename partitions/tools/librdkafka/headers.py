@@ -30,28 +30,28 @@ class StoredHeaders:
 
     def of(self, message: Message) -> Any:
         """Fails if its leader does not send it."""
-        place = TopicPartition(message.topic() or "", message.partition() or 0)
+        partition = TopicPartition(message.topic() or "", message.partition() or 0)
         offset = message.offset() or 0
-        if (place, offset) not in self._fetched:
-            self._fetched = run(self._target, _headers_from, place, offset)
-        if (place, offset) not in self._fetched:
+        if (partition, offset) not in self._fetched:
+            self._fetched = run(self._target, _headers_from, partition, offset)
+        if (partition, offset) not in self._fetched:
             raise Failed(
-                f"the headers at offset {offset} of {place[0]} partition {place[1]} cannot be read "
-                f"({self._target.servers}); a --format without %h prints the rest"
+                f"the headers at offset {offset} of {partition[0]} partition {partition[1]} "
+                f"cannot be read ({self._target.servers}); a --format without %h prints the rest"
             )
-        return self._fetched[place, offset]
+        return self._fetched[partition, offset]
 
 
 async def _headers_from(
-    client: Client, place: TopicPartition, first: int
+    client: Client, partition: TopicPartition, first: int
 ) -> dict[tuple[TopicPartition, int], Any]:
     found = {}
     size = 0
     with suppress(ClientError, KafkaError):  # the batches before it count
-        part = await fetch(client, place, first, max_bytes=FETCH_BYTES)
+        part = await fetch(client, partition, first, max_bytes=FETCH_BYTES)
         for _, batch, shown in with_visibility(part.records or b"", ()):
             for record in iter_records(batch, errors="surrogateescape") if shown else ():
-                found[place, record.offset] = record.headers
+                found[partition, record.offset] = record.headers
                 size += sum(len(name) + len(value or b"") + 1 for name, value in record.headers)
             if len(found) > _RECORDS_KEPT or size > FETCH_BYTES:
                 break

@@ -255,9 +255,9 @@ class Column:
             return Decoded(arrays[0], misfits, event_types.take(parts))
         if not arrays:
             return Decoded(array, misfits, pa.nulls(len(values), pa.string()))
-        places = np.full(len(values), -1)
-        places[np.concatenate(rows)] = np.arange(len(parts))
-        order = pa.array(places, mask=places < 0)
+        positions = np.full(len(values), -1)
+        positions[np.concatenate(rows)] = np.arange(len(parts))
+        order = pa.array(positions, mask=positions < 0)
         event_types = event_types.take(parts).take(order)
         return Decoded(pa.concat_arrays(arrays).take(order), misfits, event_types)
 

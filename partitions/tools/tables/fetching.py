@@ -199,13 +199,18 @@ class _Fetcher:
             clients.fail(error, self._target, f"reading {self._topic}")
 
     def _skip_deleted(self, partition: int) -> Gap:
-        place, first = own.TopicPartition(self._topic, partition), int(self._next[partition])
-        start = run(self._target, positions, {place: EARLIEST}).required()[place]
+        topic_partition, first = (
+            own.TopicPartition(self._topic, partition),
+            int(self._next[partition]),
+        )
+        start = run(self._target, positions, {topic_partition: EARLIEST}).required()[
+            topic_partition
+        ]
         if start <= first:
             raise Failed(f"{self._topic} partition {partition} now ends before offset {first}")
         self._next[partition] = start
-        self._consumer.incremental_unassign([TopicPartition(*place)])
-        self._consumer.incremental_assign([TopicPartition(*place, start)])
+        self._consumer.incremental_unassign([TopicPartition(*topic_partition)])
+        self._consumer.incremental_assign([TopicPartition(*topic_partition, start)])
         last = min(start, int(self._ends[partition])) - 1
         cause = (
             f"retention or a trim has deleted the offsets {first} to {last} before they were read"

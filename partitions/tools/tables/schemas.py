@@ -175,8 +175,10 @@ class Schemas:
         several = [name for some, count in names.items() if count > 1 for name in some]
         subjects = [each for name in several for each in (name, f"{self._topic}-{name}")]
         for ids in (*map(self._ids, subjects), self.ids_of(self._field)):
-            places = {number: place for place, number in enumerate(ids)}
-            known = {x: places[number] for x in ordered if (number := _number(same[x])) in places}
+            positions = {number: position for position, number in enumerate(ids)}
+            known = {
+                x: positions[number] for x in ordered if (number := _number(same[x])) in positions
+            }
             in_order = iter(sorted(known, key=known.__getitem__))
             ordered = [next(in_order) if each in known else each for each in ordered]
         unwritten = [each for each in listed if each not in same.values()]

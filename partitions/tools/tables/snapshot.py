@@ -43,7 +43,7 @@ class Snapshot:
 
     async def _find_ranges(self, client: Client) -> bytes:
         options = self._options
-        places = await existing(client, [PartitionSelection(self._topic, options.partitions)])
+        partitions = await existing(client, [PartitionSelection(self._topic, options.partitions)])
         for bound in (options.start_offset, options.end_offset):
             if isinstance(bound, Mapping):
                 await existing(client, [PartitionSelection(self._topic, tuple(bound))])
@@ -52,8 +52,12 @@ class Snapshot:
         async def at(time_ms: int | None) -> dict[int, int]:
             if time_ms is None:
                 return {}
-            found = await positions(client, dict.fromkeys(places, time_ms), committed=True)
-            return {place[1]: offset for place, offset in found.required().items() if offset >= 0}
+            found = await positions(client, dict.fromkeys(partitions, time_ms), committed=True)
+            return {
+                topic_partition[1]: offset
+                for topic_partition, offset in found.required().items()
+                if offset >= 0
+            }
 
         ends, firsts, since = await at(LATEST), await at(EARLIEST), await at(options.since_ms)
         until = await at(options.until_ms)
@@ -147,8 +151,8 @@ class Snapshot:
 
     def _from(self, starts: dict[int, int]) -> dict[int, range]:
         """The offsets from these to the present ends of their partitions."""
-        places = {TopicPartition(self._topic, partition): LATEST for partition in starts}
-        ends = run(self._target, positions, places, committed=True).required()
+        partitions = {TopicPartition(self._topic, partition): LATEST for partition in starts}
+        ends = run(self._target, positions, partitions, committed=True).required()
         return {partition: range(starts[partition], end) for (_, partition), end in ends.items()}
 
     def _has_given_end(self, partition: int) -> bool:

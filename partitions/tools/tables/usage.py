@@ -122,9 +122,9 @@ class _Tree:
         passed = {id(each["child"]) for each in self._all("OPERATOR_CAST")}
         if any(each["class"] == "STAR" for each in self._orders):
             return passed
-        places = {x["literal"].get("text") for x in self._orders if x["class"] == "CONSTANT"}
-        for place, item in enumerate(self._root.get("select_list", ()), 1):
-            is_sorted = str(place) in places or folded(item.get("alias", "")) in names
+        positions = {x["literal"].get("text") for x in self._orders if x["class"] == "CONSTANT"}
+        for position, item in enumerate(self._root.get("select_list", ()), 1):
+            is_sorted = str(position) in positions or folded(item.get("alias", "")) in names
             if item["class"] == "COLUMN_REF" and not is_sorted:
                 passed.add(id(item))
         return passed

@@ -101,10 +101,10 @@ class Image:
     def term_at(self, index: int) -> int | None:
         """Term of `index`; None below the snapshot and above the end."""
         position, entries = self.meta.position, self.entries
-        place = index - position.index
-        if 0 < place <= len(entries):
-            return entries[place - 1].term
-        return position.term if place == 0 else None
+        at = index - position.index
+        if 0 < at <= len(entries):
+            return entries[at - 1].term
+        return position.term if at == 0 else None
 
     @property
     def last_index(self) -> int:

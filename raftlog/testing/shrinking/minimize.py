@@ -121,15 +121,15 @@ class Minimizer:
             self._one_by_one(lambda event: event._replace(at_us=0))
 
     def _one_by_one(self, change: Callable[[Event], Event]) -> None:
-        place = 0
-        while place < len(self.schedule.events):
+        position = 0
+        while position < len(self.schedule.events):
             events = self.schedule.events
-            changed = change(events[place])
-            if changed != events[place]:
+            changed = change(events[position])
+            if changed != events[position]:
                 self._holds_up(
-                    self.schedule.options, (*events[:place], changed, *events[place + 1 :])
+                    self.schedule.options, (*events[:position], changed, *events[position + 1 :])
                 )
-            place += 1
+            position += 1
 
     def _renumber(self) -> None:
         """Number the operations from 1."""

@@ -115,8 +115,8 @@ class RecordedNode(SimNode):
 
     def _open(self) -> None:
         self.process.note = self.note
-        record, place = self.cluster.record, self._last
-        record[place] = record[place]._replace(at_us=self.process.clock_us)
+        record, position = self.cluster.record, self._last
+        record[position] = record[position]._replace(at_us=self.process.clock_us)
         super()._open()
 
     def start(self, *settings: Any) -> None:
@@ -207,6 +207,6 @@ class RecordedCluster(SimCluster):
             assert isinstance(node, RecordedNode)
             node.take_draws()
         events = self.record[:]
-        for place, trip in reversed(self.trips):
-            events.insert(place, trip)
+        for position, trip in reversed(self.trips):
+            events.insert(position, trip)
         return tuple(events)

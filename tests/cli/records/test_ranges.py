@@ -31,7 +31,9 @@ def test_the_last_records_are_the_newest(seed: int, monkeypatch: pytest.MonkeyPa
         ends[partition] += rng.choice([1, 1, 2, 500])
 
     def read(wanted: ranges.Ranges) -> list[SimpleNamespace]:
-        found = [each for each in records if each.offset() in wanted.get(ranges.place_of(each), ())]
+        found = [
+            each for each in records if each.offset() in wanted.get(ranges.partition_of(each), ())
+        ]
         return sorted(found, key=lambda each: each.partition())
 
     count = rng.randint(1, 30)

@@ -111,7 +111,7 @@ def test_the_lag_is_known_without_members() -> None:
 def test_the_number_of_rows_is_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     services, _ = sharing()
     Member(services, "a", 1).fetch()
-    monkeypatch.setattr(share_groups, "PLACES_MAX", 0)
+    monkeypatch.setattr(share_groups, "PARTITIONS_MAX", 0)
     found = told(services)
     assert not found["quorate_share_group_lag"]
     assert not found["quorate_share_group_locked_records"]

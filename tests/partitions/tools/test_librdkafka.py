@@ -19,7 +19,7 @@ from cli.records.parsing import Outgoing
 from partitions.client.sockets import run
 from partitions.errors import ErrorCode
 from partitions.tools.admin import topics
-from partitions.tools.admin.topic_partitions import Place, Positions
+from partitions.tools.admin.topic_partitions import Positions, TopicAndPartition
 from partitions.tools.errors import Failed
 from partitions.tools.librdkafka import clients
 from partitions.tools.librdkafka.clients import told
@@ -254,10 +254,10 @@ def test_errors_have_kafkas_names() -> None:
 
 def test_a_leader_that_does_not_answer_is_asked_once(monkeypatch: pytest.MonkeyPatch) -> None:
     """Each question to it lasts as long as --timeout."""
-    asked: list[set[Place]] = []
+    asked: list[set[TopicAndPartition]] = []
     silent = ("t", 1)
 
-    async def answers(client: Any, specs: Mapping[Place, Any]) -> Positions:
+    async def answers(client: Any, specs: Mapping[TopicAndPartition, Any]) -> Positions:
         asked.append(set(specs))
         failures = {silent: Failed("t 1: silent")} if silent in specs else {}
         return Positions({place: 5 for place in specs if place != silent}, set(), failures)

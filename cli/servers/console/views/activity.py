@@ -10,7 +10,7 @@ from cli.servers.console.routes import Data, Done, Refused, Routes, url
 from cli.servers.console.views import forms
 from cli.servers.console.visit import Visit
 from cli.servers.web.logins import User
-from metadata.cluster.decisions.balance import Place
+from metadata.cluster.decisions.balance import TopicAndPartition
 from partitions import wire
 from partitions.client import Client, topics, transactions
 from partitions.client.transactions import OPEN, Transaction
@@ -48,7 +48,7 @@ async def open_transactions(visit: Visit) -> Data:
             "open_ms": open_ms(each),
             "timeout_ms": each.timeout_ms if each.timeout_ms >= 0 else None,
             "partition_count": len(each.partitions),
-            "partitions": [place._asdict() for place in each.partitions[:PARTITIONS_SHOWN]],
+            "partitions": [partition._asdict() for partition in each.partitions[:PARTITIONS_SHOWN]],
         }
         for each in page.rows
     ]
@@ -83,18 +83,20 @@ async def reassignments(visit: Visit) -> Data:
     so the ones that the user may not describe are only counted here."""
     moving = await visit.shared(("moving",), partial(topics.reassignments, visit.client))
     allowed = {topic.name for topic in (await visit.metadata()).topics}
-    known = [place for place in moving if place.topic in allowed]
-    known.sort(key=lambda place: (place.topic.startswith("__"), place))
-    places, hidden = forms.searched(visit, known, lambda x: x.topic), len(moving) - len(known)
-    if not places:
-        return {"reassignments": visit.paged(places), "hidden": hidden}
-    adding: dict[Place, list[int]] = {x: list(moving[x].adding_replicas) for x in places}
+    known = [partition for partition in moving if partition.topic in allowed]
+    known.sort(key=lambda partition: (partition.topic.startswith("__"), partition))
+    partitions, hidden = forms.searched(visit, known, lambda x: x.topic), len(moving) - len(known)
+    if not partitions:
+        return {"reassignments": visit.paged(partitions), "hidden": hidden}
+    adding: dict[TopicAndPartition, list[int]] = {
+        x: list(moving[x].adding_replicas) for x in partitions
+    }
     now = await visit.shared(("copied", *adding), partial(progress.sample, visit.client, adding))
     older, newer = _samples.get(visit.user, (None, None))
     if newer is None or now.at_s - newer.at_s >= RATE_S:
         older, newer = newer, now
     _samples[visit.user] = older, newer
-    rows = [_move(place, moving[place], older or newer, now) for place in places]
+    rows = [_move(partition, moving[partition], older or newer, now) for partition in partitions]
     return {"reassignments": visit.paged(rows, keys={"progress": _share_copied}), "hidden": hidden}
 
 
@@ -104,20 +106,20 @@ def _share_copied(row: Data) -> float | None:
 
 
 def _move(
-    place: Place,
+    partition: TopicAndPartition,
     part: wire.list_partition_reassignments.OngoingPartitionReassignment,
     before: progress.Sample,
     now: progress.Sample,
 ) -> Data:
-    pace = progress.pace(before if place in before.left else None, now, [place])
+    pace = progress.pace(before if partition in before.left else None, now, [partition])
     return {
-        "topic": place[0],
-        "partition": place[1],
+        "topic": partition[0],
+        "partition": partition[1],
         "replicas": list(part.replicas),
         "adding": list(part.adding_replicas),
         "removing": list(part.removing_replicas),
-        "bytes_copied": now.copied.get(place),
-        "bytes_left": now.left.get(place),
-        "bytes_per_s": pace.bytes_per_s if place in now.left else None,
-        "seconds_left": pace.seconds_left if place in now.left else None,
+        "bytes_copied": now.copied.get(partition),
+        "bytes_left": now.left.get(partition),
+        "bytes_per_s": pace.bytes_per_s if partition in now.left else None,
+        "seconds_left": pace.seconds_left if partition in now.left else None,
     }

@@ -59,7 +59,7 @@ async def delayed(visit: Visit, topic: str) -> Data:
 async def _next(visit: Visit, rooms: list[delays.Room]) -> tuple[list[Data], bool]:
     """The records, and whether the user may read them."""
     try:
-        found = await delays.next_due(visit.client, delays.places_of(rooms), LISTED)
+        found = await delays.next_due(visit.client, delays.partitions_in(rooms), LISTED)
     except ClientError as error:
         if error.code is not ErrorCode.TOPIC_AUTHORIZATION_FAILED:
             raise
@@ -67,9 +67,9 @@ async def _next(visit: Visit, rooms: list[delays.Room]) -> tuple[list[Data], boo
     return [await _row(visit, record) for record in found], True
 
 
-async def _kept(visit: Visit, places: list[tuple[str, int]], may_read: bool) -> list[Data]:
+async def _kept(visit: Visit, partitions: list[tuple[str, int]], may_read: bool) -> list[Data]:
     found = await refused_records.listed(
-        visit.client, places, REFUSED_LISTED, with_contents=may_read
+        visit.client, partitions, REFUSED_LISTED, with_contents=may_read
     )
     return [
         {**await _row(visit, record), "reason": reason, "stored_at": stored_at}
@@ -119,7 +119,7 @@ async def retry(visit: Visit, topic: str) -> Done:
 async def retry_all(visit: Visit, topic: str) -> Done:
     """Give all refused records of the topic's rooms to the target again."""
     rows = []
-    for room, partition in delays.places_of(await delays.required_rooms(visit.client, topic)):
+    for room, partition in delays.partitions_in(await delays.required_rooms(visit.client, topic)):
         offsets = await refused_records.offsets_in(visit.client, room, partition)
         rows += await refused_records.retry(visit.client, room, partition, offsets)
     return _retried(rows, topic)

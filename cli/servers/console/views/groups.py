@@ -67,8 +67,8 @@ async def share_counts(visit: Visit, group: str) -> dict[TopicPartition, dict[st
     for samples in (await visit.metrics()).values():
         for metric, labels, value in samples:
             if metric in names and labels["group"] == group:
-                place = TopicPartition(labels["topic"], int(labels["partition"]))
-                found.setdefault(place, {})[names[metric]] = int(value)
+                partition = TopicPartition(labels["topic"], int(labels["partition"]))
+                found.setdefault(partition, {})[names[metric]] = int(value)
     return found
 
 

@@ -72,7 +72,7 @@ async def _stats(visit: Visit, queue: Queue, counted_bytes: int) -> Data:
     )
     locked = row["locked"]
     if locked is None and (counts := await share_counts(visit, queue.group)):
-        own = [each for place, each in counts.items() if place.topic == queue.topic]
+        own = [each for partition, each in counts.items() if partition.topic == queue.topic]
         locked = min(row["open"], sum(each.get(LOCKED, 0) for each in own))
     backoff, free = row["backoff"], row["open"] - (locked or 0)
     if backoff is None and (pausing := await _in_backoff(visit, queue)):

@@ -119,7 +119,7 @@ class Search:
             partial(list_offsets, self.visit.client, times, committed=committed),
             OFFSETS_AGE_S,
         )
-        return {place.partition: said for place, said in found.items()}
+        return {topic_partition.partition: said for topic_partition, said in found.items()}
 
     def _end(self, number: int) -> int:
         return (self.ends if self.wanted.hidden else self.stable)[number]
@@ -212,8 +212,8 @@ async def fetch(
     client: Client, topic: str, number: int, offset: int, size: int, committed: bool
 ) -> wire.fetch.PartitionData:
     """A `Fetch` of scans, once it has a client and a topic."""
-    place = TopicPartition(topic, number)
-    return await records.fetch(client, place, offset, max_bytes=size, committed=committed)
+    partition = TopicPartition(topic, number)
+    return await records.fetch(client, partition, offset, max_bytes=size, committed=committed)
 
 
 def _refuse_without_right(topic: str, failures: Mapping[int, ClientError]) -> None:

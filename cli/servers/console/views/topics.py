@@ -89,23 +89,23 @@ async def _usage(
     client: Client, parts: Mapping[TopicPartition, Partition]
 ) -> dict[TopicPartition, Usage]:
     """Partitions without a leader are not waited for."""
-    led = [place for place, part in parts.items() if leader_of(part) is not None]
+    led = [partition for partition, part in parts.items() if leader_of(part) is not None]
     firsts = await list_offsets(client, dict.fromkeys(led, EARLIEST))
-    answering = [place for place in led if not isinstance(firsts[place], ClientError)]
+    answering = [partition for partition in led if not isinstance(firsts[partition], ClientError)]
     ends = await list_offsets(client, dict.fromkeys(answering, LATEST))
     held: dict[int, list[TopicPartition]] = {}
-    for place, part in parts.items():
+    for partition, part in parts.items():
         for node in client.routes.brokers.keys() & part.replica_nodes:
-            held.setdefault(node, []).append(place)
+            held.setdefault(node, []).append(partition)
     asked = {n: log_dirs.ask(client, client.routes.brokers[n], own) for n, own in held.items()}
     sizes = {node: log_dirs.sizes(said) for node, said in (await client.gather(asked)).items()}
     found = {}
-    for place in parts:
-        both = firsts.get(place), ends.get(place)
+    for partition in parts:
+        both = firsts.get(partition), ends.get(partition)
         first, end = [None if x is None or isinstance(x, ClientError) else x.offset for x in both]
         problem = next((told(each) for each in both if isinstance(each, ClientError)), None)
-        own = {node: some[place] for node, some in sizes.items() if place in some}
-        found[place] = Usage(first, end, own, problem)
+        own = {node: some[partition] for node, some in sizes.items() if partition in some}
+        found[partition] = Usage(first, end, own, problem)
     return found
 
 
@@ -184,8 +184,8 @@ async def partitions(visit: Visit, topic: str) -> Data:
     down = {row["id"] for row in brokers(await visit.health()) if not row["up"]}
     tiers = await visit.shared(("tiers", *shown), partial(_tiers, visit.client, topic, shown))
     rows = [
-        {**_partition(part, usage[place], behind, down), "tiers": tiers.get(place)}
-        for place, part in shown.items()
+        {**_partition(part, usage[partition], behind, down), "tiers": tiers.get(partition)}
+        for partition, part in shown.items()
     ]
     return {
         "topic": topic,
@@ -199,16 +199,20 @@ async def _page_of_partitions(
     visit: Visit, topic: str, parts: list[Partition]
 ) -> tuple[Paged[Partition], Mapping[TopicPartition, Usage]]:
     """Only those of the page are asked for their offsets and sizes, unless the order needs all."""
-    places = {TopicPartition(topic, each.partition_index): each for each in parts}
+    partitions = {TopicPartition(topic, each.partition_index): each for each in parts}
     usage: Mapping[TopicPartition, Usage] = {}
     if visit.sorts_by("first_offset", "next_offset", "bytes"):
         if len(parts) > SORTED_MAX:
             raise Refused(f"More than {SORTED_MAX:,} partitions cannot be sorted by this.", 400)
-        work = partial(_usage, visit.client, places)
+        work = partial(_usage, visit.client, partitions)
         usage = await visit.shared(("usage", topic, len(parts)), work, SORTED_S)
     unknown = Usage(None, None, {}, None)
-    page = visit.paged([_place(part, usage.get(place, unknown)) for place, part in places.items()])
-    shown = {at: places[at] for at in [TopicPartition(topic, x["partition"]) for x in page.rows]}
+    page = visit.paged(
+        [_place(part, usage.get(partition, unknown)) for partition, part in partitions.items()]
+    )
+    shown = {
+        at: partitions[at] for at in [TopicPartition(topic, x["partition"]) for x in page.rows]
+    }
     usage = usage or await visit.shared(("usage", *shown), partial(_usage, visit.client, shown))
     return forms.with_rows(page, list(shown.values())), usage
 
@@ -250,7 +254,7 @@ async def _tiers(
 ) -> dict[TopicPartition, State]:
     if not await tiered(client, [topic]):
         return {}
-    return await states(client, {place: leader_of(part) for place, part in parts.items()})
+    return await states(client, {partition: leader_of(part) for partition, part in parts.items()})
 
 
 def _place(part: Partition, usage: Usage) -> Data:

@@ -47,7 +47,7 @@ def assign_range(members: Sequence[Subscriber], sizes: Mapping[bytes, int]) -> A
             end = start + size // len(subscribers) + (number < size % len(subscribers))
             found[member_id] += [(topic, partition) for partition in range(start, end)]
             start = end
-    return {member_id: frozenset(places) for member_id, places in found.items()}
+    return {member_id: frozenset(partitions) for member_id, partitions in found.items()}
 
 
 def assign_uniform(members: Sequence[Subscriber], sizes: Mapping[bytes, int]) -> Assignments:
@@ -62,8 +62,8 @@ def assign_uniform(members: Sequence[Subscriber], sizes: Mapping[bytes, int]) ->
         for subscribers, topics in sorted(by_subscribers(members).items(), key=_number_of_members)
     ]
     for pool in pools:
-        places = [(topic, n) for topic in sorted(pool.topics) for n in range(sizes[topic])]
-        pool.place([place for place in places if place not in taken])
+        partitions = [(topic, n) for topic in sorted(pool.topics) for n in range(sizes[topic])]
+        pool.place([partition for partition in partitions if partition not in taken])
     for _ in range(PASSES_MAX):
         moved = [pool.balance() for pool in pools]
         if sum(moved) == 0 or len(pools) == 1:
@@ -108,13 +108,13 @@ class _Pool:
         self._subscribers = subscribers
         self._shares = shares
 
-    def place(self, places: Iterable[TopicIdPartition]) -> None:
+    def place(self, partitions: Iterable[TopicIdPartition]) -> None:
         """Give each partition to the member with the fewest."""
         heap = [(len(self._shares[member_id]), member_id) for member_id in self._subscribers]
         heapify(heap)
-        for place in places:
+        for partition in partitions:
             size, member_id = heappop(heap)
-            self._shares[member_id].add(place)
+            self._shares[member_id].add(partition)
             heappush(heap, (size + 1, member_id))
 
     def balance(self) -> bool:
@@ -122,7 +122,9 @@ class _Pool:
         one; True if any was moved. Entries of the heaps with a former size are ignored."""
         shares, moved = self._shares, False
         own = {
-            member_id: sorted([place for place in shares[member_id] if place[0] in self.topics])
+            member_id: sorted(
+                [partition for partition in shares[member_id] if partition[0] in self.topics]
+            )
             for member_id in self._subscribers
         }
         least = [(len(shares[member_id]), member_id) for member_id in self._subscribers]
@@ -138,10 +140,10 @@ class _Pool:
             taker = least[0][1]
             if len(shares[giver]) - len(shares[taker]) <= 1:
                 break
-            place = own[giver].pop()
-            shares[giver].remove(place)
-            shares[taker].add(place)
-            own[taker].append(place)
+            partition = own[giver].pop()
+            shares[giver].remove(partition)
+            shares[taker].add(partition)
+            own[taker].append(partition)
             moved = True
             for member_id in (giver, taker):
                 heappush(least, (len(shares[member_id]), member_id))

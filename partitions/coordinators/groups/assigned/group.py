@@ -131,11 +131,11 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         """The target assignment of this epoch; None if it has to wait."""
 
     @abstractmethod
-    def claims(self, member: Member[S], places: Assignment) -> Set[object]:
-        """What nobody else may have while the member holds `places`."""
+    def claims(self, member: Member[S], partitions: Assignment) -> Set[object]:
+        """What nobody else may have while the member holds `partitions`."""
 
     @abstractmethod
-    def places_of(self, partitions: Iterable[tuple[str, int]]) -> Iterable[tuple[Any, int]]:
+    def assigned_as(self, partitions: Iterable[tuple[str, int]]) -> Iterable[tuple[Any, int]]:
         """What a member has, for it to read these partitions of topics."""
 
     @property
@@ -344,7 +344,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
             self._target_epoch,
             self.target(member),
             owned,
-            lambda places: self._taken(member, places),
+            lambda partitions: self._taken(member, partitions),
         )
         if position is not member.position:
             self._set_position(now_us, member, position)
@@ -389,7 +389,9 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         member = self.members.get(member_id)
         if error and member is not None and epoch < member.position.epoch:
             since = self._since[member_id]
-            if all(epoch >= since.get(place, inf) for place in self.places_of(partitions)):
+            if all(
+                epoch >= since.get(partition, inf) for partition in self.assigned_as(partitions)
+            ):
                 return ErrorCode.NONE
         return error
 
@@ -567,7 +569,9 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self.on_position(member, new)
         self._own(member, new.held)
         since = self._since.get(member.member_id, {})
-        self._since[member.member_id] = {place: since.get(place, new.epoch) for place in new.held}
+        self._since[member.member_id] = {
+            partition: since.get(partition, new.epoch) for partition in new.held
+        }
         member.position = new
         member.revocation_end_us = None
         if new.state is MemberState.UNREVOKED_PARTITIONS and new.revoked:
@@ -576,21 +580,23 @@ class AssignedGroup(ABC, Generic[S, R, A]):
             self.wake(member.revocation_end_us)
         self._change(self.layout.position, member.member_id)
 
-    def _own(self, member: Member[S], places: Assignment) -> None:
+    def _own(self, member: Member[S], partitions: Assignment) -> None:
         """The member holds these from now on, instead of those before."""
-        before, now = self.claims(member, member.position.held), self.claims(member, places)
+        before, now = self.claims(member, member.position.held), self.claims(member, partitions)
         for claim in before - now:
             del self._owners[claim]
         for claim in now - before:
             self._owners[claim] = member.member_id
 
-    def _taken(self, member: Member[S], places: Assignment) -> Assignment:
+    def _taken(self, member: Member[S], partitions: Assignment) -> Assignment:
         """Those that the member cannot have yet, because of what others hold."""
         owners, me = self._owners, member.member_id
-        held = {claim for claim in self.claims(member, places) if owners.get(claim, me) != me}
+        held = {claim for claim in self.claims(member, partitions) if owners.get(claim, me) != me}
         if not held:
             return NOTHING
-        return frozenset([one for one in places if held & self.claims(member, frozenset([one]))])
+        return frozenset(
+            [one for one in partitions if held & self.claims(member, frozenset([one]))]
+        )
 
     def extend_session(self, now_us: int, member: Member[S]) -> None:
         """The member is alive."""

@@ -158,7 +158,7 @@ def assignment_of(
     """The reverse. `since` gets the epochs of those partitions that have one."""
     found = []
     for topic in topics:
-        places = [(topic.topic_id, each) for each in topic.partitions]
-        found += places
-        since.update(zip(places, topic.epochs or (), strict=False))
+        partitions = [(topic.topic_id, each) for each in topic.partitions]
+        found += partitions
+        since.update(zip(partitions, topic.epochs or (), strict=False))
     return frozenset(found)

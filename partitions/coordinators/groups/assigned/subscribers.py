@@ -89,5 +89,5 @@ class SubscriberGroup(AssignedGroup[Subscription, Heartbeat, HeartbeatAnswer]):
         ]
         return self.assignors[self.assignor](members, self._topics.sizes)
 
-    def places_of(self, partitions: Iterable[tuple[str, int]]) -> list[TopicIdPartition]:
+    def assigned_as(self, partitions: Iterable[tuple[str, int]]) -> list[TopicIdPartition]:
         return [(self._topics.id_of(name), number) for name, number in partitions]

@@ -55,5 +55,5 @@ class ConsumerGroup(SubscriberGroup):
             request.rebalance_timeout_ms != -1 and subscribes and request.owned is not None
         )
 
-    def claims(self, member: Member[Subscription], places: Assignment) -> Assignment:
-        return places
+    def claims(self, member: Member[Subscription], partitions: Assignment) -> Assignment:
+        return partitions

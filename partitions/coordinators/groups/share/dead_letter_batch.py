@@ -241,8 +241,8 @@ def _decoded(header: BatchHeader, batch: Buffer, failed: list[Failed]) -> Iterat
     for _ in range(header.records_count):
         before = offset
         size, start = read_varint(data, at)
-        _, place = read_varint(data, start + 1)
-        delta, content = read_varint(data, place)
+        _, position = read_varint(data, start + 1)
+        delta, content = read_varint(data, position)
         offset = header.base_offset + delta
         if size < 0 or offset <= before:
             raise KafkaError(ErrorCode.INVALID_RECORD, "lengths or offsets are wrong")

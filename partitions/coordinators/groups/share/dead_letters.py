@@ -60,7 +60,7 @@ class DeadLetterTopics(Protocol):
         """Where the letters of a partition go. Raises KafkaError if they cannot be written, with a
         reason that tells an operator what to do."""
 
-    def write(self, place: Destination, batch: bytes, done: OnWritten) -> None:
+    def write(self, destination: Destination, batch: bytes, done: OnWritten) -> None:
         """Write a batch; `done` is called once, at once or within a bounded time, when it is
         durable, or with the error."""
 
@@ -150,18 +150,18 @@ class DeadLetterWriter:
         if not rules.dead_letter_topic:
             led.archive(failed, failed[-1].last + 1)
             return
-        place = self._topics.find(rules.dead_letter_topic, led.replica)
+        destination = self._topics.find(rules.dead_letter_topic, led.replica)
         with led.replica.nowait():
             letters = build_letters(
                 led.key.group_id,
                 led.replica,
                 failed,
                 copies=rules.copies_records,
-                demands=place.demands,
+                demands=destination.demands,
                 now_ms=self._reactor.wall_ms(),
             )
         if letters.records:
-            await Call[None](partial(self._topics.write, place, bytes(letters.batch)))
+            await Call[None](partial(self._topics.write, destination, bytes(letters.batch)))
         self.written += letters.records
         led.archive(failed, letters.end)
 

@@ -50,8 +50,8 @@ def assign_simple(members: Sequence[Subscriber], sizes: Mapping[bytes, int]) -> 
         {topic: sizes[topic] * number for topic, number in copies.items()},
     )
     return {
-        member_id: frozenset([(topic, copy % sizes[topic]) for topic, copy in places])
-        for member_id, places in found.items()
+        member_id: frozenset([(topic, copy % sizes[topic]) for topic, copy in topic_partitions])
+        for member_id, topic_partitions in found.items()
     }
 
 
@@ -65,7 +65,7 @@ class ShareGroup(SubscriberGroup):
         """Its topics are all that a member says."""
         return request.topics is not None
 
-    def claims(self, member: Member[Subscription], places: Assignment) -> Assignment:
+    def claims(self, member: Member[Subscription], partitions: Assignment) -> Assignment:
         """Others may read these partitions, too."""
         return NOTHING
 

@@ -540,12 +540,12 @@ class ShareLeader:
 
     def drop(self, led: LedSharePartition, error: ErrorCode) -> None:
         """Forget a state, and answer with `error`; the next request reads it again."""
-        place = led.key.topic_id, led.key.partition
-        groups = self._led.get(place, {})
+        partition = led.key.topic_id, led.key.partition
+        groups = self._led.get(partition, {})
         if groups.get(led.key.group_id) is led:
             del groups[led.key.group_id]
             if not groups:
-                del self._led[place]
+                del self._led[partition]
             of_group = self._of_group[led.key.group_id]
             del of_group[led]
             if not of_group:

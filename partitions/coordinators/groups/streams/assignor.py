@@ -14,7 +14,7 @@ from typing import NamedTuple, TypeAlias
 
 from partitions.coordinators.groups.streams.tasks import Role, Task, Tasks, Work
 
-Place: TypeAlias = tuple[str, int]
+TaskId: TypeAlias = tuple[str, int]
 """Subtopology and partition."""
 
 
@@ -64,9 +64,9 @@ class _Sharing:
         self._process_of = {worker.member_id: worker.process_id for worker in workers}
         self._members: dict[str, list[tuple[int, str]]] = defaultdict(list)
         """The members of each process as a heap, by a number of tasks that they had."""
-        self._places: dict[str, set[Place]] = {worker.process_id: set() for worker in workers}
+        self._task_ids: dict[str, set[TaskId]] = {worker.process_id: set() for worker in workers}
         """What each process has."""
-        self._before: dict[Role, dict[Place, list[str]]] = {
+        self._before: dict[Role, dict[TaskId, list[str]]] = {
             role: defaultdict(list) for role in Role
         }
         for worker in workers:
@@ -74,10 +74,10 @@ class _Sharing:
             for (role, name), number in worker.tasks:
                 self._before[role][name, number].append(worker.member_id)
 
-    def _give(self, member_id: str, work: Work, place: Place, fair: _Fair) -> None:
+    def _give(self, member_id: str, work: Work, task_id: TaskId, fair: _Fair) -> None:
         tasks = self.tasks[member_id]
-        tasks.add((work, place[1]))
-        self._places[self._process_of[member_id]].add(place)
+        tasks.add((work, task_id[1]))
+        self._task_ids[self._process_of[member_id]].add(task_id)
         fair.got(len(tasks))
 
     def assign_active(self, sizes: Mapping[str, int]) -> None:
@@ -93,19 +93,19 @@ class _Sharing:
             self._spread(Work(Role.ACTIVE, name), numbers, 1, fair)
 
     def _keep(
-        self, work: Work, place: Place, before: Mapping[Place, Iterable[str]], fair: _Fair
+        self, work: Work, task_id: TaskId, before: Mapping[TaskId, Iterable[str]], fair: _Fair
     ) -> bool:
         """Give it to a member that had it before, if one can take it."""
-        if place not in before:
+        if task_id not in before:
             return False
         found = [
             (len(self.tasks[member_id]), member_id)
-            for member_id in before[place]
+            for member_id in before[task_id]
             if len(self.tasks[member_id]) < fair.most
-            and place not in self._places[self._process_of[member_id]]
+            and task_id not in self._task_ids[self._process_of[member_id]]
         ]
         if found:
-            self._give(min(found)[1], work, place, fair)
+            self._give(min(found)[1], work, task_id, fair)
         return bool(found)
 
     def assign_standby(self, sizes: Mapping[str, int], copies: int) -> None:
@@ -115,9 +115,9 @@ class _Sharing:
         for name, size in sorted(sizes.items()):
             work, left = Work(Role.STANDBY, name), defaultdict[int, list[int]](list)
             for number in range(size):
-                needed, place = copies, (name, number)
+                needed, task_id = copies, (name, number)
                 for before in self._before.values():
-                    while needed and self._keep(work, place, before, fair):
+                    while needed and self._keep(work, task_id, before, fair):
                         needed -= 1
                 left[needed].append(number)
             for needed, numbers in sorted(left.items()):
@@ -135,16 +135,16 @@ class _Sharing:
         """Give copies of each to the processes with the least load."""
         if not copies:
             return
-        places, members = self._places, self._members
-        heap = [(len(places[each]) / len(members[each]), each) for each in members]
+        task_ids, members = self._task_ids, self._members
+        heap = [(len(task_ids[each]) / len(members[each]), each) for each in members]
         heapify(heap)
         for number in numbers:
-            needed, seen, place = copies, [], (work.subtopology, number)
+            needed, seen, task_id = copies, [], (work.subtopology, number)
             while needed and heap:
                 process_id = heappop(heap)[1]
-                if place not in places[process_id]:
-                    self._give(self._least(process_id), work, place, fair)
+                if task_id not in task_ids[process_id]:
+                    self._give(self._least(process_id), work, task_id, fair)
                     needed -= 1
                 seen.append(process_id)
             for each in seen:
-                heappush(heap, (len(places[each]) / len(members[each]), each))
+                heappush(heap, (len(task_ids[each]) / len(members[each]), each))

@@ -223,8 +223,8 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
 
     # --- who has what
 
-    def claims(self, member: Member[Instance], places: Assignment) -> Set[object]:
-        return claims(member.subscription.process_id, places)
+    def claims(self, member: Member[Instance], partitions: Assignment) -> Set[object]:
+        return claims(member.subscription.process_id, partitions)
 
     def on_position(self, member: Member[Instance], new: Position) -> None:
         if member.subscription.endpoint and new.assigned != member.position.assigned:
@@ -241,7 +241,7 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
         if not self.members:
             self._stopped_by = ""
 
-    def places_of(self, partitions: Iterable[tuple[str, int]]) -> Iterable[Task]:
+    def assigned_as(self, partitions: Iterable[tuple[str, int]]) -> Iterable[Task]:
         part_of = {name: part.name for part in self.topology.subtopologies for name in part.sources}
         return [(Work(Role.ACTIVE, part_of.get(name, "")), number) for name, number in partitions]
 

@@ -47,20 +47,22 @@ async def _texts(client: Client, group: str) -> dict[TopicPartition, offsets.Com
         if error.code is not ErrorCode.GROUP_AUTHORIZATION_FAILED:
             raise
         return None
-    return {place: each for place, each in committed.items() if each.metadata}
+    return {partition: each for partition, each in committed.items() if each.metadata}
 
 
-async def _chain(client: Client, place: TopicPartition, text: str, *, exact: bool) -> list[Note]:
+async def _chain(
+    client: Client, partition: TopicPartition, text: str, *, exact: bool
+) -> list[Note]:
     """Return the pages to which this note leads, and the note, oldest first."""
-    group, notes = REPLAY_GROUP + place.topic, list[Note]()
+    group, notes = REPLAY_GROUP + partition.topic, list[Note]()
     while note := decode_note(text):
         notes.insert(0, note)
         if not note.previous_page:
             return notes
         texts = await _texts(client, f"{group}:{note.previous_page}")
         if texts is None and exact:
-            raise _denied(place.topic)
-        text = texts[place].metadata or "" if texts and place in texts else ""
+            raise _denied(partition.topic)
+        text = texts[partition].metadata or "" if texts and partition in texts else ""
         if page_name(text) != note.previous_page:
             break
     if exact:
@@ -76,16 +78,16 @@ async def unsent_letters(
 ) -> dict[TopicPartition, Unsent]:
     """Letters count as not sent if their notes cannot be read. With `exact`, a journal of which
     only a part can be read is an error."""
-    places = await existing(client, [PartitionSelection(topic, ())])
+    partitions = await existing(client, [PartitionSelection(topic, ())])
     texts = await _texts(client, REPLAY_GROUP + topic) or {}
     notes = {
         at: surviving(await _chain(client, at, each.metadata or "", exact=exact), each.offset)
         for at, each in texts.items()
-        if at in places
+        if at in partitions
     }
-    firsts = (await positions(client, dict.fromkeys(places, offsets.EARLIEST))).required()
-    ends = (await positions(client, dict.fromkeys(places, offsets.LATEST))).required()
-    return {at: Unsent(firsts[at], ends[at], notes.get(at, ())) for at in places}
+    firsts = (await positions(client, dict.fromkeys(partitions, offsets.EARLIEST))).required()
+    ends = (await positions(client, dict.fromkeys(partitions, offsets.LATEST))).required()
+    return {at: Unsent(firsts[at], ends[at], notes.get(at, ())) for at in partitions}
 
 
 class Journal:
@@ -118,24 +120,26 @@ class Journal:
         )
         await self._ask(self._group, syncing, range(3, 5))
 
-    async def write(self, place: TopicPartition, unsent: Unsent) -> None:
+    async def write(self, partition: TopicPartition, unsent: Unsent) -> None:
         """Commit a note. Its pages are stored before it, and needless ones are cleared after it."""
         former_pages = set(unsent.pages)
         *pages, newest = unsent.take_notes()
         for text in pages:
-            await self._commit(place, unsent.end, text, page_name(text))
-        await self._commit(place, unsent.reach, newest)
+            await self._commit(partition, unsent.end, text, page_name(text))
+        await self._commit(partition, unsent.reach, newest)
         for page in sorted(former_pages.difference(unsent.pages)):
-            await self.clear(place, page)
+            await self.clear(partition, page)
 
-    async def clear(self, place: TopicPartition, page: str = "") -> None:
+    async def clear(self, partition: TopicPartition, page: str = "") -> None:
         """Remove a note. Brokers let a group without notes expire."""
-        await self._commit(place, -1, "", page)
+        await self._commit(partition, -1, "", page)
 
-    async def _commit(self, place: TopicPartition, offset: int, text: str, page: str = "") -> None:
+    async def _commit(
+        self, partition: TopicPartition, offset: int, text: str, page: str = ""
+    ) -> None:
         group = f"{self._group}:{page}" if page else self._group
         member = offsets.Committer() if page else self._member
-        request = offsets.commit_request(group, {place: offset}, member)
+        request = offsets.commit_request(group, {partition: offset}, member)
         request.topics[0].partitions[0].committed_metadata = text
         await self._ask(group, request, range(7, 10))
 

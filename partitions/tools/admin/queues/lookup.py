@@ -61,15 +61,15 @@ async def hides_settings(client: Client, group: str) -> bool:
 async def topics_read_by(client: Client, group: str) -> set[str]:
     """A group that has read nothing yet, or is hidden, is meant for the topic of its name."""
     try:
-        places = list(await progress.positions(client, group, Kind.SHARE))
+        partitions = list(await progress.positions(client, group, Kind.SHARE))
         described = await describe(client, group, [Kind.SHARE])
     except ClientError as error:
         if error.code is not ErrorCode.GROUP_AUTHORIZATION_FAILED:
             raise
         return {group}
     if described is not None:
-        places += [place for member in described.members for place in member.assignment]
-    return {place.topic for place in places} or {group}
+        partitions += [partition for member in described.members for partition in member.assignment]
+    return {partition.topic for partition in partitions} or {group}
 
 
 async def all_queues(client: Client, topics: Collection[str]) -> list[Queue]:

@@ -37,7 +37,7 @@ class Return(NamedTuple):
 
     letter: int
     """The offset of its dead letter."""
-    place: TopicPartition
+    topic_partition: TopicPartition
     message: Record
 
 
@@ -48,9 +48,11 @@ class Page(NamedTuple):
     offsets: range
 
 
-async def read_page(client: Client, place: TopicPartition, first: int, *, committed: bool) -> Page:
+async def read_page(
+    client: Client, topic_partition: TopicPartition, first: int, *, committed: bool
+) -> Page:
     """Read from this offset on."""
-    part = await fetch(client, place, first, committed=committed)
+    part = await fetch(client, topic_partition, first, committed=committed)
     aborted = [(each.first_offset, each.producer_id) for each in part.aborted_transactions or ()]
     found: dict[int, Record | None] = {}
     end = first
@@ -103,27 +105,36 @@ class Origins:
                 f"no group reads {topic} with dead letters in {self._topic}, "
                 "or you lack DESCRIBE or DESCRIBE_CONFIGS on that group"
             )
-        place = TopicPartition(topic, _number(about.partition, "partition"))
-        if place.partition >= self._partitions[topic]:
-            raise Stays(f"{topic} has no partition {place.partition}")
+        topic_partition = TopicPartition(topic, _number(about.partition, "partition"))
+        if topic_partition.partition >= self._partitions[topic]:
+            raise Stays(f"{topic} has no partition {topic_partition.partition}")
         message = letters.message_in(letter)
         if message is None:
-            message = await self._original(place, _number(about.offset, "offset"))
+            message = await self._original(topic_partition, _number(about.offset, "offset"))
             if message is None or message.timestamp > letter.timestamp:  # The topic was replaced.
                 raise Stays(f"it has no copy, and its message cannot be found in {topic} any more")
-        return Return(letter.offset, place, message._replace(offset=-1, timestamp=-1))
+        return Return(letter.offset, topic_partition, message._replace(offset=-1, timestamp=-1))
 
-    async def _original(self, place: TopicPartition, offset: int) -> Record | None:
-        if place in self._unreadable:
-            raise OutOfReach(self._unreadable[place])
-        if self._page is None or self._page[0] != place or offset not in self._page[1].offsets:
+    async def _original(self, topic_partition: TopicPartition, offset: int) -> Record | None:
+        if topic_partition in self._unreadable:
+            raise OutOfReach(self._unreadable[topic_partition])
+        if (
+            self._page is None
+            or self._page[0] != topic_partition
+            or offset not in self._page[1].offsets
+        ):
             try:
-                self._page = place, await read_page(self._client, place, offset, committed=False)
+                self._page = (
+                    topic_partition,
+                    await read_page(self._client, topic_partition, offset, committed=False),
+                )
             except ClientError as error:
                 if error.code is ErrorCode.OFFSET_OUT_OF_RANGE:
                     return None
-                reason = f"it has no copy, and {place.topic} cannot be read: {told(error)}"
-                self._unreadable[place] = reason
+                reason = (
+                    f"it has no copy, and {topic_partition.topic} cannot be read: {told(error)}"
+                )
+                self._unreadable[topic_partition] = reason
                 raise OutOfReach(reason) from None
         return self._page[1].records.get(offset)
 

@@ -71,15 +71,15 @@ async def backlogs(
 ) -> dict[TopicPartition, Backlog]:
     """Brokers of earlier releases only tell what was deleted since a worker last asked."""
 
-    async def ask(place: TopicPartition) -> Backlog:
-        said = await unless_lacking(share_partitions.describe(client, group, place))
+    async def ask(partition: TopicPartition) -> Backlog:
+        said = await unless_lacking(share_partitions.describe(client, group, partition))
         if said is None:
-            return Backlog(partitions[place].lag, partitions[place].passed)
+            return Backlog(partitions[partition].lag, partitions[partition].passed)
         return Backlog(said.open_offsets, said.deleted_offsets, said.limit)
 
     found: dict[TopicPartition, Backlog] = {}
     for some in slices(list(partitions), ASKED_AT_ONCE):
-        found |= results(await client.gather({place: ask(place) for place in some}))
+        found |= results(await client.gather({partition: ask(partition) for partition in some}))
     return found
 
 

@@ -163,14 +163,17 @@ class Replay:
     async def _repeat(self, source: TopicPartition, unsent: Unsent, intent: Intent) -> None:
         """Unless the destination has the batch or takes it now, its letters count as not sent."""
         batch = await self._left_of(source, unsent, intent)
-        if not batch or await self._client.topic_id(batch[0].place.topic) != intent.topic_id:
+        if (
+            not batch
+            or await self._client.topic_id(batch[0].topic_partition.topic) != intent.topic_id
+        ):
             return
         # Whatever is left of the batch has its first sequence, so brokers take at most one of both.
-        place, refusal = batch[0].place, await self._produce(batch, intent)
+        topic_partition, refusal = batch[0].topic_partition, await self._produce(batch, intent)
         if refusal is not None and (refusal.retriable or refusal.code in _ABOUT_ACCESS):
-            raise OutOfReach(f"{place.topic} refuses it: {told(refusal)}")
+            raise OutOfReach(f"{topic_partition.topic} refuses it: {told(refusal)}")
         # A repetition is refused if it is shorter, or if the topic's rules have become stricter.
-        if refusal is None or await self._has_arrived(place, intent):
+        if refusal is None or await self._has_arrived(topic_partition, intent):
             self._sent(batch, unsent)
 
     async def _left_of(
@@ -190,11 +193,13 @@ class Replay:
                 continue
         return batch
 
-    async def _has_arrived(self, place: TopicPartition, intent: Intent) -> bool:
+    async def _has_arrived(self, topic_partition: TopicPartition, intent: Intent) -> bool:
         try:
-            last = await records.committed_sequence(self._client, place, intent.producer_id)
+            last = await records.committed_sequence(
+                self._client, topic_partition, intent.producer_id
+            )
         except ClientError as error:
-            raise OutOfReach(f"{place.topic} cannot be asked: {told(error)}") from None
+            raise OutOfReach(f"{topic_partition.topic} cannot be asked: {told(error)}") from None
         return last >= intent.sequence
 
     async def _go_through(self, source: TopicPartition, unsent: Unsent) -> None:
@@ -230,8 +235,8 @@ class Replay:
             batch = _leading(batch, unsent)
             if not batch:
                 return
-        place = batch[0].place
-        refusal = self._closed.get(place)
+        topic_partition = batch[0].topic_partition
+        refusal = self._closed.get(topic_partition)
         if refusal is None and not self._dry_run:
             unsent.intent = await self._intent(batch)
             if self._journal:
@@ -239,23 +244,25 @@ class Replay:
             refusal = await self._produce(batch, unsent.intent)
             unsent.intent = None
         if refusal is None:
-            self._sequences[place] += len(batch)
+            self._sequences[topic_partition] += len(batch)
             self._sent(batch, unsent)
         elif refusal.code in _ABOUT_RECORDS and len(batch) > 1:
             await self._send(source, unsent, batch[: len(batch) // 2])
             await self._send(source, unsent, batch[len(batch) // 2 :])
         else:
             if refusal.code not in _ABOUT_RECORDS:
-                self._closed[place] = refusal
+                self._closed[topic_partition] = refusal
             for each in batch:
-                self._stay(source, each.letter, f"{place.topic} refuses it: {told(refusal)}")
+                self._stay(
+                    source, each.letter, f"{topic_partition.topic} refuses it: {told(refusal)}"
+                )
 
     async def _intent(self, batch: list[Return]) -> Intent:
-        place, offsets = batch[0].place, [each.letter for each in batch]
+        topic_partition, offsets = batch[0].topic_partition, [each.letter for each in batch]
         if self._producer_id is None:
-            self._producer_id = await self._new_producer_id(place.topic)
-        topic_id = await self._client.topic_id(place.topic)
-        return Intent(offsets, topic_id, self._producer_id, self._sequences[place])
+            self._producer_id = await self._new_producer_id(topic_partition.topic)
+        topic_id = await self._client.topic_id(topic_partition.topic)
+        return Intent(offsets, topic_id, self._producer_id, self._sequences[topic_partition])
 
     async def _new_producer_id(self, topic: str) -> int:
         """Brokers give one to every user who may write to some topic."""
@@ -283,7 +290,9 @@ class Replay:
             base_sequence=intent.sequence,
         )
         try:
-            await records.produce(self._client, batch[0].place, bytes(data), idempotent=True)
+            await records.produce(
+                self._client, batch[0].topic_partition, bytes(data), idempotent=True
+            )
         except ClientError as error:
             if error.unknown:
                 raise
@@ -294,9 +303,9 @@ class Replay:
         return None
 
     def _sent(self, batch: list[Return], unsent: Unsent) -> None:
-        for offset, place, message in batch:
+        for offset, topic_partition, message in batch:
             unsent.remove(offset, offset + 1)
-            self.outcome.destinations[place.topic] += 1
+            self.outcome.destinations[topic_partition.topic] += 1
             self.outcome.bytes += _size(message)
 
     def _stay(self, source: TopicPartition, offset: int, reason: str) -> None:
@@ -340,13 +349,15 @@ def _batches(returns: list[Return], *, in_order: bool) -> Iterator[list[Return]]
     waiting: dict[TopicPartition, list[Return]] = {}
     sizes = Counter[TopicPartition]()
     for each in returns:
-        if in_order and waiting and each.place not in waiting:
+        if in_order and waiting and each.topic_partition not in waiting:
             yield waiting.popitem()[1]
             sizes.clear()
-        batch, size = waiting.get(each.place), _size(each.message)
-        if batch and (len(batch) == BATCH_RECORDS or sizes[each.place] + size > BATCH_BYTES):
-            yield waiting.pop(each.place)
-            del sizes[each.place]
-        waiting.setdefault(each.place, []).append(each)
-        sizes[each.place] += size
+        batch, size = waiting.get(each.topic_partition), _size(each.message)
+        if batch and (
+            len(batch) == BATCH_RECORDS or sizes[each.topic_partition] + size > BATCH_BYTES
+        ):
+            yield waiting.pop(each.topic_partition)
+            del sizes[each.topic_partition]
+        waiting.setdefault(each.topic_partition, []).append(each)
+        sizes[each.topic_partition] += size
     yield from waiting.values()

@@ -49,7 +49,7 @@ async def stats(
     counts = {}
     if with_locks and (workers or may_pause):
         counts = await record_counts(client, queue.group, partitions, (LOCKED, BACKOFF))
-    counts = {place: each for place, each in counts.items() if place in partitions}
+    counts = {partition: each for partition, each in counts.items() if partition in partitions}
     locked = [each[LOCKED] for each in counts.values() if LOCKED in each]
     pausing = [each[BACKOFF] for each in counts.values() if BACKOFF in each]
     own = [room for room in rooms if room.target == queue.topic and not room.is_orphan]
@@ -79,7 +79,7 @@ async def stats(
 async def _dead(client: Client, topic: str, counted_bytes: int | None) -> int:
     """Count the letters that no replay has sent."""
     counter, total = RecordCounter(client, bytes_max=counted_bytes), 0
-    for place, unsent in (await unsent_letters(client, topic)).items():
+    for partition, unsent in (await unsent_letters(client, topic)).items():
         *stayed, newest = unsent.spans()
-        total += sum(map(len, stayed)) + await counter.count(place, newest.start, newest.stop)
+        total += sum(map(len, stayed)) + await counter.count(partition, newest.start, newest.stop)
     return total

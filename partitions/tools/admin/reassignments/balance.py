@@ -9,8 +9,8 @@ from metadata.cluster.decisions.balance import (
     Load,
     Member,
     Nodes,
-    Place,
     Share,
+    TopicAndPartition,
     balance,
     evacuate,
     has_majority,
@@ -34,14 +34,14 @@ class Situation(NamedTuple):
     """The brokers, and their partitions with sizes and traffic."""
 
     members: tuple[Member, ...]
-    partitions: Mapping[Place, Load]
+    partitions: Mapping[TopicAndPartition, Load]
 
 
 class Seen(NamedTuple):
     """A broker that has answered."""
 
     is_draining: bool
-    sizes: Mapping[Place, int]
+    sizes: Mapping[TopicAndPartition, int]
     available_bytes: int | None = None
     """The free space above its minimum, if it tells that."""
 
@@ -53,46 +53,54 @@ def situation(
     live = {node for node, each in there.nodes.items() if each.is_live and node in seen}
     sizes, former = _sizes(seen), _sizes(before)
 
-    def load(place: Place, nodes: tuple[int, ...]) -> Load:
-        size = sizes.get(place, 0)
-        grown = max(0, size - former.get(place, size))  # it shrinks when segments are deleted
+    def load(partition: TopicAndPartition, nodes: tuple[int, ...]) -> Load:
+        size = sizes.get(partition, 0)
+        grown = max(0, size - former.get(partition, size))  # it shrinks when segments are deleted
         rate = round(grown / sample_s) if sample_s else 0
         return Load(
-            nodes, size, rate, is_fixed=place in there.leaving or not has_majority(nodes, live)
+            nodes, size, rate, is_fixed=partition in there.leaving or not has_majority(nodes, live)
         )
 
     return Situation(
         tuple(_members(there, seen)),
-        {place: load(place, nodes) for place, nodes in there.replicas.items()},
+        {partition: load(partition, nodes) for partition, nodes in there.replicas.items()},
     )
 
 
-def without(broker: int, there: Layout, seen: Mapping[int, Seen]) -> dict[Place, Nodes]:
+def without(broker: int, there: Layout, seen: Mapping[int, Seen]) -> dict[TopicAndPartition, Nodes]:
     """New nodes for the partitions of a broker. Fails if one has no other place."""
     members = [
         each._replace(share=Share.NOTHING) if each.node == broker else each
         for each in _members(there, seen)
     ]
     sizes = _sizes(seen)
-    loads = {place: Load(nodes, sizes.get(place, 0)) for place, nodes in there.replicas.items()}
+    loads = {
+        partition: Load(nodes, sizes.get(partition, 0))
+        for partition, nodes in there.replicas.items()
+    }
     plan = evacuate(members, loads)
-    for place, nodes in sorted(there.replicas.items()):
-        if broker in plan.get(place, nodes):
+    for partition, nodes in sorted(there.replicas.items()):
+        if broker in plan.get(partition, nodes):
             raise Failed(
-                f"{place[0]}-{place[1]} has a replica on every other broker that is running, is "
-                "not drained and has space: add a broker first, or reduce the replicas with "
+                f"{partition[0]}-{partition[1]} has a replica on every other broker that is "
+                "running, is not drained and has space: add a broker first, or reduce the "
+                "replicas with "
                 "`quorate topic reassign`"
             )
     return plan
 
 
-async def require_space(client: Client, plan: Mapping[Place, Sequence[int]], there: Layout) -> None:
+async def require_space(
+    client: Client, plan: Mapping[TopicAndPartition, Sequence[int]], there: Layout
+) -> None:
     """Fail if an operator's plan gives a broker more than its disk can take."""
     seen = await ask_all(client)
     sizes = _sizes(seen)
     for node, available in sorted(_available_bytes(there, seen).items()):
         new = [at for at in plan if node in plan[at] and node not in there.replicas[at]]
-        needed = sum(sizes.get(place, 0) for place in new if place not in seen[node].sizes)
+        needed = sum(
+            sizes.get(partition, 0) for partition in new if partition not in seen[node].sizes
+        )
         if needed > max(0, available):
             raise Failed(
                 f"broker {node} would get {needed} bytes, and has space for {max(0, available)} "
@@ -108,9 +116,9 @@ def _available_bytes(there: Layout, seen: Mapping[int, Seen]) -> dict[int, int]:
         if each.available_bytes is not None
     }
     sizes = _sizes(seen)
-    for place in there.leaving:
-        for node in available.keys() & there.replicas.get(place, ()):
-            available[node] -= sizes.get(place, 0) - seen[node].sizes.get(place, 0)
+    for partition in there.leaving:
+        for node in available.keys() & there.replicas.get(partition, ()):
+            available[node] -= sizes.get(partition, 0) - seen[node].sizes.get(partition, 0)
     return available
 
 
@@ -141,12 +149,12 @@ async def ask_all(client: Client) -> dict[int, Seen]:
     return {node: each for node, each in answers.items() if not isinstance(each, ClientError)}
 
 
-def _sizes(seen: Mapping[int, Seen]) -> dict[Place, int]:
+def _sizes(seen: Mapping[int, Seen]) -> dict[TopicAndPartition, int]:
     """The largest replica of each partition: others may be behind."""
-    found: dict[Place, int] = {}
+    found: dict[TopicAndPartition, int] = {}
     for each in seen.values():
-        for place, size in each.sizes.items():
-            found[place] = max(size, found.get(place, 0))
+        for partition, size in each.sizes.items():
+            found[partition] = max(size, found.get(partition, 0))
     return found
 
 
@@ -154,17 +162,19 @@ class Plan(NamedTuple):
     """New replicas of some partitions."""
 
     situation: Situation
-    changes: Mapping[Place, tuple[int, ...]]
+    changes: Mapping[TopicAndPartition, tuple[int, ...]]
 
     def document(self) -> dict[str, Any]:
         """What changes, in total, by broker, and by partition."""
-        present = {place: load.replicas for place, load in self.situation.partitions.items()}
+        present = {
+            partition: load.replicas for partition, load in self.situation.partitions.items()
+        }
         before, after = self._loads(present), self._loads({**present, **self.changes})
         copied = [
-            self.situation.partitions[place].size_bytes
-            for place, nodes in self.changes.items()
+            self.situation.partitions[partition].size_bytes
+            for partition, nodes in self.changes.items()
             for node in nodes
-            if node not in present[place]
+            if node not in present[partition]
         ]
         return {
             "partitions_to_change": len(self.changes),
@@ -175,15 +185,22 @@ class Plan(NamedTuple):
                 for node in sorted(before)
             ],
             "partitions": [
-                {"topic": place[0], "partition": place[1], "before": present[place], "after": nodes}
-                for place, nodes in sorted(self.changes.items())
+                {
+                    "topic": partition[0],
+                    "partition": partition[1],
+                    "before": present[partition],
+                    "after": nodes,
+                }
+                for partition, nodes in sorted(self.changes.items())
             ],
         }
 
-    def _loads(self, replicas: Mapping[Place, tuple[int, ...]]) -> dict[int, dict[str, int]]:
+    def _loads(
+        self, replicas: Mapping[TopicAndPartition, tuple[int, ...]]
+    ) -> dict[int, dict[str, int]]:
         found = {each.node: dict.fromkeys(_MEASURES, 0) for each in self.situation.members}
-        for place, nodes in replicas.items():
-            load = self.situation.partitions[place]
+        for partition, nodes in replicas.items():
+            load = self.situation.partitions[partition]
             for node in nodes:
                 own = found.setdefault(node, dict.fromkeys(_MEASURES, 0))
                 own["replicas"] += 1
@@ -207,15 +224,15 @@ async def carry_out(client: Client, plan: Plan, batch: int, wait_s: float) -> in
     """Change `batch` partitions at a time until the time is up; how many have changed. Those that
     cannot end hold up no others."""
     now_s = client.network.now_s
-    due, places = now_s() + wait_s, sorted(plan.changes)
-    begun: set[Place] = set()
-    for start in range(0, len(places), batch):
-        some = places[start : start + batch]
-        if len(places) > batch:
-            note(f"quorate: partitions {start + 1} to {start + len(some)} of {len(places)}")
-        await moving.reassign(client, {place: plan.changes[place] for place in some})
+    due, partitions = now_s() + wait_s, sorted(plan.changes)
+    begun: set[TopicAndPartition] = set()
+    for start in range(0, len(partitions), batch):
+        some = partitions[start : start + batch]
+        if len(partitions) > batch:
+            note(f"quorate: partitions {start + 1} to {start + len(some)} of {len(partitions)}")
+        await moving.reassign(client, {partition: plan.changes[partition] for partition in some})
         begun.update(some)
-        if len(begun) < len(places):
+        if len(begun) < len(partitions):
             left = await moving.wait(client, set(some), max(0, due - now_s()), unless_stuck=True)
             if left and now_s() >= due:
                 break

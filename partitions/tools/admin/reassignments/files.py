@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from metadata.cluster.decisions.balance import Place
+from metadata.cluster.decisions.balance import TopicAndPartition
 from metadata.input.files import PLAN, InvalidFile, Source, read_json
 
 _EXAMPLE = '{"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[1,2,3]}]}'
 
 
-def to_document(plan: Mapping[Place, Sequence[int]]) -> dict[str, Any]:
+def to_document(plan: Mapping[TopicAndPartition, Sequence[int]]) -> dict[str, Any]:
     """What `read_plan` and Kafka's tool read."""
     partitions = [
         {"topic": topic, "partition": number, "replicas": [*ids], "log_dirs": ["any"] * len(ids)}
@@ -20,7 +20,7 @@ def to_document(plan: Mapping[Place, Sequence[int]]) -> dict[str, Any]:
     return {"version": 1, "partitions": partitions}
 
 
-def read_plan(source: Source) -> dict[Place, list[int]]:
+def read_plan(source: Source) -> dict[TopicAndPartition, list[int]]:
     """The brokers of each partition. Raises InvalidFile.
 
     `log_dirs` chooses nothing, because a broker has one directory.
@@ -31,19 +31,19 @@ def read_plan(source: Source) -> dict[Place, list[int]]:
         raise InvalidFile(source, f"there are no partitions; a reassignment is like {_EXAMPLE}")
     if document.get("version", 1) != 1:
         raise InvalidFile(source, "only version 1 is known")
-    plan: dict[Place, list[int]] = {}
+    plan: dict[TopicAndPartition, list[int]] = {}
     for position, entry in enumerate(entries, 1):
         try:
-            place, replicas = _entry(entry)
-            if place in plan:
-                raise ValueError(f"{place[0]!r} partition {place[1]} is given twice")
+            partition, replicas = _entry(entry)
+            if partition in plan:
+                raise ValueError(f"{partition[0]!r} partition {partition[1]} is given twice")
         except ValueError as error:
             raise InvalidFile(source, f"entry {position} of partitions: {error}") from None
-        plan[place] = replicas
+        plan[partition] = replicas
     return plan
 
 
-def _entry(entry: Any) -> tuple[Place, list[int]]:
+def _entry(entry: Any) -> tuple[TopicAndPartition, list[int]]:
     if not isinstance(entry, dict) or not isinstance(entry.get("topic"), str):
         raise ValueError("it has no topic")
     replicas, directories = entry.get("replicas"), entry.get("log_dirs")

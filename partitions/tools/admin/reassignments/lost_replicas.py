@@ -3,27 +3,29 @@
 
 from __future__ import annotations
 
-from metadata.cluster.decisions.balance import Place
+from metadata.cluster.decisions.balance import TopicAndPartition
 from metadata.input.partition_names import some_of
 from metadata.input.text import hint
 from partitions.tools.admin.reassignments.moving import Layout
 
 
-def stranded(broker: int, there: Layout) -> list[Place]:
+def stranded(broker: int, there: Layout) -> list[TopicAndPartition]:
     """Find the partitions that only this broker has, if it is down. One that is moving away from it
     has not arrived anywhere."""
     if broker not in there.nodes or there.nodes[broker].is_live:
         return []
-    return sorted(place for place in there.held_by(broker) if there.holders(place) == {broker})
+    return sorted(
+        partition for partition in there.held_by(broker) if there.holders(partition) == {broker}
+    )
 
 
 def advice(broker: int, there: Layout) -> str:
     """Say how to go on; empty if the broker strands nothing."""
-    places = stranded(broker, there)
-    if not places:
+    partitions = stranded(broker, there)
+    if not partitions:
         return ""
-    names = some_of(f"{topic}-{number}" for topic, number in places)
-    delete = hint("quorate topic delete", places[0][0])
+    names = some_of(f"{topic}-{number}" for topic, number in partitions)
+    delete = hint("quorate topic delete", partitions[0][0])
     text = (
         f"broker {broker} is down, and has the only replica of {names}. Start it if you can. If "
         f"its data is lost for good, delete such topics ({delete}), or begin these partitions "
@@ -31,12 +33,14 @@ def advice(broker: int, there: Layout) -> str:
         "(`quorate storage format --directory-id new`), and run "
         f"`quorate broker refill {broker:d} --recreate-lost`"
     )
-    return text + next(filter(None, (first_step(place, there) for place in places)), "")
+    return text + next(filter(None, (first_step(partition, there) for partition in partitions)), "")
 
 
-def first_step(place: Place, there: Layout) -> str:
+def first_step(partition: TopicAndPartition, there: Layout) -> str:
     """Return a clause about what `--recreate-lost` needs first, if the partition is moving."""
-    if not there.arriving.get(place):
+    if not there.arriving.get(partition):
         return ""
-    options = f"--partition {place[1]:d} --cancel --wait 0"
-    return f" after {hint('quorate topic reassign', place[0], options=options)} has ended its move"
+    options = f"--partition {partition[1]:d} --cancel --wait 0"
+    return (
+        f" after {hint('quorate topic reassign', partition[0], options=options)} has ended its move"
+    )

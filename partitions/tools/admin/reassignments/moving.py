@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
-from metadata.cluster.decisions.balance import Place
+from metadata.cluster.decisions.balance import TopicAndPartition
 from partitions import wire
 from partitions.client import ALL_ERRORS, CONTROLLER, Client, ClientError, TopicPartition, topics
 from partitions.client.errors import unless_lacking
@@ -39,22 +39,24 @@ class Layout(NamedTuple):
     """Where the partitions are."""
 
     nodes: Mapping[int, Node]
-    replicas: Mapping[Place, tuple[int, ...]]
+    replicas: Mapping[TopicAndPartition, tuple[int, ...]]
     """Nodes of each partition, the preferred leader first."""
-    leaving: Mapping[Place, frozenset[int]] = MappingProxyType({})
+    leaving: Mapping[TopicAndPartition, frozenset[int]] = MappingProxyType({})
     """Nodes that partitions are just moving away from."""
-    arriving: Mapping[Place, frozenset[int]] = MappingProxyType({})
+    arriving: Mapping[TopicAndPartition, frozenset[int]] = MappingProxyType({})
     """Nodes that partitions are just moving to."""
 
-    def holders(self, place: Place) -> set[int]:
+    def holders(self, partition: TopicAndPartition) -> set[int]:
         """The brokers that had this partition before its present move, if it has one."""
-        nodes = {*self.replicas.get(place, ()), *self.leaving.get(place, ())}
-        return nodes.difference(self.arriving.get(place, ()))
+        nodes = {*self.replicas.get(partition, ()), *self.leaving.get(partition, ())}
+        return nodes.difference(self.arriving.get(partition, ()))
 
-    def held_by(self, broker: int) -> set[Place]:
+    def held_by(self, broker: int) -> set[TopicAndPartition]:
         """The partitions that this broker has or will have, also if they are moving away."""
-        assigned = {place for place, nodes in self.replicas.items() if broker in nodes}
-        return assigned | {place for place, nodes in self.leaving.items() if broker in nodes}
+        assigned = {partition for partition, nodes in self.replicas.items() if broker in nodes}
+        return assigned | {
+            partition for partition, nodes in self.leaving.items() if broker in nodes
+        }
 
 
 async def wishes(client: Client) -> Sequence[wire.list_wishes.Wish]:
@@ -66,8 +68,8 @@ async def layout(client: Client) -> Layout:
     """All brokers, and all partitions with the brokers that they have or will have."""
     nodes = (await describe(client)).brokers
     moving = await topics.reassignments(client)
-    leaving: dict[Place, frozenset[int]] = {
-        place: frozenset(part.removing_replicas) for place, part in moving.items()
+    leaving: dict[TopicAndPartition, frozenset[int]] = {
+        partition: frozenset(part.removing_replicas) for partition, part in moving.items()
     }
     replicas = {
         (topic.name or "", part.partition_index): part.replica_nodes
@@ -75,17 +77,17 @@ async def layout(client: Client) -> Layout:
         for part in topic.partitions
     }
     for wish in await wishes(client):
-        if wish.kind == REPLICAS and (place := (wish.topic, wish.partition)) in replicas:
-            leaving[place] = frozenset(replicas[place]).difference(wish.brokers)
-            replicas[place] = wish.brokers
+        if wish.kind == REPLICAS and (partition := (wish.topic, wish.partition)) in replicas:
+            leaving[partition] = frozenset(replicas[partition]).difference(wish.brokers)
+            replicas[partition] = wish.brokers
     return Layout(
         {each.broker_id: Node(each.host, each.rack, not each.is_fenced) for each in nodes},
         {
-            place: tuple([node for node in nodes if node not in leaving.get(place, ())])
-            for place, nodes in replicas.items()
+            partition: tuple([node for node in nodes if node not in leaving.get(partition, ())])
+            for partition, nodes in replicas.items()
         },
         leaving,
-        {place: frozenset(part.adding_replicas) for place, part in moving.items()},
+        {partition: frozenset(part.adding_replicas) for partition, part in moving.items()},
     )
 
 
@@ -98,7 +100,7 @@ async def layout_with(client: Client, broker: int) -> Layout:
     return found
 
 
-def replacing(broker: int, successor: int, there: Layout) -> dict[Place, list[int]]:
+def replacing(broker: int, successor: int, there: Layout) -> dict[TopicAndPartition, list[int]]:
     """The partitions of a lost broker, with `successor` in its place. Fails if the one is
     alive, or the other is not."""
     if there.nodes[broker].is_live:
@@ -111,24 +113,24 @@ def replacing(broker: int, successor: int, there: Layout) -> dict[Place, list[in
             f"broker {successor} is not running, or has only just started: `quorate cluster "
             "status` shows when it is there"
         )
-    held = {place: nodes for place, nodes in there.replicas.items() if broker in nodes}
+    held = {partition: nodes for partition, nodes in there.replicas.items() if broker in nodes}
     if any(successor in nodes for nodes in held.values()):
         raise Failed(
             f"broker {successor} has replicas of the same partitions: `quorate broker decommission "
             f"{broker:d}` distributes them over all brokers"
         )
     return {
-        place: [successor if node == broker else node for node in nodes]
-        for place, nodes in held.items()
+        partition: [successor if node == broker else node for node in nodes]
+        for partition, nodes in held.items()
     }
 
 
-async def reassign(client: Client, plan: Mapping[Place, Sequence[int] | None]) -> None:
+async def reassign(client: Client, plan: Mapping[TopicAndPartition, Sequence[int] | None]) -> None:
     """Start to move partitions to these nodes; None cancels, and passes over a partition that does
     not move. Raises the first error."""
-    places = sorted(plan)
-    for start in range(0, len(places), PER_REQUEST_MAX):
-        some = {TopicPartition(*p): plan[p] for p in places[start : start + PER_REQUEST_MAX]}
+    partitions = sorted(plan)
+    for start in range(0, len(partitions), PER_REQUEST_MAX):
+        some = {TopicPartition(*p): plan[p] for p in partitions[start : start + PER_REQUEST_MAX]}
         response = await topics.reassign(client, some, accept=ALL_ERRORS)
         if response.error_code:
             raise ClientError.of(response.error_code, response.error_message)
@@ -140,16 +142,18 @@ async def reassign(client: Client, plan: Mapping[Place, Sequence[int] | None]) -
 
 
 async def wait(
-    client: Client, places: set[Place], wait_s: float, *, unless_stuck: bool = False
-) -> set[Place]:
+    client: Client, partitions: set[TopicAndPartition], wait_s: float, *, unless_stuck: bool = False
+) -> set[TopicAndPartition]:
     """Wait until these partitions have moved, or `wait_s` have passed; returns those that have not.
 
     Progress is printed on stderr. With `unless_stuck`, moves that cannot end are not waited for.
     """
-    due, notes = client.network.now_s() + wait_s, ProgressNotes(client, places)
+    due, notes = client.network.now_s() + wait_s, ProgressNotes(client, partitions)
     while True:
-        moving = await adding(client, places)
-        listed = [each for each in await wishes(client) if (each.topic, each.partition) in places]
+        moving = await adding(client, partitions)
+        listed = [
+            each for each in await wishes(client) if (each.topic, each.partition) in partitions
+        ]
         left = {*moving, *[(x.topic, x.partition) for x in listed if x.kind == REPLICAS]}
         problems = (f"{x.topic}-{x.partition}: {x.problem}" for x in listed if x.problem)
         await notes.tell(len(left), moving, next(problems, ""))
@@ -168,44 +172,50 @@ async def elect_preferred(client: Client) -> None:
         raise ClientError.of(code, "the leaders were not changed")
 
 
-async def adding(client: Client, places: set[Place]) -> dict[Place, Sequence[int]]:
+async def adding(
+    client: Client, partitions: set[TopicAndPartition]
+) -> dict[TopicAndPartition, Sequence[int]]:
     """The new brokers of those of these partitions that are moving."""
     moving = await topics.reassignments(client)
-    return {place: part.adding_replicas for place, part in moving.items() if place in places}
+    return {
+        partition: part.adding_replicas
+        for partition, part in moving.items()
+        if partition in partitions
+    }
 
 
 async def list_moving(
-    client: Client, places: set[Place], *, with_waiting: bool = False
+    client: Client, partitions: set[TopicAndPartition], *, with_waiting: bool = False
 ) -> list[dict[str, Any]]:
     """Those of these partitions that move now, and how far they are. Takes a second.
     `with_waiting`: the others have a row too."""
-    moving: dict[Place, Any] = {
-        place: part
-        for place, part in (await topics.reassignments(client)).items()
-        if place in places
+    moving: dict[TopicAndPartition, Any] = {
+        partition: part
+        for partition, part in (await topics.reassignments(client)).items()
+        if partition in partitions
     }
-    shown = sorted(places if with_waiting else moving)
+    shown = sorted(partitions if with_waiting else moving)
     if not shown:
         return []
-    added = {place: part.adding_replicas for place, part in moving.items()}
+    added = {partition: part.adding_replicas for partition, part in moving.items()}
     before = await sample(client, added)
     await client.network.sleep(RATE_S)
     now = await sample(client, added)
     problems = {(each.topic, each.partition): each.problem for each in await wishes(client)}
     return [
         {
-            "topic": place[0],
-            "partition": place[1],
-            "adding": list(added.get(place, ())),
-            "removing": list(moving[place].removing_replicas) if place in moving else [],
-            **pace(before if place in now.left else None, now, [place])._asdict(),
-            "problem": problems.get(place) or None,
+            "topic": partition[0],
+            "partition": partition[1],
+            "adding": list(added.get(partition, ())),
+            "removing": list(moving[partition].removing_replicas) if partition in moving else [],
+            **pace(before if partition in now.left else None, now, [partition])._asdict(),
+            "problem": problems.get(partition) or None,
         }
-        for place in shown
+        for partition in shown
     ]
 
 
-async def replicas_on(client: Client, broker: int) -> dict[Place, bool]:
+async def replicas_on(client: Client, broker: int) -> dict[TopicAndPartition, bool]:
     """The replicas of a broker, and whether each is offline. Fails without an answer."""
     address = (await brokers(client))[broker]
     with doing(f"broker {broker}", takes="this broker"):

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
-from metadata.cluster.decisions.balance import Place
+from metadata.cluster.decisions.balance import TopicAndPartition
 from partitions.client import Client
 from partitions.tools.admin import log_dirs
 from partitions.tools.admin.cluster_description import brokers, metadata
@@ -21,7 +21,7 @@ ASK_S = 5.0
 PROGRESS_S = 5.0
 """How often the bytes are counted while a command waits."""
 
-Sizes = Mapping[int, Mapping[Place, int]]
+Sizes = Mapping[int, Mapping[TopicAndPartition, int]]
 """Bytes of each partition, by broker."""
 
 
@@ -29,9 +29,9 @@ class Sample(NamedTuple):
     """The state of some partitions at one time."""
 
     at_s: float
-    left: Mapping[Place, int]
+    left: Mapping[TopicAndPartition, int]
     """Bytes that the new replicas lack; without partitions whose leader's size is not known."""
-    copied: Mapping[Place, int]
+    copied: Mapping[TopicAndPartition, int]
     """Bytes that the new replicas have."""
 
 
@@ -46,38 +46,41 @@ class Pace(NamedTuple):
 
 
 def compare(
-    at_s: float, adding: Mapping[Place, Iterable[int]], leaders: Mapping[Place, int], sizes: Sizes
+    at_s: float,
+    adding: Mapping[TopicAndPartition, Iterable[int]],
+    leaders: Mapping[TopicAndPartition, int],
+    sizes: Sizes,
 ) -> Sample:
     """What the new replicas have and lack."""
     left, copied = {}, {}
-    for place, nodes in adding.items():
-        whole = sizes.get(leaders.get(place, -1), {}).get(place)
+    for partition, nodes in adding.items():
+        whole = sizes.get(leaders.get(partition, -1), {}).get(partition)
         if whole is not None:
-            have = [sizes.get(node, {}).get(place, 0) for node in nodes]
-            left[place] = sum(max(0, whole - size) for size in have)
-            copied[place] = sum(have)
+            have = [sizes.get(node, {}).get(partition, 0) for node in nodes]
+            left[partition] = sum(max(0, whole - size) for size in have)
+            copied[partition] = sum(have)
     return Sample(at_s, left, copied)
 
 
-def pace(before: Sample | None, now: Sample, places: Iterable[Place]) -> Pace:
+def pace(before: Sample | None, now: Sample, partitions: Iterable[TopicAndPartition]) -> Pace:
     """The pace of these partitions between two samples. A partition that is missing in `now` has
     arrived."""
-    places = list(places)
-    left = sum(now.left.get(place, 0) for place in places)
+    partitions = list(partitions)
+    left = sum(now.left.get(partition, 0) for partition in partitions)
     if before is None or now.at_s <= before.at_s:
         return Pace(left, None, None)
     took_s = now.at_s - before.at_s
     came = closer = 0
-    for place in places:
-        if place in before.left:
-            arrived = before.copied[place] + before.left[place]
-            came += max(0, now.copied.get(place, arrived) - before.copied[place])
-            closer += before.left[place] - now.left.get(place, 0)
+    for partition in partitions:
+        if partition in before.left:
+            arrived = before.copied[partition] + before.left[partition]
+            came += max(0, now.copied.get(partition, arrived) - before.copied[partition])
+            closer += before.left[partition] - now.left.get(partition, 0)
     seconds = None if left and closer <= 0 else round(left * took_s / closer) if left else 0
     return Pace(left, round(came / took_s), seconds)
 
 
-async def leaders(client: Client) -> dict[Place, int]:
+async def leaders(client: Client) -> dict[TopicAndPartition, int]:
     """The leader of each partition, or -1."""
     return {
         (topic.name or "", part.partition_index): part.leader_id
@@ -86,7 +89,7 @@ async def leaders(client: Client) -> dict[Place, int]:
     }
 
 
-async def sample(client: Client, adding: Mapping[Place, Iterable[int]]) -> Sample:
+async def sample(client: Client, adding: Mapping[TopicAndPartition, Iterable[int]]) -> Sample:
     """Ask the brokers. Those that do not answer have nothing."""
     addresses, led = await brokers(client), await leaders(client)
     answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), log_dirs.ask)
@@ -107,20 +110,22 @@ def in_words(found: Pace) -> str:
 class ProgressNotes:
     """Tells on stderr how far some partitions are, while a command waits for them."""
 
-    def __init__(self, client: Client, places: set[Place]) -> None:
+    def __init__(self, client: Client, partitions: set[TopicAndPartition]) -> None:
         self._client = client
-        self._places = places
+        self._topic_partitions = partitions
         self._last: Sample | None = None
         self._told = (-1, "")
 
-    async def tell(self, left: int, adding: Mapping[Place, Iterable[int]], problem: str) -> None:
+    async def tell(
+        self, left: int, adding: Mapping[TopicAndPartition, Iterable[int]], problem: str
+    ) -> None:
         """Print a line if something has changed, or if it is time to count the bytes."""
-        total, last = max(left, len(self._places)), self._last
+        total, last = max(left, len(self._topic_partitions)), self._last
         words = [f"{total - left} of {total} partitions are in place"]
         is_time = last is None or self._client.network.now_s() >= last.at_s + PROGRESS_S
         if any(adding.values()) and is_time:
             self._last = await sample(self._client, adding)
-            words.append(in_words(pace(last, self._last, self._places)))
+            words.append(in_words(pace(last, self._last, self._topic_partitions)))
         if (left, problem) != self._told or len(words) > 1:
             self._told = left, problem
             note(f"quorate: {', '.join(words)}" + (f"; {problem}" if problem else ""))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from metadata.cluster.decisions.balance import Place
+from metadata.cluster.decisions.balance import TopicAndPartition
 from metadata.cluster.reconciling.listing import MOVE, SPACE, STOP
 from metadata.cluster.reconciling.moves import NO_MAJORITY
 from metadata.input.partition_names import HIDDEN
@@ -39,7 +39,7 @@ _ENDS = {
 class Outcome(NamedTuple):
     """How a watch has ended."""
 
-    left: set[Place]
+    left: set[TopicAndPartition]
     failure: Failed | None = None
 
 
@@ -61,7 +61,9 @@ async def rows(client: Client) -> list[dict[str, Any]]:
     ]
 
 
-async def cancel(client: Client, subject: int | Place, *, dry_run: bool) -> list[dict[str, Any]]:
+async def cancel(
+    client: Client, subject: int | TopicAndPartition, *, dry_run: bool
+) -> list[dict[str, Any]]:
     """Take back the wishes for a broker or a partition, and return their rows."""
     own = [x for x in await rows(client) if subject in (x["broker"], (x["topic"], x["partition"]))]
     found = [row for row in own if row["kind"] in (DECOMMISSION, REPLACE, REFILL, moving.REPLICAS)]
@@ -121,12 +123,12 @@ async def fulfil(
 async def _by_controller(
     client: Client, kind: str, broker: int, wait_s: float, successor: int
 ) -> Outcome:
-    places = (await moving.layout(client)).held_by(broker)
+    partitions = (await moving.layout(client)).held_by(broker)
     await wishes.state(client, kind, broker, successor)
-    wish, is_hopeless = await _watch(client, kind, broker, places, wait_s)
+    wish, is_hopeless = await _watch(client, kind, broker, partitions, wait_s)
     if wish is not None and wish.is_done:
         return Outcome(set())
-    left = await _left(client, kind, broker, places, must_know=wish is None)
+    left = await _left(client, kind, broker, partitions, must_know=wish is None)
     if wish is None:
         text = f"the wish to {kind} broker {broker} was taken back, or replaced by a reassignment"
         return Outcome(left, Failed(text) if left or kind != REFILL else None)
@@ -138,15 +140,17 @@ async def _by_controller(
         advice = f"{way_out}. Meanwhile {advice}"
     text = f"broker {broker} is not done after {wait_s:g} s"
     if left:
-        text = f"{len(left)} of {len(places | left)} partitions have not moved after {wait_s:g} s"
+        text = (
+            f"{len(left)} of {len(partitions | left)} partitions have not moved after {wait_s:g} s"
+        )
     return Outcome(left, TimedOut(f"{text}: {wish.problem}" if wish.problem else text, advice))
 
 
 async def _watch(
-    client: Client, kind: str, broker: int, places: set[Place], wait_s: float
+    client: Client, kind: str, broker: int, partitions: set[TopicAndPartition], wait_s: float
 ) -> tuple[list_wishes.Wish | None, bool]:
     """The wish as it was last seen, or None if it has ended; and whether waiting is hopeless."""
-    now_s, notes = client.network.now_s, ProgressNotes(client, places)
+    now_s, notes = client.network.now_s, ProgressNotes(client, partitions)
     began_s = hopeful_s = now_s()
     kinds = (REFILL,) if kind == REFILL else (DECOMMISSION, REPLACE)
     while True:
@@ -156,7 +160,7 @@ async def _watch(
             if wish is None:
                 return None, False
             if wish.partitions_left >= 0:
-                adding = await moving.adding(client, places)
+                adding = await moving.adding(client, partitions)
                 await notes.tell(wish.partitions_left, adding, wish.problem)
         except ClientError as error:
             if not error.retriable or now_s() >= began_s + wait_s:
@@ -173,15 +177,17 @@ async def _watch(
 
 
 async def _left(
-    client: Client, kind: str, broker: int, places: set[Place], *, must_know: bool
-) -> set[Place]:
+    client: Client, kind: str, broker: int, partitions: set[TopicAndPartition], *, must_know: bool
+) -> set[TopicAndPartition]:
     """The partitions that have yet to leave the broker, or to come back to it."""
     there = await moving.layout(client)
     if kind != REFILL:
         return there.held_by(broker)
-    assigned = {place for place in places if broker in there.replicas.get(place, ())}
+    assigned = {
+        partition for partition in partitions if broker in there.replicas.get(partition, ())
+    }
     arriving = {
-        at for at, nodes in (await moving.adding(client, places)).items() if broker in nodes
+        at for at, nodes in (await moving.adding(client, partitions)).items() if broker in nodes
     }
     try:
         offline = await moving.replicas_on(client, broker)
@@ -189,4 +195,4 @@ async def _left(
         if must_know:
             raise
         return assigned
-    return arriving | {place for place in assigned if offline.get(place, True)}
+    return arriving | {partition for partition in assigned if offline.get(partition, True)}

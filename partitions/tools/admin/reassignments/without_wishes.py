@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from metadata.cluster.decisions import Location, choose_voter
-from metadata.cluster.decisions.balance import Nodes, Place
+from metadata.cluster.decisions.balance import Nodes, TopicAndPartition
 from partitions.client import Address, Client
 from partitions.client.errors import unless_lacking
 from partitions.tools.admin import draining, quorum, voters
@@ -33,7 +33,7 @@ async def has_earlier_brokers(client: Client) -> bool:
     return True in answers.values()
 
 
-async def decommission(client: Client, broker: int, wait_s: float) -> set[Place]:
+async def decommission(client: Client, broker: int, wait_s: float) -> set[TopicAndPartition]:
     """Returns the partitions that have not left the broker after `wait_s`."""
     there, seen = await moving.layout(client), await balance.ask_all(client)
     plan = balance.without(broker, there, seen)
@@ -44,7 +44,9 @@ async def decommission(client: Client, broker: int, wait_s: float) -> set[Place]
     return await moving.wait(client, there.held_by(broker), wait_s)
 
 
-async def replace(client: Client, broker: int, successor: int, wait_s: float) -> set[Place]:
+async def replace(
+    client: Client, broker: int, successor: int, wait_s: float
+) -> set[TopicAndPartition]:
     """Returns the partitions that the successor lacks after `wait_s`. If there are none, the lost
     broker is removed."""
     there = await moving.layout_with(client, broker)
@@ -58,18 +60,18 @@ async def replace(client: Client, broker: int, successor: int, wait_s: float) ->
     return left
 
 
-async def refill(client: Client, broker: int, wait_s: float) -> set[Place]:
+async def refill(client: Client, broker: int, wait_s: float) -> set[TopicAndPartition]:
     """Returns the partitions that the broker lacks after `wait_s`."""
     there, offline = await moving.layout(client), await moving.replicas_on(client, broker)
-    plan = {place: nodes for place, nodes in there.replicas.items() if broker in nodes}
-    if damaged := {place: nodes for place, nodes in plan.items() if offline.get(place)}:
+    plan = {partition: nodes for partition, nodes in there.replicas.items() if broker in nodes}
+    if damaged := {partition: nodes for partition, nodes in plan.items() if offline.get(partition)}:
         await _renew(client, broker, damaged, wait_s)
     await moving.reassign(client, plan)
     return await moving.wait(client, set(plan), wait_s)
 
 
 async def _renew(
-    client: Client, broker: int, damaged: Mapping[Place, Nodes], wait_s: float
+    client: Client, broker: int, damaged: Mapping[TopicAndPartition, Nodes], wait_s: float
 ) -> None:
     """Take the broker out of these partitions, and put it back in."""
     led, seen = await leaders(client), await balance.ask_all(client)
@@ -81,7 +83,9 @@ async def _renew(
             raise Failed(text, "see docs/operate/recovery.md")
     names = ", ".join([f"{topic}-{number}" for topic, number in sorted(damaged)])
     note(f"quorate: if this command is killed, check that broker {broker} still has {names}")
-    others = {place: [node for node in damaged[place] if node != broker] for place in damaged}
+    others = {
+        partition: [node for node in damaged[partition] if node != broker] for partition in damaged
+    }
     try:
         await moving.reassign(client, others)
         left = await moving.wait(client, set(damaged), wait_s)

@@ -136,7 +136,10 @@ async def wait(
     while True:
         rows: list[dict[str, Any]] = (await partition_rows(client, [name]))[: len(offsets)]
         leaders = {TopicPartition(name, row["partition"]): row["leader"] for row in rows}
-        known |= {place.partition: s for place, s in (await states(client, leaders)).items()}
+        known |= {
+            topic_partition.partition: s
+            for topic_partition, s in (await states(client, leaders)).items()
+        }
         left = [n for n in range(len(offsets)) if n not in known or known[n]["restoring"]]
         now_s, before = client.network.now_s(), copied
         copied = sum([state["remote_segments"] for state in known.values()])

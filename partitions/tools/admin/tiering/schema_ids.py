@@ -70,9 +70,9 @@ async def _sampled(client: Client, name: str, ends: Sequence[tuple[int, int]]) -
     for number, (start, end) in enumerate(ends):
         offsets = {start + (end - 1 - start) * step // steps for step in range(steps + 1)}
         for offset in sorted(offsets) if start < end else ():
-            place = TopicPartition(name, number)
+            partition = TopicPartition(name, number)
             try:
-                found = await records.fetch(client, place, offset, max_bytes=_SAMPLE_BYTES)
+                found = await records.fetch(client, partition, offset, max_bytes=_SAMPLE_BYTES)
             except ClientError as error:
                 if error.code is ErrorCode.OFFSET_OUT_OF_RANGE:  # retention was faster
                     continue

@@ -36,18 +36,18 @@ async def states(
 ) -> dict[TopicPartition, State]:
     """The FIELDS of each partition whose leader tells them. Apache Kafka's do not."""
     led: dict[int, set[str]] = {}
-    for place, node in leaders.items():
+    for partition, node in leaders.items():
         if node is not None and node in client.routes.brokers:
-            led.setdefault(node, set()).add(place.topic)
+            led.setdefault(node, set()).add(partition.topic)
     brokers = client.routes.brokers
     answers = await client.gather(
         {node: tiering.states(client, brokers[node], sorted(names)) for node, names in led.items()}
     )
     found = {}
-    for place, node in leaders.items():
+    for partition, node in leaders.items():
         said = None if node is None else answers.get(node)
-        if said is not None and not isinstance(said, ClientError) and place in said:
-            found[place] = {name: said[place].get(name) for name in FIELDS}
+        if said is not None and not isinstance(said, ClientError) and partition in said:
+            found[partition] = {name: said[partition].get(name) for name in FIELDS}
     return found
 
 
@@ -56,7 +56,7 @@ async def rows_with_tiers(client: Client, names: Sequence[str]) -> list[dict[str
     rows = await partition_rows(client, names)
     wanted = await tiered(client, sorted(set(names)))
     own = {TopicPartition(r["topic"], r["partition"]): r for r in rows if r["topic"] in wanted}
-    found = await states(client, {place: row["leader"] for place, row in own.items()})
-    for place, row in own.items():
-        row["tiers"] = found.get(place)
+    found = await states(client, {partition: row["leader"] for partition, row in own.items()})
+    for partition, row in own.items():
+        row["tiers"] = found.get(partition)
     return rows

@@ -35,14 +35,20 @@ async def stopped(
     leaders = {row["partition"]: row["leader"] for row in await partition_rows(client, [name])}
     if absent := sorted({*partitions} - leaders.keys()):
         raise BadReference(f"topic {name!r} has no partition {absent[0]}")
-    places = {TopicPartition(name, n): leaders[n] for n in sorted(partitions or leaders)}
-    told = await states(client, places)
+    topic_partitions = {TopicPartition(name, n): leaders[n] for n in sorted(partitions or leaders)}
+    told = await states(client, topic_partitions)
     found = {}
-    for place, state in told.items():
+    for topic_partition, state in told.items():
         if stop := state["stop"]:
             values = [stop[field] for field in Stopped._fields[2:]]
-            found[place.partition] = Stopped(leaders[place.partition], state["remote_end"], *values)
-    unknown = [place.partition for place in places if place not in told]
+            found[topic_partition.partition] = Stopped(
+                leaders[topic_partition.partition], state["remote_end"], *values
+            )
+    unknown = [
+        topic_partition.partition
+        for topic_partition in topic_partitions
+        if topic_partition not in told
+    ]
     return found, unknown if told or await tiered(client, [name]) else []
 
 

@@ -134,8 +134,8 @@ class _Reader:
             return pa.array(self._bytes[self._advance(rows, 1)] != 0)
         if one.kind in ("float", "double"):
             size = kind.byte_width
-            places = self._advance(rows, size)[:, None] + np.arange(size)
-            return pa.array(self._bytes[places].view(f"<f{size}").ravel())
+            positions = self._advance(rows, size)[:, None] + np.arange(size)
+            return pa.array(self._bytes[positions].view(f"<f{size}").ravel())
         numbers = pa.array(self._longs(rows))
         return (numbers.cast(pa.int32()) if one.kind == "int" else numbers).view(kind)
 
@@ -171,8 +171,8 @@ class _Reader:
                 is_null = chosen
                 continue
             inner = kind if one.is_optional else kind[branch.label].type
-            places = pa.array(chosen.cumsum() - 1, mask=~chosen)
-            branches[branch.label] = self.read(branch, inner, rows[chosen]).take(places)
+            positions = pa.array(chosen.cumsum() - 1, mask=~chosen)
+            branches[branch.label] = self.read(branch, inner, rows[chosen]).take(positions)
         return branches.popitem()[1] if one.is_optional else struct_of(branches, pa.array(is_null))
 
     def _collection(self, one: Type, kind: pa.DataType, rows: Numbers) -> pa.Array:

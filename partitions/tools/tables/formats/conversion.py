@@ -38,14 +38,14 @@ def json_text(value: object) -> str | None:
     return None if value is None else encode_json(value).decode()
 
 
-def place_of(path: Path) -> str:
+def location_of(path: Path) -> str:
     """The subject of a sentence about a field."""
     return f"The field {'.'.join(path)[:80]!r}" if path else "It"
 
 
 def no_column(path: Path) -> InvalidData:
     """The error for a field that was not in the sample."""
-    return InvalidData(f"{place_of(path)} has no column.")
+    return InvalidData(f"{location_of(path)} has no column.")
 
 
 def observed(array: pa.Array) -> pa.DataType:
@@ -84,11 +84,13 @@ def converted(
     try:
         return _converted_leaves(array, wanted, path)
     except (pa.ArrowInvalid, pa.ArrowNotImplementedError) as error:
-        raise InvalidData(f"{place_of(path)} does not fit {final}: {error}") from None
+        raise InvalidData(f"{location_of(path)} does not fit {final}: {error}") from None
 
 
 def _misfit(path: Path, kind: pa.DataType, final: pa.DataType) -> InvalidData:
-    return InvalidData(f"{place_of(path)} is {settled(kind)!s:.80}, and its column {final!s:.80}.")
+    return InvalidData(
+        f"{location_of(path)} is {settled(kind)!s:.80}, and its column {final!s:.80}."
+    )
 
 
 def _converted_children(
@@ -116,7 +118,7 @@ def _converted_children(
 
 def _converted_leaves(array: pa.Array, wanted: pa.DataType, path: Path) -> pa.Array:
     final, may_cut = settled(wanted), tag_of(wanted) is TypeTag.CUT
-    rounds = InvalidData(f"{place_of(path)} has a value that {final} would round.")
+    rounds = InvalidData(f"{location_of(path)} has a value that {final} would round.")
     if array.type == pa.string() and types.is_timestamp(final):
         array = times.parsed(array, final.tz)
     tag = tag_of(array.type)
@@ -128,7 +130,7 @@ def _converted_leaves(array: pa.Array, wanted: pa.DataType, path: Path) -> pa.Ar
         return pa.array([x and numbers.shortest(Decimal(x)) for x in array.to_pylist()], final)
     if tag_of(wanted) is TypeTag.NO_UNIT and types.is_integer(array.type):
         for number in array.unique().to_pylist():
-            times.require_microseconds(number, place_of(path))
+            times.require_microseconds(number, location_of(path))
     if {array.type, final} & {pa.string(), JSON_TEXT}:
         return array.cast(final)
     if may_cut and times.has_unit(array.type) and array.type.unit == "ns":

@@ -133,8 +133,8 @@ def _noted(names: list[str], selection: Selection) -> list[str]:
     """An odd name that the query does not use has no effect on it."""
     return [
         name
-        for place, name in enumerate(names)
-        if is_selected(selection, name) or (place < _UNUSED_NAMES_MAX and "\0" not in name)
+        for position, name in enumerate(names)
+        if is_selected(selection, name) or (position < _UNUSED_NAMES_MAX and "\0" not in name)
     ]
 
 

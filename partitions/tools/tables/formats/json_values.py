@@ -35,8 +35,8 @@ from partitions.tools.tables.formats.conversion import (
     converted,
     encode_json,
     json_text,
+    location_of,
     no_column,
-    place_of,
 )
 from partitions.tools.tables.formats.json_types import (
     SCALARS,
@@ -210,7 +210,7 @@ def _checker(kind: pa.DataType, path: Path) -> Callable[[Any], Any]:
         if result is None and value is not None:
             expected = "object" if types.is_struct(kind) else settled(kind)
             raise InvalidData(
-                f"{place_of(path)} is {json_text(value)!s:.60}, which is no {expected!s:.60}."
+                f"{location_of(path)} is {json_text(value)!s:.60}, which is no {expected!s:.60}."
             )
         return result
 
@@ -245,7 +245,7 @@ def _scalar_ways(tagged_type: pa.DataType, path: Path) -> Ways:
     def time(number: int | Decimal) -> str | None:
         """A number counts the column's unit."""
         if tag is TypeTag.NO_UNIT:
-            times.require_microseconds(number, place_of(path))
+            times.require_microseconds(number, location_of(path))
         return pa.scalar(number, kind).cast(pa.string()).as_py() if type(number) is int else None
 
     if types.is_integer(kind):

@@ -190,7 +190,7 @@ class _Versions:
 
     def __init__(self, parts: Sequence[Part]) -> None:
         self._parts = parts
-        self._places = {each.shape: place for place, each in enumerate(parts)}
+        self._places = {each.shape: position for position, each in enumerate(parts)}
         self._lineages = _lineages(parts)
         self._written_lineages = _lineages([each for each in parts if each.is_written])
 

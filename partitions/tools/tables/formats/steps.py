@@ -234,6 +234,6 @@ class Symbols(Step):
     def apply(self, array: pa.Array) -> pa.Array:
         if pa.types.is_boolean(array.type):
             array = array.cast(pa.int32())
-        places = pc.index_in(array, pa.array(list(self.names)))
-        names = pa.array(self.names.values(), pa.string()).take(places)
+        positions = pc.index_in(array, pa.array(list(self.names)))
+        names = pa.array(self.names.values(), pa.string()).take(positions)
         return pc.coalesce(names, array.cast(pa.string()))

@@ -80,11 +80,11 @@ def parsed(texts: pa.StringArray, zone: str | None) -> pa.Array:
     return pc.replace_substring_regex(texts, r"(\.\d{6})\d+", r"\1").cast(micros).view(cut(micros))
 
 
-def require_microseconds(number: object, place: str) -> None:
+def require_microseconds(number: object, location: str) -> None:
     """SQL's `timestamp` takes a number only if no other unit makes sense for it."""
     if number and not (isinstance(number, int) and abs(number) in _SURELY_MICROSECONDS):
         raise InvalidData(
-            f"{place} is {number!s:.40}, and SQL's `timestamp` does not say what that counts. In "
-            "--schema, give it timestamp_s, timestamp_ms or timestamp_ns, or convert it in the "
+            f"{location} is {number!s:.40}, and SQL's `timestamp` does not say what that counts. "
+            "In --schema, give it timestamp_s, timestamp_ms or timestamp_ns, or convert it in the "
             "query with to_timestamp() or make_timestamp()."
         )

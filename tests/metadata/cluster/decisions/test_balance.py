@@ -14,14 +14,14 @@ from metadata.cluster.decisions.balance import (
     Load,
     Member,
     Nodes,
-    Place,
     Share,
+    TopicAndPartition,
     balance,
     evacuate,
 )
 from metadata.cluster.decisions.placement import rack_label
 
-Layout = dict[Place, Load]
+Layout = dict[TopicAndPartition, Load]
 racks = st.sampled_from([None, "a", "b", "c"])
 never = st.just(False)
 machines = st.sampled_from(["m1", "m2", "m3", "m4", "m5"])
@@ -44,7 +44,7 @@ def layouts(
     return {(f"t{at % 3}", at // 3): load for at, load in enumerate(loads)}
 
 
-def after(layout: Layout, plan: Mapping[Place, Nodes]) -> Layout:
+def after(layout: Layout, plan: Mapping[TopicAndPartition, Nodes]) -> Layout:
     return {
         place: load._replace(replicas=plan.get(place, load.replicas))
         for place, load in layout.items()

@@ -29,7 +29,7 @@ from partitions.records.record import encode_record
 from partitions.storage.compaction import filtering
 from partitions.storage.compaction.compact import compact
 from partitions.storage.compaction.job import CompactionJob
-from partitions.storage.compaction.latest_places import LatestPlaces
+from partitions.storage.compaction.latest_positions import LatestPositions
 from partitions.storage.compaction.reading import CHUNK_BYTES
 from partitions.storage.compaction.transactions import AbortedTransactions, OpenTransactions
 from partitions.storage.compaction.writing import GAP_MAX
@@ -57,11 +57,11 @@ def test_a_history(seed: int) -> None:
 
 # --- deliberate mistakes
 
-_add = LatestPlaces._add
+_add = LatestPositions._add
 _with_horizon = filtering._with_horizon
 
 
-def the_latest_value_is_dropped(self: LatestPlaces, header: BatchHeader, batch: Any) -> None:
+def the_latest_value_is_dropped(self: LatestPositions, header: BatchHeader, batch: Any) -> None:
     _add(self, header._replace(base_offset=header.base_offset + 1), batch)
 
 
@@ -77,18 +77,18 @@ def markers_go_before_their_records(self: OpenTransactions, header: BatchHeader)
     return False
 
 
-def only_one_round(self: LatestPlaces, batches: Any, bytes_max: int) -> bool:
+def only_one_round(self: LatestPositions, batches: Any, bytes_max: int) -> bool:
     _read(self, batches, bytes_max)
     return True
 
 
-_read = LatestPlaces.read
+_read = LatestPositions.read
 MUTANTS: list[tuple[object, str, Callable[..., Any]]] = [
-    (LatestPlaces, "_add", the_latest_value_is_dropped),
+    (LatestPositions, "_add", the_latest_value_is_dropped),
     (filtering, "_with_horizon", tombstones_go_too_early),
     (AbortedTransactions, "contain", aborted_records_are_kept),
     (OpenTransactions, "end", markers_go_before_their_records),
-    (LatestPlaces, "read", only_one_round),
+    (LatestPositions, "read", only_one_round),
 ]
 
 
@@ -327,7 +327,7 @@ def test_a_compaction_writes_the_max_timestamp_that_a_header_hid(updated):
     ]
     batch = build_batch(records, base_timestamp=700)
     set_create_time(batch, NO_TIMESTAMP)
-    places = LatestPlaces(0)
+    places = LatestPositions(0)
     later = [build_batch([Record(key=key)], base_timestamp=1, base_offset=2) for key in updated]
     places.read([(parse_header(each), each) for each in (batch, *later)], 1 << 20)
     rules = filtering.Filter(places, AbortedTransactions(()), filtering.Horizon(0, 0))

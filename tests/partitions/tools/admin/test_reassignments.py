@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from metadata.cluster.decisions.balance import Nodes, Place
+from metadata.cluster.decisions.balance import Nodes, TopicAndPartition
 from partitions.tools.admin.reassignments import balance
 from partitions.tools.admin.reassignments.balance import Seen
 from partitions.tools.admin.reassignments.moving import Layout, Node
@@ -20,7 +20,9 @@ def layout(replicas: dict[int, tuple[int, ...]], **places: str) -> Layout:
     return Layout(nodes, {("t", number): found for number, found in replicas.items()})
 
 
-def without(broker: int, there: Layout, drained: int | None = None) -> dict[Place, Nodes]:
+def without(
+    broker: int, there: Layout, drained: int | None = None
+) -> dict[TopicAndPartition, Nodes]:
     return balance.without(broker, there, {node: Seen(node == drained, {}) for node in there.nodes})
 
 

@@ -1,7 +1,7 @@
-"""The last place of every key in a part of the log, in bounded memory.
+"""The last position of every key in a part of the log, in bounded memory.
 
-A record's place is its batch's base offset plus its number in the batch. That is not its offset if
-the batch was compacted before, but has the same order, and needs no decoding.
+A record's position is its batch's base offset plus its number in the batch. That is not its offset
+if the batch was compacted before, but has the same order, and needs no decoding.
 """
 
 from __future__ import annotations
@@ -17,24 +17,24 @@ from partitions.records import BatchHeader, read_columns
 from raftlog.types import Buffer
 
 _ENTRY_BYTES = getsizeof(b"") + 15 + getsizeof(1 << 40) + 16
-"""Memory of a key and its place, without the key's own bytes and the dictionary. The allocator
-rounds up by at most 15 bytes, and the sorted places take 16."""
+"""Memory of a key and its position, without the key's own bytes and the dictionary. The allocator
+rounds up by at most 15 bytes, and the sorted positions take 16."""
 _NEVER = 1 << 62
 
 
-class LatestPlaces:
-    """The last place of every key, from the start of the log's dirty part to `end`."""
+class LatestPositions:
+    """The last position of every key, from the start of the log's dirty part to `end`."""
 
     def __init__(self, start: int) -> None:
         self.end = start
         self._start = start
-        self._places: dict[bytes | None, int] = {None: _NEVER}
+        self._positions: dict[bytes | None, int] = {None: _NEVER}
         self._unreadable: list[int] = []
-        """The places of unreadable batches: they stay, and have no keys."""
+        """The positions of unreadable batches: they stay, and have no keys."""
         self._key_bytes = 0
         self._sorted = array("q")
-        self.get = self._places.get
-        """The place of a key, if this part has it; records without a key are always outdated."""
+        self.get = self._positions.get
+        """The position of a key, if this part has it; records without a key are always outdated."""
 
     def read(self, batches: Iterable[tuple[BatchHeader, Buffer]], bytes_max: int) -> bool:
         """Add the records of these batches. False if the keys take more than `bytes_max`; then
@@ -42,26 +42,28 @@ class LatestPlaces:
         fits = True
         for header, batch in batches:
             # The dictionary's table doubles when it grows.
-            fits = self._key_bytes + 2 * getsizeof(self._places) <= bytes_max or not self._key_bytes
+            fits = (
+                self._key_bytes + 2 * getsizeof(self._positions) <= bytes_max or not self._key_bytes
+            )
             if not fits:
                 break
             self._add(header, batch)
             self.end = header.next_offset
-        self._sorted.extend(sorted([*self._places.values(), *self._unreadable]))
+        self._sorted.extend(sorted([*self._positions.values(), *self._unreadable]))
         return fits
 
     def _add(self, header: BatchHeader, batch: Buffer) -> None:
-        places = self._places
+        positions = self._positions
         try:
             keys = read_columns(batch, header).keys
         except KafkaError:
             self._unreadable.append(header.base_offset)
             self._key_bytes += _ENTRY_BYTES
             return
-        before = len(places)
-        places.update(zip(keys, count(header.base_offset), strict=False))
-        places[None] = _NEVER
-        if new := len(places) - before:
+        before = len(positions)
+        positions.update(zip(keys, count(header.base_offset), strict=False))
+        positions[None] = _NEVER
+        if new := len(positions) - before:
             sizes = [len(key) for key in keys if key]
             # Which ones are new is not known: their size is an upper bound.
             self._key_bytes += new * _ENTRY_BYTES + min(sum(sizes), new * max(sizes, default=0))
