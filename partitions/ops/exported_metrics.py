@@ -689,8 +689,8 @@ FAULTS = Section(
             "quorate_contained_exceptions_total",
             _C,
             ("place",),
-            "Unexpected exceptions that ended a request, a connection or one run of a background "
-            "task. Each is a bug; the log has the traceback of the first one.",
+            "Unexpected exceptions that ended a request, a connection or one run of a periodic "
+            "task (`duty NAME`). Each is a bug; the log has the traceback of the first one.",
         ),
     ),
 )

@@ -87,7 +87,7 @@ FAULTS: Final = _section(
         "quorate_contained_exceptions_total",
         _C,
         ("place",),
-        "Unexpected exceptions that ended a request, a connection or one run of a background task.",
+        "Unexpected exceptions that ended a request, a connection or one run of a periodic task.",
     ),
 )
 """Of the whole process: a broker's admin port has its own."""
