@@ -68,6 +68,11 @@ class Wakeup:
         self._waiter: Callable[[None], None] | None = None
         self._timer: Timer | None = None
 
+    @property
+    def is_set(self) -> bool:
+        """Has `set` been called since the last wait ended?"""
+        return self._is_set
+
     def set(self) -> None:
         """End the present wait, or else the next one. The coroutine never runs inside this call."""
         if not self._is_set:

@@ -1,7 +1,7 @@
 """Brings the cluster to what operators wish and automatic balancing wants, on the controller.
 
-Every second it asks the brokers for their disks. While there may be work, it also takes turns:
-it fixes an image, asks the brokers for their replicas, plans on a thread
+Every second it asks the brokers for their disks. While there may be work, its task repeats this:
+it takes a committed image, asks the brokers for their replicas, plans on a thread
 (`metadata.cluster.reconciling`), and proposes the steps. All that a plan needs is in the wishes and
 the reports, so the next controller simply goes on.
 """
@@ -9,8 +9,9 @@ the reports, so the next controller simply goes on.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from functools import partial
 from itertools import islice
-from typing import Any
+from typing import Any, TypeVar
 
 from metadata.cluster.decisions import Decision
 from metadata.cluster.decisions.balance import TopicAndPartition
@@ -19,7 +20,7 @@ from metadata.cluster.decisions.wishes import cancel_for_broker, cancel_for_part
 from metadata.cluster.feature_levels import REASSIGNMENTS, WISHES
 from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.cluster.reconciling.history import Durations, History
-from metadata.cluster.reconciling.listing import SPACE, listed, too_few_replicas
+from metadata.cluster.reconciling.listing import SPACE, encode_rows, listed, too_few_replicas
 from metadata.cluster.reconciling.plan import Plan
 from metadata.cluster.reconciling.situation import BalancingSettings, Report, Situation
 from metadata.cluster.records import ResourceType
@@ -32,16 +33,19 @@ from raftlog.boundary import PeriodicTask
 from raftlog.logs import get_logger
 from raftlog.ready import SoftState
 from raftlog.seams import Reactor
+from raftlog.tasks import Call, Task, Wakeup, sleep
 from raftlog.types import ReplicaId
 
 log = get_logger()
 
+T = TypeVar("T")
+
 LOOK_US = 1_000_000
-"""The interval of the questions for the disks, and of runs while nothing changes."""
+"""The interval of the questions for the disks, and of plans while nothing changes."""
 SOON_US = 50_000
-"""The time from a change to the next run, so that several changes share one."""
+"""The time from a change to the next plan, so that several changes share one."""
 PARTITIONS_PER_PAUSE = 2_000
-"""A run looks at all partitions, so the pauses between runs grow by one for so many."""
+"""A plan looks at all partitions, so the pauses between plans grow by one for so many."""
 STUCK_US = 3_000_000
 """A problem that lasts so long is a warning: shorter ones come with every election."""
 WARNINGS_MAX = 20
@@ -70,17 +74,15 @@ class Reconciler:
         self._hears = hears
         self._restart_us = restart_us
         self._looks = PeriodicTask(reactor, "disks of the brokers", self._look)
-        self._runs = PeriodicTask(reactor, "balancing", self._begin_run)
         self._is_active = False
-        self._current_run: object | None = None
-        """Stands for the run that is under way. The steps of any other are dropped."""
-        self._has_news = False
-        """Something has changed since the last run began."""
+        self._planning: Task | None = None
+        self._news = Wakeup(reactor)
+        """It is set when something has changed since the last plan began."""
         self._may_be_uneven = False
         self._usable: dict[int, int] = {}
         """How many percent of each broker's disk automatic balancing may use."""
         self._signs: object = None
-        """What the last look has seen, as far as a change of it calls for a run."""
+        """What the last look has seen, as far as a change of it calls for a plan."""
         self._history = History()
         self._plan: Plan | None = None
         self._problems = Durations[tuple[str, str]]()
@@ -114,25 +116,22 @@ class Reconciler:
         else:
             decision = cancel_for_broker(image, item["node"])
         # Only reports from after the request may show that the wish is met.
-        self._plan, self._current_run, self._has_news = None, None, False
-        self._wake()
+        self._restart()
         return Decision(decision.records, {})
 
     def _list(self, item: Mapping[str, Any], image: MetadataImage) -> Decision[dict[str, Any]]:
-        rows = islice(listed(image, self._plan), ITEMS_MAX)
-        return Decision((), {"wishes": [row._asdict() for row in rows]})
+        return Decision((), encode_rows([*islice(listed(image, self._plan), ITEMS_MAX)]))
 
-    # --- reasons for a run
+    # --- reasons for a plan
 
     def _leadership(self, state: SoftState) -> None:
         if self._is_active == self._controller.active:
             return
         self._is_active = self._controller.active
         self._history, self._problems = History(), Durations()
-        self._plan, self._current_run, self._has_news = None, None, False
         self._controller.disks.forget()
         self._looks.cancel()
-        self._runs.cancel()
+        self._restart()
         if self._is_active:
             self._looks.after(0)
             self._brokers_changed()
@@ -144,7 +143,7 @@ class Reconciler:
         if delta.brokers or (has_settings and self._note_settings()):
             self._brokers_changed()
         elif has_settings or delta.cluster or delta.partitions_assigned or delta.topics_deleted:
-            self._wake()
+            self._news.set()
 
     def _note_settings(self) -> bool:
         """Has balancing been switched on, or may it use a broker or more of a disk again? Other
@@ -162,7 +161,7 @@ class Reconciler:
         fenced = [node for node, broker in self._app.image.brokers.items() if broker.fenced]
         self._history.fenced.update(fenced, self._reactor.now_us())
         self._may_be_uneven = True
-        self._wake()
+        self._news.set()
 
     def _look(self) -> None:
         if not self._is_active:
@@ -182,7 +181,7 @@ class Reconciler:
         signs = (states, self._controller.disks.full, self._lost(), self._controller.wishes.learned)
         if signs != self._signs:
             self._signs = signs
-            self._wake()
+            self._news.set()
 
     def _heard(self) -> list[int]:
         return [each.node for each in self._app.image.unfenced() if self._hears(each.replica)]
@@ -193,36 +192,43 @@ class Reconciler:
             return frozenset()
         return self._history.fenced.at_least(settings.failure_threshold_us, self._reactor.now_us())
 
-    def _wake(self) -> None:
-        if self._is_active and not self._has_news:
-            self._has_news = True
-            if self._current_run is None:
-                self._pause(SOON_US)
+    # --- planning
 
-    def _pause(self, pause_us: int) -> None:
-        self._runs.after(pause_us * (1 + len(self._app.image.groups) // PARTITIONS_PER_PAUSE))
+    def _restart(self) -> None:
+        """Drop the last plan and the one that is being made. The controller then plans anew."""
+        if self._planning is not None:
+            self._planning.cancel()
+        self._plan = None
+        self._planning = Task(self._reactor, "balancing", self._run) if self._is_active else None
 
-    # --- a run
+    async def _run(self) -> None:
+        while True:
+            await sleep(self._reactor, self._scaled(SOON_US))
+            self._news = Wakeup(self._reactor)  # The next plan sees all earlier changes.
+            has_work = await self._reconcile()
+            await self._news.wait(self._scaled(LOOK_US - SOON_US) if has_work else None)
 
-    def _next(self, step: Callable[..., None], *given: object) -> Callable[..., None]:
-        """A later step of this run. After an exception, the periodic task begins another run."""
-        current = self._current_run
+    def _scaled(self, pause_us: int) -> int:
+        return pause_us * (1 + len(self._app.image.groups) // PARTITIONS_PER_PAUSE)
 
-        def call(*results: object) -> None:
-            if self._current_run is current:
-                self._runs.step(step, *given, *results)
-
-        return call
-
-    def _begin_run(self) -> None:
-        self._current_run, self._has_news = None, False
-        if not self._is_active or not self._may_have_work(self._controller.wishes.image):
+    async def _reconcile(self) -> bool:
+        """Make one plan and propose it. Return whether another is needed if nothing changes."""
+        if not self._may_have_work(self._controller.wishes.image):
             self._plan, self._problems = None, Durations()
-            return
-        self._current_run = object()
-        self._controller.wishes.decide(
-            lambda image: Decision((), image), self._next(self._ask), self._next(self._refused)
-        )
+            return False
+        # An empty decision returns the image once that is committed, so the brokers can report
+        # their replicas as of this image.
+        image = await self._decide(lambda image: Decision((), image))
+        if image is None:
+            return True
+        plan = await self._make_plan(image)
+        changed = await self._decide(plan.decision)
+        if changed is None:  # The plan was refused, or is outdated.
+            return True
+        self._record(plan, changed)
+        if plan.moves.is_even and not self._news.is_set:
+            self._may_be_uneven = False
+        return plan.has_work
 
     def _may_have_work(self, image: MetadataImage) -> bool:
         settings = self._settings()
@@ -231,12 +237,21 @@ class Reconciler:
             or any(each.former for topic in image.topics.values() for each in topic.partitions)
         )
 
-    def _ask(self, image: MetadataImage) -> None:
-        collect(self._rpc, self._heard(), self._app.applied, self._next(self._make_plan, image))
+    async def _decide(self, decide_on: Callable[[MetadataImage], Decision[T]]) -> T | None:
+        """Return the result when the decision is final, or None if it was refused."""
+        decide = self._controller.wishes.decide
+        result = await Call[T | Answer](lambda done: decide(decide_on, done, done))
+        if isinstance(result, Answer):
+            log.warning("balancing refused", error=result.error, reason=result.message)
+            return None
+        return result
 
-    def _make_plan(
-        self, image: MetadataImage, reports: Mapping[int, Report], earlier: frozenset[int]
-    ) -> None:
+    async def _make_plan(self, image: MetadataImage) -> Plan:
+        """Ask the brokers for their replicas, and plan on a thread."""
+        ask = partial(collect, self._rpc, self._heard(), self._app.applied)
+        reports, earlier = await Call[tuple[Mapping[int, Report], frozenset[int]]](
+            lambda done: ask(lambda reports, earlier: done((reports, earlier)))
+        )
         now_us, members = self._reactor.now_us(), self._app.group.node.configuration
         situation = Situation(
             image,
@@ -251,22 +266,13 @@ class Reconciler:
             may_be_uneven=self._may_be_uneven,
         )
         plans: list[Plan] = []
-        self._reactor.offload_read(
-            lambda: plans.append(Plan(situation)), self._next(self._propose, plans)
-        )
-
-    def _propose(self, plans: list[Plan], error: BaseException | None) -> None:
-        if error is not None:
+        work = partial(self._reactor.offload_read, lambda: plans.append(Plan(situation)))
+        if (error := await Call[BaseException | None](work)) is not None:
             raise error
-        (plan,) = plans
-        self._controller.wishes.decide(
-            plan.decision, self._next(self._decided, plan), self._next(self._refused)
-        )
+        return plans[0]
 
-    def _decided(self, plan: Plan, changed: list[TopicAndPartition] | None) -> None:
-        if changed is None:
-            self._end_run(has_work=True)
-            return
+    def _record(self, plan: Plan, changed: list[TopicAndPartition]) -> None:
+        """Keep what later plans and the operators need to know of a committed plan."""
         now_us, moves = self._reactor.now_us(), plan.moves
         if changed:
             log.info("balancing", partitions=len(changed))
@@ -277,17 +283,5 @@ class Reconciler:
         self._plan = plan
         rows = listed(self._controller.wishes.image, plan)
         stuck = (row for row in rows if row.problem and row.kind != SPACE)
-        found = [(row.sentence(), row.blamed()[0]) for row in islice(stuck, WARNINGS_MAX)]
+        found = [(row.sentence(), row.named_topic()) for row in islice(stuck, WARNINGS_MAX)]
         self._problems.update(found, now_us)
-        if moves.is_even and not self._has_news:
-            self._may_be_uneven = False
-        self._end_run(has_work=plan.has_work)
-
-    def _refused(self, answer: Answer) -> None:
-        log.warning("balancing refused", error=answer.error, reason=answer.message)
-        self._end_run(has_work=True)
-
-    def _end_run(self, *, has_work: bool) -> None:
-        self._current_run = None
-        if self._has_news or has_work:
-            self._pause(SOON_US if self._has_news else LOOK_US)

@@ -10,6 +10,7 @@ import pytest
 from metadata.cluster.decisions.topics import is_draining
 from metadata.cluster.feature_levels import LEVEL_FEATURE, WISHES
 from metadata.cluster.image import decode_snapshot, encode_snapshot
+from metadata.cluster.reconciling import moves
 from metadata.quorum import controller
 from metadata.quorum.wishes import Wishes
 from partitions.client import Client, ClientError, wishes
@@ -78,6 +79,13 @@ class Scene:
     def lose(self, node):
         self.brokers[node].kill()
         self.until(lambda: self.image.brokers[node].fenced)
+
+    def replace_disk(self, node):
+        self.lose(node)
+        self.brokers[node].lose_disk()
+        self.brokers[node].format([self.brokers[voter] for voter in (1, 2, 3)])
+        self.brokers[node].start()
+        self.cluster.run(self.cluster.all_alive())
 
     def damage(self, node):
         self.cluster.replicas("t", 0)[node].group_handle.take_offline("it is damaged")
@@ -234,14 +242,27 @@ def test_a_vote_that_the_majority_needs_is_not_taken_now_or_later(scene):
     scene.ask("cluster voters remove 3")
 
 
+@pytest.mark.parametrize("is_cause_sent", [True, False])
+def test_a_command_gives_up_when_no_majority_is_left_to_copy(scene, monkeypatch, is_cause_sent):
+    async def as_forwarded_by_0_4_0(client, listed=wishes.listed):
+        rows = await listed(client)
+        for row in rows:
+            row.cause = ""
+        return rows
+
+    if is_cause_sent:
+        monkeypatch.setattr(moves, "NO_MAJORITY", moves.NO_MAJORITY._replace(text="reworded"))
+    else:
+        monkeypatch.setattr(wishes, "listed", as_forwarded_by_0_4_0)
+    scene.create("single", "4")
+    scene.replace_disk(4)
+    assert "nothing to copy for single-0: " in scene.ask("broker refill 4", 1).err
+
+
 def test_a_lost_single_replica_begins_again_only_on_request(scene):
     scene.create("single", "4")
     epoch, broker = scene.cluster.replicas("single", 0)[4].leader_epoch, scene.brokers[4]
-    scene.lose(4)
-    broker.lose_disk()
-    broker.format([scene.brokers[node] for node in (1, 2, 3)])
-    broker.start()
-    scene.cluster.run(scene.cluster.all_alive())
+    scene.replace_disk(4)
     assert "--recreate-lost" in scene.ask("broker refill 4", 1).err
     scene.ask("broker refill 4 --recreate-lost")
     assert scene.cluster.run(scene.client.produce("single", 0, batch(-1, -1))) == 0

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import NamedTuple
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import zip_longest
+from typing import Any, NamedTuple
 
 from metadata.cluster.decisions.balance import Nodes
 from metadata.cluster.decisions.wishes import is_void
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.reconciling.plan import Plan, Progress
+from metadata.cluster.reconciling.problems import Cause, Problem, problem_of_earlier_release
 from metadata.cluster.records import WishKind
 
 MOVE, SPACE = "move", "space"
@@ -27,29 +29,56 @@ class Listed(NamedTuple):
     brokers: Nodes = ()
     partitions_left: int = -1
     partitions_stuck: int = 0
-    problem: str = ""
+    problem: Problem | None = None
     is_done: bool = False
 
-    def blamed(self) -> tuple[str, str]:
-        """Return the topic that the row names, if any, and the problem without that name. The
-        problem of a broker with stuck partitions begins with the first: `orders-3: `."""
-        if self.topic or not self.partitions_stuck:
-            return self.topic, self.problem
-        place, _, why = self.problem.partition(": ")
-        return place.rpartition("-")[0], why
+    def named_topic(self) -> str:
+        """Return the topic that the row or its problem names, or an empty string."""
+        if self.problem is not None and self.problem.partition is not None:
+            return self.problem.partition[0]
+        return self.topic
 
     def sentence(self) -> str:
-        """Says what is stuck, and why."""
+        """Say what is stuck, and why."""
+        why = self.fields()["problem"]
         if self.topic:
-            return f"{self.topic}-{self.partition} cannot move: {self.problem}"
-        return f"`broker {self.kind} {self.broker_id}` cannot end: {self.problem}"
+            return f"{self.topic}-{self.partition} cannot move: {why}"
+        return f"`broker {self.kind} {self.broker_id}` cannot end: {why}"
+
+    def fields(self) -> dict[str, Any]:
+        """Return the row as 0.4.0 knows it, with the problem as a sentence."""
+        return self._asdict() | {"problem": self.problem.sentence() if self.problem else ""}
+
+
+def encode_rows(rows: Sequence[Listed]) -> dict[str, Any]:
+    """Return the controller's answer to the broker that has forwarded ListWishes.
+
+    A broker of 0.4.0 fails on an unknown key in a row, and ignores one beside the rows. So each
+    problem's cause and partition travel in a list of their own.
+    """
+    causes = [row.problem and (row.problem.cause.value, row.problem.partition) for row in rows]
+    return {"wishes": [row.fields() for row in rows], "causes": causes}
+
+
+def decode_rows(values: Mapping[str, Any]) -> Iterator[Listed]:
+    """Read what `encode_rows` has written, or a controller of 0.4.0."""
+    for fields, typed in zip_longest(values.get("wishes", ()), values.get("causes", ())):
+        sentence, problem = fields["problem"], None
+        if typed is not None:
+            cause, partition = typed
+            problem = Problem("", Cause(cause), partition and tuple(partition))
+            problem = problem._replace(text=sentence.removeprefix(problem.sentence()))
+        elif sentence:
+            is_blocked = bool(fields["partitions_stuck"])
+            problem = problem_of_earlier_release(sentence, names_partition=is_blocked)
+        yield Listed(**{**fields, "problem": problem})
 
 
 def listed(image: MetadataImage, plan: Plan | None) -> Iterator[Listed]:
     """The brokers come first, and then the partitions. `plan` is the latest one."""
     problems = dict(plan.moves.problems) if plan else {}
-    for node, problem in sorted(plan.moves.disk_problems.items()) if plan else ():
-        yield Listed(SPACE, node, problem=problem)
+    for node, text in sorted(plan.moves.disk_problems.items()) if plan else ():
+        yield Listed(SPACE, node, problem=Problem(text))
     for (kind, subject), nodes in sorted(image.wishes.items()):
         if is_void(image, kind, subject):
             continue
@@ -60,7 +89,7 @@ def listed(image: MetadataImage, plan: Plan | None) -> Iterator[Listed]:
             yield Listed(kind.name.lower(), subject, "", -1, nodes, *progress)
         elif found := image.group(subject):
             place = found[0].name, found[1]
-            yield Listed(kind.name.lower(), -1, *place, nodes, problem=problems.pop(place, ""))
+            yield Listed(kind.name.lower(), -1, *place, nodes, problem=problems.pop(place, None))
     if plan is not None:
         for place, problem in problems.items():
             nodes = plan.moves.wanted(plan.moves.partitions[place])

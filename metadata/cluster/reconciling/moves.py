@@ -30,6 +30,7 @@ from metadata.cluster.decisions.balance import (
 )
 from metadata.cluster.decisions.wishes import leaving_brokers
 from metadata.cluster.image import Partition
+from metadata.cluster.reconciling.problems import NO_MAJORITY, Problem
 from metadata.cluster.reconciling.repair_space import TO_BEGIN, TO_GO_ON, RepairSpace
 from metadata.cluster.reconciling.situation import LedPartition, Situation
 from metadata.cluster.records import WishKind
@@ -45,7 +46,6 @@ GAP_PERCENT = 10
 the replica would soon have to leave again."""
 REFILLS_MAX = 3
 """After so many refills of a partition within a short time, the fault is not in the files."""
-NO_MAJORITY = "it has no majority of its replicas"
 NO_TAKER = "every other broker has a replica, or is down, drained or too full"
 BLOCKED = (
     f"automatic repair is blocked, as it fills no disk beyond {TO_GO_ON.percent}%: "
@@ -78,7 +78,7 @@ class Moves:
         self.assignments: dict[TopicAndPartition, Nodes] = {}
         self.wishes: dict[TopicAndPartition, Nodes | None] = {}
         """The partitions' wishes that change. None ends one."""
-        self.problems: dict[TopicAndPartition, str] = {}
+        self.problems: dict[TopicAndPartition, Problem] = {}
         self.disk_problems: dict[int, str] = {}
         self.deletions: list[TopicAndPartition] = []
         """The partitions that lose a damaged replica."""
@@ -137,17 +137,18 @@ class Moves:
         nodes = nodes_of(partition.former or partition.replicas)
         return has_majority(nodes, set(nodes).difference(self._missing(partition)))
 
-    def _why_fixed(self, partition: Partition) -> str:
-        """Why the partition cannot change its replicas; empty if it can."""
+    def _why_fixed(self, partition: Partition) -> Problem | None:
+        """Why the partition cannot change its replicas; None if it can."""
         situation = self._situation
         led = situation.led.get(partition.group)
         if led is not None and has_majority(led.voters, situation.live):
-            return ""
+            return None
         if not self._has_majority(partition):
             causes = [self._why_missing(node, partition) for node in self._missing(partition)]
-            return f"{NO_MAJORITY} ({', '.join(causes)}; see docs/operate/recovery.md)"
+            text = f"{NO_MAJORITY.text} ({', '.join(causes)}; see docs/operate/recovery.md)"
+            return NO_MAJORITY._replace(text=text)
         unheard = situation.live.intersection(nodes_of(partition.replicas)) - set(situation.reports)
-        return "" if unheard else "it has no leader"
+        return None if unheard else Problem("it has no leader")
 
     def _why_missing(self, node: int, partition: Partition) -> str:
         if node not in self._situation.live:
@@ -173,7 +174,8 @@ class Moves:
             for node in () if problem else self._awaited(partition):
                 has = copied.get(node, {}).get(group, 0)
                 self.lacking[node][group] = max(0, situation.size(group) - has)
-                problem = problem or self._why_not_arriving(node, partition)
+                if problem is None and (text := self._why_not_arriving(node, partition)):
+                    problem = Problem(text)
             if problem:
                 self.problems[topic_partition] = problem
                 continue
@@ -383,13 +385,13 @@ class Moves:
         """Assign the partition to its other voters for now, and wish for the rest."""
         led = self._situation.led.get(partition.group)
         if led is None:
-            self.problems[topic_partition] = (
+            self.problems[topic_partition] = Problem(
                 "its leader does not respond, or runs an earlier release"
             )
             return
         is_asked = all(map(self._is_refilled, damaged))
-        if problem := self._why_kept(partition, led, damaged, is_asked=is_asked):
-            self.problems[topic_partition] = problem
+        if text := self._why_kept(partition, led, damaged, is_asked=is_asked):
+            self.problems[topic_partition] = Problem(text)
         elif is_asked or partition.former or len(self._own_copying) < MOVES_MAX:
             wanted = self.wishes[topic_partition] = self.wanted(partition)
             ordered = dict.fromkeys([*wanted, *led.voters])
@@ -496,14 +498,16 @@ class Moves:
             if stays and self._choose(partition, node, [named]) is not None:
                 return named
             if named not in situation.live | situation.absent:
-                self.problems[partition] = f"broker {named} is down"
+                self.problems[partition] = Problem(f"broker {named} is down")
                 return None
         chosen = self._choose(partition, node, takers)
         if chosen is None and node in self._awaited(self.partitions[partition]):
             chosen = self._damaged_source(self.partitions[partition], takers)
         if chosen is None:
             is_limited = not all(self._leaves_space(n, self.partitions[partition]) for n in takers)
-            self.problems[partition] = f"{cause}, and {BLOCKED if is_limited else NO_TAKER}"
+            self.problems[partition] = Problem(
+                f"{cause}, and {BLOCKED if is_limited else NO_TAKER}"
+            )
         return chosen
 
     def _damaged_source(self, partition: Partition, takers: Iterable[int]) -> int | None:

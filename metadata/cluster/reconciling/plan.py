@@ -12,6 +12,7 @@ from metadata.cluster.decisions.voters import Location, choose_voter
 from metadata.cluster.decisions.wishes import is_void, leaving_brokers
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.reconciling.moves import CHANGES_MAX, Moves, nodes_of
+from metadata.cluster.reconciling.problems import Problem
 from metadata.cluster.reconciling.situation import Situation
 from metadata.cluster.records import BrokerRemoved, Record, VotersSet, WishKey, WishKind, WishSet
 
@@ -22,7 +23,7 @@ class Progress(NamedTuple):
     partitions_left: int = -1
     """It is -1 until a plan has counted them."""
     partitions_stuck: int = 0
-    problem: str = ""
+    problem: Problem | None = None
     is_done: bool = False
 
 
@@ -51,8 +52,8 @@ class Plan:
     def _of_partitions(self, left: list[TopicAndPartition]) -> Progress:
         problems = self.moves.problems
         stuck = [partition for partition in left if partition in problems]
-        first = [f"{topic}-{number}: {problems[topic, number]}" for topic, number in stuck[:1]]
-        return Progress(len(left), len(stuck), "".join(first), is_done=not left)
+        first = problems[stuck[0]]._replace(partition=stuck[0]) if stuck else None
+        return Progress(len(left), len(stuck), first, is_done=not left)
 
     def _of_refill(self, node: int) -> Progress:
         moves = self.moves
@@ -60,7 +61,7 @@ class Plan:
             partition for partition, each in moves.partitions.items() if moves.lacks(node, each)
         ]
         if node not in self._situation.reports:
-            problem = f"broker {node} does not respond, or runs an earlier release"
+            problem = Problem(f"broker {node} does not respond, or runs an earlier release")
             return Progress(len(left), problem=problem)
         return self._of_partitions(left)
 
@@ -70,11 +71,11 @@ class Plan:
             for partition, each in self.moves.partitions.items()
             if node in (*self.moves.wanted(each), *nodes_of(each.replicas + each.former))
         ]
-        progress, problem = self._of_partitions(left), ""
+        progress, problem = self._of_partitions(left), None
         if node in self.voters:
-            problem = "too few other brokers are running to take its vote"
+            problem = Problem("too few other brokers are running to take its vote")
         elif kind is WishKind.REPLACE and node in self._situation.live:
-            problem = f"broker {node} runs again, and is only removed when it has stopped"
+            problem = Problem(f"broker {node} runs again, and is only removed when it has stopped")
         has_vote = node in self._situation.voters or node in self._image.voters
         return progress._replace(
             problem=progress.problem or problem, is_done=not (left or problem or has_vote)

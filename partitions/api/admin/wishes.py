@@ -6,7 +6,8 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any
 
-from metadata.cluster.reconciling.listing import STOP, Listed
+from metadata.cluster.reconciling.listing import STOP, Listed, decode_rows
+from metadata.cluster.reconciling.problems import Problem
 from metadata.cluster.records import WishKind
 from metadata.quorum.controller_operations import ALTER_WISHES, LIST_WISHES, RECREATE_LOST
 from partitions.api.admin.hidden_topics import TopicFilter
@@ -71,15 +72,19 @@ def _fill(
     values: Mapping[str, Any],
 ) -> None:
     rows = [Listed(STOP, each.node) for each in services.image().stop_reservation.holders]
-    rows += [_without_hidden_names(Listed(**row), shown) for row in values.get("wishes", ())]
-    body.wishes = [list_wishes.Wish(**row._asdict()) for row in rows]
+    rows += [_without_hidden_names(row, shown) for row in decode_rows(values)]
+    body.wishes = [
+        list_wishes.Wish(**row.fields(), cause=row.problem.cause.value if row.problem else "")
+        for row in rows
+    ]
 
 
 def _without_hidden_names(row: Listed, shown: TopicFilter) -> Listed:
-    topic, why = row.blamed()
+    topic = row.named_topic()
     if not topic or shown.allows(topic):
         return row
-    if not row.topic:
-        return row._replace(problem=f"a partition that you may not describe: {why}")
+    if row.problem is not None and not row.topic:
+        text = f"a partition that you may not describe: {row.problem.text}"
+        return row._replace(problem=Problem(text, row.problem.cause))
     topic, number = shown.place(topic, row.partition)
     return row._replace(topic=topic, partition=number)

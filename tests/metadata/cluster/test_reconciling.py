@@ -134,7 +134,7 @@ def test_automatic_repair_stops_below_90_percent_and_reports_the_rest(is_mutant,
         model.settle()
     assert TOTAL - model.free(4) == (960 if is_mutant else 870)
     problems = model.plan(lost=frozenset({5})).moves.problems.values()
-    assert sum(moves.BLOCKED in each for each in problems) == (0 if is_mutant else 6)
+    assert sum(moves.BLOCKED in each.text for each in problems) == (0 if is_mutant else 6)
     model.wish(r.WishKind.DECOMMISSION, 5)
     assert len(model.step()) == (0 if is_mutant else 3), "an operator may use the rest"
 
@@ -162,7 +162,7 @@ def test_a_refill_that_is_given_up_is_made_up_for():
     model.used[3] = 850
     assert model.step() == {FIRST: (1, 2)}
     model.settle()
-    assert "no space" in model.plan().moves.problems[FIRST]
+    assert "no space" in model.plan().moves.problems[FIRST].text
     model.used[3] = 0
     assert model.step() == {FIRST: (1, 2, 3)}
 
@@ -202,7 +202,8 @@ def test_a_damaged_replica_is_refilled_but_not_for_ever():
     model = Model([(1, 2, 3)])
     model.damaged = {3}
     assert not model.step(is_enabled=False)
-    assert "again and again" in model.plan(recent_refills={1: REFILLS_MAX}).moves.problems[FIRST]
+    problems = model.plan(recent_refills={1: REFILLS_MAX}).moves.problems
+    assert "again and again" in problems[FIRST].text
     assert model.step() == {FIRST: (1, 2)}
     assert model.image.wanted_replicas(model.partitions[0]) == 3
     model.settle()

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from metadata.cluster.decisions.balance import TopicAndPartition
 from metadata.cluster.reconciling.listing import MOVE, SPACE, STOP
-from metadata.cluster.reconciling.moves import NO_MAJORITY
+from metadata.cluster.reconciling.problems import Cause, problem_of_earlier_release
 from metadata.input.partition_names import HIDDEN
 from partitions.client import Client, ClientError, wishes
 from partitions.client.errors import unless_lacking
@@ -167,13 +167,19 @@ async def _watch(
                 raise
         else:
             is_stuck = wish.partitions_left == wish.partitions_stuck
-            if not (kind == REFILL and is_stuck and NO_MAJORITY in wish.problem):
+            if not (kind == REFILL and is_stuck and _cause(wish) is Cause.NO_MAJORITY):
                 hopeful_s = now_s()
             is_hopeless = now_s() >= hopeful_s + HOPELESS_S
             patience_s = wait_s if wish.partitions_left > 0 else max(wait_s, COUNTING_S)
             if wish.is_done or is_hopeless or now_s() >= began_s + patience_s:
                 return wish, is_hopeless
         await client.network.sleep(moving.LOOK_S)
+
+
+def _cause(wish: list_wishes.Wish) -> Cause:
+    if wish.cause:
+        return Cause(wish.cause)
+    return problem_of_earlier_release(wish.problem, names_partition=False).cause
 
 
 async def _left(

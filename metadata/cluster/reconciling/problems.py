@@ -1,0 +1,51 @@
+"""Why a move or an operation on a broker cannot end: a text for people, a cause for programs."""
+
+from __future__ import annotations
+
+from enum import Enum
+from typing import NamedTuple
+
+from metadata.cluster.decisions.balance import TopicAndPartition
+
+
+class Cause(Enum):
+    """What a program may want to know of a problem. The values are sent to peers and clients."""
+
+    NO_MAJORITY = "no_majority"
+    OTHER = "other"
+
+    @classmethod
+    def _missing_(cls, value: object) -> Cause:
+        """A later release may send further causes."""
+        return cls.OTHER
+
+
+class Problem(NamedTuple):
+    """What blocks a partition or a broker."""
+
+    text: str
+    cause: Cause = Cause.OTHER
+    partition: TopicAndPartition | None = None
+    """If stuck partitions block a broker, this is the first one, and the text is about it."""
+
+    def sentence(self) -> str:
+        """Return the text after the name of its partition: `orders-3: it has no leader`."""
+        if self.partition is None:
+            return self.text
+        topic, number = self.partition
+        return f"{topic}-{number}: {self.text}"
+
+
+_NO_MAJORITY_TEXT = "it has no majority of its replicas"
+"""The commands of 0.4.0 search for this text, so it must not change."""
+NO_MAJORITY = Problem(_NO_MAJORITY_TEXT, Cause.NO_MAJORITY)
+
+
+def problem_of_earlier_release(sentence: str, *, names_partition: bool) -> Problem:
+    """Read the sentence of 0.4.0, which sends no cause, and forwards none."""
+    cause = NO_MAJORITY.cause if NO_MAJORITY.text in sentence else Cause.OTHER
+    if not names_partition:
+        return Problem(sentence, cause)
+    name, _, text = sentence.partition(": ")
+    topic, _, number = name.rpartition("-")
+    return Problem(text, cause, (topic, int(number)))
