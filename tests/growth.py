@@ -1,11 +1,47 @@
-"""Tells linear from quadratic work where no steps can be counted, as in a regular expression."""
+"""Tells how work grows: by the lines that it runs, or by a ratio of times where no steps can be
+counted, as in a regular expression."""
 
 from __future__ import annotations
 
+import sys
 from time import thread_time
 from timeit import repeat
 
 PARTS = 100
+
+
+def lines_run(work) -> int:
+    """The lines of Python that `work()` runs. Unlike a count of calls, it has every iteration of a
+    loop or a comprehension. It lacks what one call does in C, such as the copy of a dictionary."""
+    count = 0
+
+    def counted(frame, event, argument):
+        nonlocal count
+        count += event == "line"
+        return counted
+
+    before = sys.gettrace()
+    sys.settrace(counted)
+    try:
+        work()
+    finally:
+        sys.settrace(before)
+    return count
+
+
+def longest_step(steps) -> int:
+    """The most lines that an iterator runs for one item, or to find its end."""
+    end, last, most = object(), [None], 0
+    while last[-1] is not end:
+        most = max(most, lines_run(lambda: last.append(next(steps, end))))
+    return most
+
+
+def assert_flat(count, size: int, *, factor: float = 1.2) -> None:
+    """`count(size)` does not grow by more than `factor` at ten times the size."""
+    count(size)  # fills caches
+    usual, large = count(size), count(10 * size)
+    assert 0 < large <= factor * usual, f"{usual} at size {size}, {large} at {10 * size}"
 
 
 def grows_linearly(work, size: int) -> bool:

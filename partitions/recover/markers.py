@@ -97,8 +97,8 @@ class LostMarkers:
     def gap(self, gap: Gap) -> None:
         """Lost offsets."""
         owners = self._owners(gap)
-        later = next((base for base in self._remains.bases if base >= gap.end), None)
-        table = None if later is None or not self._open else self._remains.table_at(later)
+        later = (base for base in self._remains.bases if base >= gap.end)
+        table = next(filter(None, map(self._remains.table_at, later)), None) if self._open else None
         for producer, first in self._open.items():
             aborted_at = self._aborted_at.get((producer, first))
             if aborted_at is not None:

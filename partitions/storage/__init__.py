@@ -4,7 +4,8 @@ Two kinds of files make a segment. `<base offset>.log` holds record batches only
 they were replicated, so that a fetch is one slice of it. `<base offset>.raft`, the sidecar, holds
 the rest: the segment's first Raft index, the entries without offsets and their positions between
 the batches, terms, and a sparse index. `<base>.producers` is the table of idempotent producers at
-the segment's start; `log.producers` and `log.producers.old` have it at two recent syncs.
+the segment's start, which not every segment has (`partitions.storage.log.segment_producers`);
+`log.producers` and `log.producers.old` have it at two recent syncs.
 `log.snapshot` describes the log before the first segment: what it has left is the latest value of
 each key, in compacted files (`partitions.storage.compaction`), segments in an object store
 (`partitions.storage.remote`), or nothing.

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import islice
 from operator import itemgetter
 from struct import Struct
 
@@ -185,16 +184,18 @@ def aborted_transactions(
     Their markers may be far behind `high`. The search ends at the first marker after which no other
     transaction can have begun before `high`.
     """
-    for segment in islice(segments, _segment_index(segments, low), None):
-        if segment.tables.has_aborted and (yield from segment.tables.find_aborted(low, high)):
+    for at in range(_segment_index(segments, low), len(segments)):
+        tables = segments[at].tables
+        if tables.has_aborted and (yield from tables.find_aborted(low, high)):
             return
 
 
 def may_have_aborted(segments: Sequence[Segment], low: int) -> bool:
-    """False if no aborted transaction has records from offset `low` on. Reads nothing."""
-    if low >= segments[-1].base:
-        return segments[-1].tables.has_aborted
-    return any(each.tables.has_aborted for each in segments[_segment_index(segments, low) :])
+    """False if no aborted transaction has records from offset `low` on. Reads nothing. Of the
+    sealed segments, `segments` need only have those with such transactions."""
+    if segments[-1].tables.has_aborted:
+        return True
+    return low < segments[-1].base and segments[0].base < segments[-1].base
 
 
 class TimeSearch:

@@ -64,6 +64,8 @@ class Loaded:
     catalog: Catalog | None = None
     """None if no row can be about this log."""
     tier: Tier = NO_TIER
+    since_table: Sequence[Segment] = ()
+    """The sealed segments from the last one with a `.producers` file on."""
 
     def restored_from(self, offset: int | None) -> Loaded:
         """A restored log starts at `offset`, below the position at which it was created. Once it
@@ -184,7 +186,8 @@ def load_log(
         _compare(segments[-1], checkpoint.position, detail)
     runs = _runs(meta, manifest, terms)
     used, recent = _recent_table(files, path, names, segments, runs, meta.position)
-    saved = recent or _nearest(files, names, segments, manifest)
+    tabled = [each for each in segments if _name(f"{each.path}.producers") in names]
+    saved = _nearest(files, tabled, recent) or _manifest_states(manifest, segments[-1])
     controls = [entry for segment in segments for entry in segment.controls()]
     states = LogStates(config)
     states.restore(_states_at_end(config, segments, saved), controls)
@@ -200,9 +203,11 @@ def load_log(
     unsynced = segments if target is None else segments[-1:]
     if detail is not None and not claims and _is_as_recorded(segments[-1], detail):
         unsynced = []
-    return Loaded(
+    loaded = Loaded(
         birth, meta, segments, runs, start, states, unsynced, superseded, compacted, catalog, tier
     )
+    loaded.since_table = segments[segments.index(tabled[-1]) if tabled else 0 : -1]
+    return loaded
 
 
 def _check_range(path: str, segments: Sequence[Segment], begin: int, wanted: int) -> None:
@@ -465,16 +470,21 @@ def _states_at_end(
 
 
 def _nearest(
-    files: FileCache, names: Container[str], segments: Sequence[Segment], manifest: Manifest | None
+    files: FileCache, tabled: Sequence[Segment], recent: StatesSnapshot | None
 ) -> StatesSnapshot | None:
-    """The newest states that were saved at a segment's start. An unreadable file is skipped: the
-    previous one and the batches have the same data."""
-    for segment in reversed(segments):
-        if _name(f"{segment.path}.producers") in names:
-            saved = _saved_table(files, segment)
-            if saved is not None:
-                return saved
-    if manifest is not None and manifest.states.offset <= segments[-1].end_offset:
+    """The newest of `recent` and the states that were saved at the starts of these segments. An
+    unreadable file is skipped: the previous one and the batches have the same data."""
+    for segment in reversed(tabled):
+        if recent is not None and recent.offset >= segment.base:
+            break
+        saved = _saved_table(files, segment)
+        if saved is not None:
+            return saved
+    return recent
+
+
+def _manifest_states(manifest: Manifest | None, active: Segment) -> StatesSnapshot | None:
+    if manifest is not None and manifest.states.offset <= active.end_offset:
         return manifest.states
     return None
 

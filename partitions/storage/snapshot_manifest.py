@@ -16,6 +16,7 @@ list, which has their lengths.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from itertools import accumulate, pairwise
 from struct import Struct as Frame
 from typing import Any, NamedTuple
@@ -57,6 +58,8 @@ _MANIFEST_MAGIC = b"QSnap\x00\x00"
 _PRODUCERS_MAGIC = b"QProd\x00\x00"
 _RECENT_MAGIC = b"QRecp\x00\x00"
 _HEAD = Frame("<II")
+_CBOR_LIST = 0x80
+"""The head of a list is that of its length, with this major type."""
 
 
 _INT = Int()
@@ -139,11 +142,12 @@ def encode_manifest(manifest: Manifest) -> bytes:
     return b"".join(manifest_parts(manifest))
 
 
-def manifest_parts(manifest: Manifest) -> list[bytes]:
-    """The same without copying the pages: the frame, and then these."""
+def manifest_parts(manifest: Manifest, producers: bytes = b"") -> list[bytes]:
+    """The same without copying the pages: the frame, and then these. `producers` is the result of
+    `encode_producers`, if the caller has it."""
     position, tier = manifest.meta.position, manifest.tier
     is_tiered = bool(tier.index or tier.restored_end)
-    version, states = _pack(manifest.states, in_full=is_tiered)
+    version, states = _pack(manifest.states, producers, in_full=is_tiered)
     pages = [page.data for page in tier.segments.pages]
     body = [
         *manifest.birth,
@@ -243,8 +247,32 @@ def decode_recent(data: bytes, name: str) -> tuple[LogPosition, StatesSnapshot]:
     return LogPosition(index, term, snapshot.offset), snapshot
 
 
+def encode_producers(producers: Mapping[int, ProducerState]) -> bytes:
+    """The CBOR list of a table's producers. Each is encoded by a call of its own, because cbor2
+    keeps the interpreter's lock: one call for all would stop the event loop from any thread."""
+    head = bytearray(cbor2.dumps(len(producers)))
+    head[0] |= _CBOR_LIST
+    return b"".join(
+        [head, *[_encode_producer(each, producers[each]) for each in sorted(producers)]]
+    )
+
+
+def _encode_producer(producer: int, state: ProducerState) -> bytes:
+    batches = [list(batch) for batch in state.batches]
+    return cbor2.dumps(
+        [producer, state.epoch, state.coordinator_epoch, state.timestamp, state.offset, batches]
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class _Encoded:
+    """A part of a body that is CBOR already."""
+
+    data: bytes
+
+
 def _frame(magic: bytes, version: int, body: list[Any]) -> bytes:
-    data: bytes = cbor2.dumps(body)
+    data: bytes = cbor2.dumps(body, default=lambda encoder, part: encoder.write(part.data))
     return magic + bytes((version,)) + _HEAD.pack(crc32c(data), len(data)) + data
 
 
@@ -273,25 +301,15 @@ def _unframe(magic: bytes, data: bytes, name: str, kinds: Mapping[int, Kind]) ->
         raise CorruptLog(f"{name}: {error}") from None
 
 
-def _pack(snapshot: StatesSnapshot, *, in_full: bool = False) -> tuple[int, list[Any]]:
+def _pack(
+    snapshot: StatesSnapshot, producers: bytes = b"", *, in_full: bool = False
+) -> tuple[int, list[Any]]:
     """(version, states); `in_full`: the newest version."""
-    producers = sorted(snapshot.producers.items())
-    rows = [
-        [
-            producer,
-            state.epoch,
-            state.coordinator_epoch,
-            state.timestamp,
-            state.offset,
-            [list(batch) for batch in state.batches],
-        ]
-        for producer, state in producers
-    ]
-    states = [snapshot.offset, -1, rows]
+    states = [snapshot.offset, -1, _Encoded(producers or encode_producers(snapshot.producers))]
     transactions = [list(pair) for pair in sorted(snapshot.transactions.items())]
     if snapshot.samples or in_full:
         return 3, [*states, transactions, [list(sample) for sample in snapshot.samples]]
-    if transactions or any(state.coordinator_epoch for _, state in producers):
+    if transactions or any(state.coordinator_epoch for state in snapshot.producers.values()):
         return 2, [*states, transactions]
     return 1, states
 

@@ -15,11 +15,18 @@ from struct import error as StructError
 from typing import NamedTuple
 
 from partitions.storage.closed_writes import ClosedWrites
+from partitions.storage.config import segment_name
 from partitions.storage.file_system import PartitionFile
 from partitions.storage.files import FileCache
 from partitions.storage.removal import Garbage
 from partitions.storage.segment import Segment
-from partitions.storage.snapshot_manifest import FORMER_NAME, MANIFEST_NAME, RECENT_NAME
+from partitions.storage.snapshot_manifest import (
+    FORMER_NAME,
+    MANIFEST_NAME,
+    RECENT_NAME,
+    encode_states,
+)
+from partitions.storage.states.log_states import StatesSnapshot
 from raftlog.errors import CorruptLog
 from raftlog.seams import File
 from raftlog.types import Buffer
@@ -68,6 +75,7 @@ class _Work(NamedTuple):
     parent: int
     """The number that `FileCache.note_directory` gave the log; 0 if its name is durable."""
     producers: Callable[[], bytes] | None
+    segment_tables: Sequence[StatesSnapshot]
     manifest: Callable[[], bytes] | None
     removed: Garbage
     installs: int
@@ -118,6 +126,8 @@ class SyncState:
         "_dirty",
         "_installed",
         "_installs",
+        "_manifests",
+        "_manifests_done",
         "_names_dirty",
         "_parent_dirty",
     )
@@ -131,6 +141,8 @@ class SyncState:
         self._closed = False
         self._installs = self._installed = 0
         """Snapshots that have replaced the log in memory, and on the disk."""
+        self._manifests = self._manifests_done = 0
+        """Jobs with a manifest that were made, and that have run."""
         self._catalog: Callable[[], None] | None = None
         self.created, self.durably_created = 1, 0
         """The number of files that were begun, and of those whose names are durable. The files that
@@ -234,16 +246,24 @@ class SyncState:
         """The next job writes the catalog: after it has synced the files, before the manifest."""
         self._catalog = catalog
 
+    @property
+    def owes_manifest(self) -> bool:
+        """Has a job yet to write its manifest?"""
+        return self._manifests_done < self._manifests
+
     def job(
         self,
         manifest: Callable[[], bytes] | None = None,
         garbage: Sequence[str] = (),
         producers: Callable[[], bytes] | None = None,
+        segment_tables: Sequence[StatesSnapshot] = (),
     ) -> Job:
         """Make everything up to now durable; then, with a manifest, remove the files `garbage`.
 
         `manifest` and `producers` make the content of these files, on the storage thread.
+        `segment_tables` become the `.producers` files of the segments at their offsets.
         """
+        self._manifests += manifest is not None
         self._cancel_early(self._dirty)
         for path in garbage:
             self.files.close(path)
@@ -256,6 +276,7 @@ class SyncState:
             self.created,
             self._parent_dirty,
             producers,
+            segment_tables,
             manifest,
             removed,
             self._installs,
@@ -284,8 +305,12 @@ class SyncState:
             # Its name need not be durable: with an older table, a start only reads more headers.
             if self.files.fs.exists(recent := f"{self.path}/{RECENT_NAME}"):
                 self.files.fs.rename(recent, f"{self.path}/{FORMER_NAME}")
-            self._write_new(RECENT_NAME, "new", work.producers())
-        if work.names:
+            self._write_new(RECENT_NAME, f"{RECENT_NAME}.new", work.producers())
+        for table in work.segment_tables if work.installs == self._installed else ():
+            # A start removes an unfinished file of this name, in earlier releases too.
+            name = f"{segment_name(table.offset)}.producers"
+            self._write_new(name, f"{RECENT_NAME}.new", encode_states(table))
+        if work.names or work.segment_tables:
             self.sync_directory(work.created)
         if work.parent:
             self.files.sync_parent(parent_of(self.path), work.parent)
@@ -295,6 +320,7 @@ class SyncState:
         if work.manifest is not None and work.installs == self._installed:
             self._write_manifest(work.manifest(), "trim")
             self._unlink(work.removed)
+        self._manifests_done += work.manifest is not None
 
     def _unlink(self, garbage: Garbage) -> None:
         garbage.may_go = True
@@ -329,19 +355,19 @@ class SyncState:
             self.files.remover.add(garbage)
 
     def _write_manifest(self, manifest: bytes, suffix: str) -> None:
-        self._write_new(MANIFEST_NAME, suffix, manifest)
+        self._write_new(MANIFEST_NAME, f"{MANIFEST_NAME}.{suffix}", manifest)
         self.files.fs.sync_directory(self.path)
 
-    def _write_new(self, name: str, suffix: str, data: bytes) -> None:
-        fs, target = self.files.fs, f"{self.path}/{name}"
-        file = fs.open(f"{target}.{suffix}", create=True)
+    def _write_new(self, name: str, unfinished: str, data: bytes) -> None:
+        fs = self.files.fs
+        file = fs.open(f"{self.path}/{unfinished}", create=True)
         try:
             file.truncate(0)
             file.pwrite([data], 0)
             file.sync()
         finally:
             file.close()
-        fs.rename(f"{target}.{suffix}", target)
+        fs.rename(f"{self.path}/{unfinished}", f"{self.path}/{name}")
 
 
 Job = Callable[[], None]

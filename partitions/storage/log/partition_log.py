@@ -35,21 +35,16 @@ from partitions.storage.early_writes import PIECE_BYTES
 from partitions.storage.errors import OffsetOutOfRange
 from partitions.storage.files import FileCache
 from partitions.storage.leader_epochs import TermRun, end_of_epoch
-from partitions.storage.log.saved_states import StatesScan
+from partitions.storage.log.saved_states import FoundStates, Source, StatesScan, sources_of
+from partitions.storage.log.segment_producers import SegmentProducers, is_worth_saving, replay_cost
 from partitions.storage.recovery import Loaded, create_log, installed_log, load_log
 from partitions.storage.remote.reading import RemotePart
 from partitions.storage.remote.tier import NO_TIER, LocalTrim, TierControl, Uploaded
 from partitions.storage.segment import TAIL_ENTRIES, BatchFile, FilePosition, Segment
 from partitions.storage.sidecar import Aborted, Record, Start, Term, Times, Truncate, ZeroEntry
 from partitions.storage.snapshot_install import SnapshotReceiver
-from partitions.storage.snapshot_manifest import (
-    Manifest,
-    encode_recent,
-    encode_states,
-    manifest_parts,
-)
+from partitions.storage.snapshot_manifest import Manifest, encode_recent, manifest_parts
 from partitions.storage.states.controls import Trim
-from partitions.storage.states.log_states import StatesSnapshot
 from partitions.storage.states.transactions import AbortedTransaction
 from partitions.storage.syncing import SyncState, encode_detail
 from partitions.storage.tables.catalog import Catalog
@@ -91,18 +86,24 @@ class PartitionLog:
         "tier",
         "transactions",
         "_aborted",
+        "_committed_index",
         "_configurations",
         "_garbage",
+        "_leaving",
         "_manifest",
         "_meta",
         "_receiver",
         "_rolled_ms",
         "_runs",
         "_scan",
+        "_sealed_bytes",
+        "_segment_producers",
         "_segments",
         "_tier_saved",
         "_tier_unsaved",
         "_unsaved_bytes",
+        "_unsaved_from",
+        "_with_aborted",
     )
 
     def __init__(self, files: FileCache, path: str, config: LogConfig, loaded: Loaded) -> None:
@@ -140,10 +141,20 @@ class PartitionLog:
         self._aborted: tuple[int, int, list[AbortedTransaction]] | None = None
         """The arguments of an unfinished `aborted_between`, and what it has found."""
         self._garbage: list[Segment] = []
+        self._leaving: list[Source] = []
+        """Garbage that sync jobs have taken. The manifest on disk may still end before it."""
         self._manifest: list[bytes] | None = None
         self._scan: StatesScan | None = None
         """The last one that was begun, until the log is cut or loses files."""
+        self._segment_producers = SegmentProducers(loaded.since_table)
+        self._committed_index = 0
+        self._unsaved_from = self._segments[-1].first_index
         self._unsaved_bytes = self._segments[-1].size
+        """The first entry, and the bytes, that `log.producers` lacks."""
+        self._sealed_bytes = 0
+        self._with_aborted: list[Segment] = []
+        """The sealed segments that have aborted transactions, and the active one."""
+        self._summarize()
         for segment in loaded.unsynced:
             self.sync.touch(segment.raft_path)
             if segment.size:
@@ -154,6 +165,13 @@ class PartitionLog:
             for zero in segment.tables.kept
             if zero.kind is EntryKind.CONFIG
         ]
+
+    def _summarize(self) -> None:
+        """Compute again what spares requests a walk through all segments."""
+        sealed = self._segments[:-1]
+        self._sealed_bytes = sum([segment.size for segment in sealed])
+        self._with_aborted = [segment for segment in sealed if segment.tables.has_aborted]
+        self._with_aborted += self._segments[-1:]
 
     @classmethod
     def create(
@@ -227,7 +245,7 @@ class PartitionLog:
     @only_reads
     def size_bytes(self) -> int:
         """Bytes of all batches on this disk, and of a waiting room's notes and index."""
-        size = sum(segment.size for segment in self._segments) + self.compacted.size_bytes
+        size = self._sealed_bytes + self._segments[-1].size + self.compacted.size_bytes
         return size if self.index_bytes is None else size + sum(self._delay_index_bytes().values())
 
     @only_reads
@@ -344,9 +362,9 @@ class PartitionLog:
         if offset < self._meta.position.offset and offset < self.local_start_offset and batches:
             if parse_header(batches).base_offset < self.local_start_offset:
                 return self._remote().aborted_transactions(offset, batches)
-        if not reading.may_have_aborted(self._segments, offset):
+        if not reading.may_have_aborted(self._with_aborted, offset):
             return ()
-        return list(reading.aborted_transactions(self._segments, offset, end_of(batches)))
+        return list(reading.aborted_transactions(self._with_aborted, offset, end_of(batches)))
 
     @only_reads
     def offset_for_timestamp(
@@ -444,16 +462,19 @@ class PartitionLog:
         """See `FileCache.nowait`."""
         return self.files.nowait()
 
-    def _states_at(self, offset: int) -> StatesSnapshot:
+    def _states_at(self, offset: int) -> FoundStates:
         """The states as they were at `offset`; a read like any other under `nowait`."""
         scan, reactor = self._scan, self.files.reactor
         may_wait = reactor is None or self.files.may_wait
         if scan is None or scan.offset != offset or (may_wait and scan.result is None):
-            segments = [*self._garbage, *self._segments]
-            scan = self._scan = StatesScan(self.files, self.path, self.config, segments, offset)
+            scan = self._scan = self._new_scan(self._segments, offset)
         if reactor is None or may_wait:
             return scan.result or scan.run()
         return scan.get(reactor, self._position_after)
+
+    def _new_scan(self, segments: Sequence[Segment], offset: int) -> StatesScan:
+        sources = sources_of([*self._garbage, *segments])
+        return StatesScan(self.files, self.path, self.config, sources, self._leaving, offset)
 
     def _position_after(self, position: LogPosition) -> FilePosition | None:
         """See `StatesScan.get`."""
@@ -617,10 +638,13 @@ class PartitionLog:
         start = Start(self.birth, last.offset, last.index, last.term, configuration)
         new = Segment(self.files, self.path, start)
         new.next_point = self.config.index_interval_bytes
-        table = encode_states(self.states.snapshot(last.offset))
-        self.sync.create(f"{new.path}.producers", [table])
+        self._segment_producers.rolled(old, new, self.states, self.sync)
         new.side_size = self.sync.create(new.raft_path, new.opening())
         self._segments.append(new)
+        self._sealed_bytes += old.size
+        if not old.tables.has_aborted:
+            self._with_aborted.pop()
+        self._with_aborted.append(new)
         self._forget_tails()
         return new
 
@@ -668,6 +692,8 @@ class PartitionLog:
             while active is not self._segments[-1]:
                 self.sync.remove(self._segments.pop())
             self.catalog.truncated([active], active.base)
+            self._segment_producers.truncated(active)
+            self._summarize()
         file_position = cut.end
         self.sync.cut(active.log_path, file_position.position, active.size)
         active.cut(cut, self.config.index_interval_bytes)
@@ -676,7 +702,7 @@ class PartitionLog:
         while self._configurations and self._configurations[-1][0] >= first:
             self._configurations.pop()
         if not self.states.truncated(first, file_position.offset):
-            self.states.restore(self._states_at(file_position.offset), self.controls())
+            self.states.restore(self._states_at(file_position.offset).states, self.controls())
         self._scan = None
 
     # --- the log's start
@@ -705,6 +731,7 @@ class PartitionLog:
 
     def committed(self, index: int, offset: int) -> None:
         """Everything up to entry `index`, below `offset`, is committed: carry out trims."""
+        self._committed_index = index
         first_control = self.states.controls.first_index
         for at, control in self.states.committed(index, offset):
             start = control.log_start if isinstance(control, Trim) else self._tiering(at, control)
@@ -776,6 +803,7 @@ class PartitionLog:
         self._meta = SnapshotMeta(position, self._configuration_at(position.index))
         self._garbage += self._segments[:count]
         del self._segments[:count]
+        self._summarize()
         self.catalog.dropped(position.offset)
         self._runs.rebase(position, min(self.log_start_offset, self.files_start))
         self._configurations = [at for at in self._configurations if at[0] > position.index]
@@ -853,17 +881,20 @@ class PartitionLog:
             self._scan = None
         return self._manifest
 
-    def _encoder(self) -> Callable[[StatesSnapshot], list[bytes]]:
+    def _encoder(self) -> Callable[[FoundStates], list[bytes]]:
         """Makes the manifest as of now from the states at its position, on any thread."""
         epochs, segments = self._runs.epochs(self._meta.position.index), self.compacted.segments
         manifest = partial(Manifest, self.birth, self._meta, self.log_start_offset, epochs)
         tier = self.tier
-        return lambda states: manifest_parts(manifest(states, segments, tier))
+        return lambda found: manifest_parts(manifest(found.states, segments, tier), found.encoded)
 
     def _take_garbage(self) -> tuple[Callable[[], bytes], list[str]]:
         """For a sync job: what makes the manifest, and the files to remove after it."""
-        encode, segments = self._encoder(), [*self._garbage, self._segments[0]]
-        scan = StatesScan(self.files, self.path, self.config, segments, self._meta.position.offset)
+        if not self.sync.owes_manifest:
+            self._leaving = []
+        encode = self._encoder()
+        scan = self._new_scan(self._segments[:1], self._meta.position.offset)
+        self._leaving = self._leaving + sources_of(self._garbage)
         removed = [path for segment in self._garbage for path in segment.all_paths()]
         self._garbage, self._scan = [], None
         self._forget_tiering()
@@ -947,15 +978,19 @@ class PartitionLog:
         self.sync.also(
             self.catalog.job(self._segments, self._runs, partial(self.sync.touch, recent_bytes=0))
         )
+        tables = self._segment_producers.take(self._committed_index, self._segments[0])
         if not self.has_garbage:
-            return self.sync.job(producers=producers)
+            return self.sync.job(producers=producers, segment_tables=tables)
         manifest, removed = self._take_garbage()
-        return self.sync.job(manifest, removed, producers)
+        return self.sync.job(manifest, removed, producers, tables)
 
     def _recent_producers(self) -> Callable[[], bytes] | None:
         """Save the producer table if opening the log would otherwise need many batch headers."""
         if self._unsaved_bytes < self.config.producers_save_bytes:
             return None
-        self._unsaved_bytes = 0
         last = self.last()
+        cost = replay_cost(last.index + 1 - self._unsaved_from, self._unsaved_bytes)
+        if not is_worth_saving(len(self.producers), cost):
+            return None
+        self._unsaved_from, self._unsaved_bytes = last.index + 1, 0
         return partial(encode_recent, last, self.states.copy(last.offset))

@@ -1,6 +1,6 @@
 """The states of a running log at an earlier offset: for a truncation, and for a manifest.
 
-They follow from the nearest saved table and the batches after it, which may be a whole segment. So
+They follow from the nearest saved table and the batches after it, which may be many segments. So
 they are read on the background thread, in steps, through files of their own.
 """
 
@@ -23,6 +23,7 @@ from partitions.storage.snapshot_manifest import (
     decode_manifest,
     decode_recent,
     decode_states,
+    encode_producers,
 )
 from partitions.storage.states.log_states import LogStates, StatesSnapshot
 from raftlog.errors import CorruptLog, ReadDone, ReadFailed, WouldBlock
@@ -37,12 +38,25 @@ READ_BYTES = threshold(32 * 1024, tiny=(512,))
 READS_PER_STEP = threshold(64, tiny=(1,))
 
 
-class _Source(NamedTuple):
+class Source(NamedTuple):
     """A segment as it was when the scan began."""
 
     path: str
     base: int
     end_offset: int
+
+
+def sources_of(segments: Sequence[Segment]) -> list[Source]:
+    """The segments as they are now."""
+    return [Source(each.path, each.base, each.end_offset) for each in segments]
+
+
+class FoundStates(NamedTuple):
+    """The result of a scan."""
+
+    states: StatesSnapshot
+    encoded: bytes
+    """Its producers, for a manifest: the event loop does not encode them."""
 
 
 class StatesScan:
@@ -53,18 +67,18 @@ class StatesScan:
         files: FileCache,
         path: str,
         config: LogConfig,
-        segments: Sequence[Segment],
+        sources: Sequence[Source],
+        leaving: Sequence[Source],
         offset: int,
     ) -> None:
+        """`leaving` are the segments before `sources` that a sync job removes. They are only read
+        if it has not written its manifest yet."""
         self.offset = offset
-        self.result: StatesSnapshot | None = None
+        self.result: FoundStates | None = None
         self._fs = files.fs
         self._path = path
-        self._sources = [
-            _Source(each.path, each.base, each.end_offset)
-            for each in segments
-            if each.base <= offset
-        ]
+        self._sources = [each for each in sources if each.base <= offset]
+        self._leaving = leaving
         self._states = LogStates(config)
         self._found: tuple[StatesSnapshot | None, tuple[LogPosition, StatesSnapshot] | None] | None
         self._found = None
@@ -75,7 +89,7 @@ class StatesScan:
         """Batches below this offset are in the table."""
         self._error: CorruptLog | None = None
 
-    def run(self) -> StatesSnapshot:
+    def run(self) -> FoundStates:
         """All at once, on any thread."""
         self._start(self._nearest(), None)
         while self.result is None:
@@ -84,7 +98,7 @@ class StatesScan:
 
     def get(
         self, reactor: Reactor, locate: Callable[[LogPosition], FilePosition | None]
-    ) -> StatesSnapshot:
+    ) -> FoundStates:
         """The result, or WouldBlock for the next step. `locate` is where an entry ends in its
         segment; None if it is not in the log."""
         if self._error is not None:
@@ -121,7 +135,8 @@ class StatesScan:
         self._found = self._nearest(), self._optional(f"{self._path}/{RECENT_NAME}", decode_recent)
 
     def _nearest(self) -> StatesSnapshot | None:
-        """An unreadable table is skipped: the one before it and the batches have the same data."""
+        """A segment may have no table, or an unreadable one: the one before it and the batches have
+        the same data."""
         for source in reversed(self._sources):
             saved = self._optional(f"{source.path}.producers", decode_states)
             if saved is not None and saved.offset == source.base:
@@ -144,7 +159,8 @@ class StatesScan:
         if saved is not None:
             self._states.restore(saved)
             self._begin = saved.offset
-        self._sources = [each for each in self._sources if each.end_offset > self._begin]
+        sources = [*self._leaving, *self._sources]
+        self._sources = [each for each in sources if each.end_offset > self._begin]
         if not self._sources:
             file_position = FilePosition(0, self.offset)
         elif file_position is None or file_position.offset <= self._sources[0].base:
@@ -156,7 +172,8 @@ class StatesScan:
     def _step(self) -> None:
         assert self._next is not None
         if max(self._next.offset, self._begin) >= self.offset:
-            self.result = self._states.snapshot(self.offset)
+            states = self._states.snapshot(self.offset)
+            self.result = FoundStates(states, encode_producers(states.producers))
             return
         source = self._sources[0]
         path, end = f"{source.path}.log", min(source.end_offset, self.offset)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 
@@ -190,6 +191,20 @@ def test_a_damaged_record_aborts_no_transaction(offset, has_tables):
             patch.setattr(markers.Remains, "table_at", lambda self, base: None)
         assert damaged.salvage().aborts == ()
     assert damaged.offsets() == [each for each in committed() if each != offset]
+
+
+def test_any_later_table_tells_that_a_transaction_went_on():
+    """Not every segment has one."""
+    still_open = SimpleNamespace(transactions={7: 0})
+    remains = SimpleNamespace(
+        manifest=SimpleNamespace(states=still_open),
+        aborted=[],
+        bases=[0, 10, 20],
+        table_at={20: still_open}.get,
+    )
+    found = markers.LostMarkers(remains)
+    found.gap(markers.Gap(3, 5, ()))
+    assert found.aborts(30) == []
 
 
 @pytest.mark.parametrize("lost", [(5,), (9,), (5, 9), (7, 9), (9, 12), (4, 5, 8), (8, 9, 12, 15)])

@@ -208,8 +208,10 @@ class Modelled:
         assert [index for index, _ in log.configurations()] == configs
         states, aborted = states_of(self.entries, self.config)
         assert log.states.snapshot(0) == states.snapshot(0)
-        found = reading.aborted_transactions(log._segments, 0, self.last.offset)
+        found = list(reading.aborted_transactions(log._segments, 0, self.last.offset))
         assert [each[:3] for each in found] == [each for each in aborted if each[2] >= floor.offset]
+        assert list(reading.aborted_transactions(log._with_aborted, 0, self.last.offset)) == found
+        assert log.size_bytes == sum(file.size for file in log.batch_files())
         self.check_batches(entries)
 
     def check_batches(self, entries: list[Entry]) -> None:

@@ -1,0 +1,260 @@
+"""Large tables of producers are saved seldom and in the background, and are still always right."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from random import Random
+
+import pytest
+
+from partitions.storage import LogConfig, PartitionLog, decode_manifest, snapshot_manifest
+from partitions.storage.log import segment_producers
+from partitions.storage.log.segment_producers import SegmentProducers
+from partitions.storage.snapshot_manifest import MANIFEST_NAME
+from partitions.storage.states.controls import Clock, encode_clock
+from partitions.storage.states.expiry import ClockSample
+from partitions.storage.states.log_states import LogStates
+from partitions.storage.syncing import SyncState
+from raftlog.testing.disk import PowerCut
+from raftlog.types import EntryKind
+from tests.partitions.storage.kit import PATH, TINY, random_step, states_of
+from tests.partitions.storage.test_log import fresh
+
+PRODUCERS = 1000
+
+
+def all_tables_are_large(patch, batches_per_producer):
+    patch.setattr(segment_producers, "SMALL_TABLE", 0)
+    patch.setattr(segment_producers, "BATCHES_PER_PRODUCER", batches_per_producer)
+
+
+def commit(model):
+    model.committed = model.last.index
+    model.log.committed(model.last.index, model.last.offset)
+
+
+def write(model, producers, *, rolls=False):
+    for producer in producers:
+        sequence = model.sequences[producer] = model.sequences.get(producer, -1) + 1
+        model.append(model.make(producer=(producer, 0, sequence)))
+        if rolls:
+            model.log.roll()
+
+
+def tables(model):
+    return [name for name in model.disk.listdir(PATH) if name.endswith(".producers")]
+
+
+def counted(patch, owner, name):
+    calls, right = [], getattr(owner, name)
+    patch.setattr(owner, name, lambda *arguments: calls.append(1) or right(*arguments))
+    return calls
+
+
+def check_manifest(model, data):
+    manifest = decode_manifest(data, MANIFEST_NAME)
+    index, _, offset = manifest.meta.position
+    states, _ = states_of([each for each in model.entries if each.index <= index], model.config)
+    assert manifest.states == states.snapshot(offset)
+
+
+# --- the cost
+
+
+def test_rolls_and_syncs_encode_a_few_producers_each_and_none_on_the_loop(monkeypatch):
+    model = fresh(2, LogConfig(producers_save_bytes=1))
+    write(model, range(PRODUCERS))
+    encoded, rolls = counted(monkeypatch, snapshot_manifest, "_encode_producer"), 300
+    for _ in range(rolls):
+        before = len(encoded)
+        write(model, [0], rolls=True)
+        commit(model)
+        job = model.log.sync_job()
+        assert len(encoded) == before
+        job()
+    assert PRODUCERS <= len(encoded) <= 10 * rolls
+
+
+@pytest.mark.parametrize("save_bytes", [1, 1 << 30])
+def test_a_start_reads_few_batches_and_segments_however_often_it_happens(save_bytes, monkeypatch):
+    producers, model = 100, fresh(2, LogConfig(producers_save_bytes=save_bytes))
+    write(model, [*range(producers)] * 3)
+    model.save()
+    for _ in range(20):
+        write(model, [0] * 5, rolls=True)
+        commit(model)
+        model.save()
+        with monkeypatch.context() as patch:
+            read = counted(patch, LogStates, "batch_appended")
+            model.crash()
+        assert len(read) <= producers // 8 + 5, "a crash may lose the table of the last roll"
+    model.check()
+    assert 5 <= len(tables(model)) <= 10
+
+
+def test_the_loop_encodes_no_producer_of_a_snapshot_for_a_follower(monkeypatch):
+    model = fresh(2, LogConfig())
+    write(model, range(PRODUCERS))
+    model.log.apply_trim(model.last.offset, model.last.index)
+    found = model.log._states_at(model.last.offset)  # as the background thread does
+    encoded = counted(monkeypatch, snapshot_manifest, "_encode_producer")
+    check_manifest(model, model.log.manifest())
+    assert len(found.states.producers) == PRODUCERS
+    assert not encoded
+
+
+# --- what is saved
+
+
+@pytest.mark.parametrize("batches_per_producer", [0, 20])
+@pytest.mark.parametrize("seed", range(6))
+def test_the_states_are_those_of_all_batches(seed, batches_per_producer, monkeypatch):
+    all_tables_are_large(monkeypatch, batches_per_producer)
+    model, random = fresh(seed, replace(TINY, producers_save_bytes=900 << seed)), Random(seed)
+    for step in range(120):
+        random_step(model, random)
+        if random.random() < 0.2:
+            commit(model)
+        if step % 10 == 9:
+            model.check()
+            check_manifest(model, model.log.manifest())
+
+
+def test_a_crash_at_any_call_of_the_job_leaves_only_true_tables(monkeypatch):
+    all_tables_are_large(monkeypatch, 0)
+    for call in range(1, 200):
+        model = fresh(call)
+        write(model, [1, 2], rolls=True)
+        model.save()
+        write(model, [3, 4], rolls=True)
+        commit(model)
+        model.log.apply_trim(3, model.last.index)
+        model.disk.cut_at_call = model.disk.calls + call
+        try:
+            model.log.sync_job()()
+        except PowerCut:
+            model.crash()
+            model.check()
+            assert not [name for name in model.disk.listdir(PATH) if name.endswith(".new")]
+        else:
+            assert tables(model) == [f"{3:020}.producers"]
+            return
+    raise AssertionError("the job never ended")
+
+
+def test_a_job_leaves_no_table_of_a_segment_that_is_cut_off_meanwhile(monkeypatch):
+    all_tables_are_large(monkeypatch, 0)
+    model = fresh(2)
+    write(model, [1, 2], rolls=True)
+    job = model.log.sync_job()
+    model.truncate(2)
+    job()
+    assert not tables(model)
+    model.term += 1
+    write(model, [3, 4], rolls=True)
+    model.save()
+    model.crash()
+    model.check()
+
+
+def test_a_table_that_waits_goes_with_its_segment(monkeypatch):
+    all_tables_are_large(monkeypatch, 0)
+    model = fresh(2)
+    write(model, [1, 2], rolls=True)
+    model.truncate(2)
+    model.term += 1
+    write(model, [3, 4])
+    commit(model)
+    model.save()
+    assert not tables(model)
+
+
+def test_the_states_are_found_while_jobs_have_yet_to_write_their_manifests(monkeypatch):
+    all_tables_are_large(monkeypatch, 1000)
+    model, jobs = fresh(2), []
+    write(model, range(6), rolls=True)
+    for offset in (1, 2, 3, 4, 5):
+        model.log.apply_trim(offset, model.last.index)
+        jobs.append(model.log.sync_job())
+        while offset == 3 and jobs:
+            jobs.pop(0)()
+        check_manifest(model, model.log.manifest())
+
+
+def test_the_expiry_of_producers_outlasts_the_segment_of_its_entry(monkeypatch):
+    all_tables_are_large(monkeypatch, 1000)
+    model = fresh(2)
+    write(model, [1, 2])
+    model.append(model.make(EntryKind.CONTROL)._replace(payload=encode_clock(Clock(77, 1))))
+    commit(model)
+    write(model, [3, 4], rolls=True)
+    commit(model)
+    model.log.apply_trim(4, model.last.index)
+    model.save()
+    model.crash()
+    states = model.log.states.snapshot(4)
+    assert (sorted(states.producers), states.samples) == ([2, 3, 4], (ClockSample(2, 77),))
+
+
+# --- mutants
+
+
+def save_tables_of_uncommitted_segments(patch):
+    right = SegmentProducers.take
+    patch.setattr(SegmentProducers, "take", lambda self, _, first: right(self, 1 << 62, first))
+
+
+def keep_tables_of_removed_segments(patch):
+    patch.setattr(SegmentProducers, "truncated", lambda self, active: None)
+
+
+def forget_segments_before_the_manifest_is_written(patch):
+    patch.setattr(SyncState, "owes_manifest", False)
+
+
+def scan_without_leaving_segments(patch):
+    right = PartitionLog._new_scan
+
+    def short(self, segments, offset):
+        self._leaving = []
+        return right(self, segments, offset)
+
+    patch.setattr(PartitionLog, "_new_scan", short)
+
+
+def save_no_table_for_an_expiry(patch):
+    right = SegmentProducers.rolled
+
+    def unaware(self, old, new, states, sync):
+        self._samples = tuple(states.expiry.samples)
+        right(self, old, new, states, sync)
+
+    patch.setattr(SegmentProducers, "rolled", unaware)
+
+
+@pytest.mark.parametrize(
+    ("broken", "test"),
+    [
+        (
+            save_tables_of_uncommitted_segments,
+            test_a_job_leaves_no_table_of_a_segment_that_is_cut_off_meanwhile,
+        ),
+        (keep_tables_of_removed_segments, test_a_table_that_waits_goes_with_its_segment),
+        (
+            forget_segments_before_the_manifest_is_written,
+            test_the_states_are_found_while_jobs_have_yet_to_write_their_manifests,
+        ),
+        (
+            scan_without_leaving_segments,
+            test_the_states_are_found_while_jobs_have_yet_to_write_their_manifests,
+        ),
+        (
+            save_no_table_for_an_expiry,
+            test_the_expiry_of_producers_outlasts_the_segment_of_its_entry,
+        ),
+    ],
+)
+def test_mutant_is_noticed(broken, test, monkeypatch):
+    broken(monkeypatch)
+    with pytest.raises(AssertionError):
+        test(monkeypatch)

@@ -1,0 +1,94 @@
+"""The work of a log for one batch, read or roll does not grow with what it has gathered."""
+
+from __future__ import annotations
+
+from functools import cache
+
+import pytest
+
+from partitions.records import ControlType
+from partitions.storage import LogConfig
+from partitions.storage.remote.segments import NO_SEGMENTS, PAGE_ROWS
+from tests.growth import assert_flat, lines_run
+from tests.partitions.storage.kit import batch, marker
+from tests.partitions.storage.remote.tiered import rows
+from tests.partitions.storage.test_log import fresh
+
+
+def abort(model, producer):
+    base = model.last.offset
+    first = batch(base, 1, producer=(producer, 0, 0), transactional=True)
+    model.append(model.make()._replace(payload=first))
+    model.append(model.make()._replace(payload=marker(base + 1, 1, producer, ControlType.ABORT)))
+    model.log.committed(model.last.index, model.last.offset)
+
+
+def aged(size, *, aborts_in_all):
+    """A log with a segment for each of its producers."""
+    model = fresh(2, LogConfig())
+    model.log.files.tables.has_catalogs = lambda: True
+    for producer in range(size):
+        if aborts_in_all or producer == size - 1:
+            abort(model, producer)
+        else:
+            model.append(model.make(producer=(producer, 0, 0)))
+        model.log.roll()
+        if producer % 50 == 49:
+            model.save()
+    return model
+
+
+shared = cache(aged)
+
+
+def fetch_committed(model, offset):
+    batches = model.log.read_batches(offset, 100, model.last.offset)
+    model.log.aborted_transactions(offset, batches)
+
+
+def roll_and_sync(model):
+    abort(model, model.last.index)
+    model.log.roll()
+    model.log.sync_job()
+
+
+OPERATIONS = {
+    "append": lambda model: abort(model, model.last.index),
+    "fetch from the start": lambda model: fetch_committed(model, 0),
+    "fetch from the end": lambda model: fetch_committed(model, model.last.offset - 1),
+    "size": lambda model: model.log.size_bytes,
+    "roll and sync": roll_and_sync,
+}
+
+
+@pytest.mark.parametrize("aborts_in_all", [False, True])
+@pytest.mark.parametrize("name", OPERATIONS)
+def test_ten_times_the_producers_segments_and_aborts_cost_the_loop_no_more(name, aborts_in_all):
+    def count(size):
+        model = shared(size, aborts_in_all=aborts_in_all)
+        return min(lines_run(lambda: OPERATIONS[name](model)) for _ in range(3))
+
+    assert_flat(count, 100)
+
+
+def test_new_producers_in_a_full_table_cost_no_more_if_it_is_ten_times_as_large():
+    def count(size):
+        model = fresh(2, LogConfig(producers_max=size))
+
+        def write(producers):
+            for producer in producers:
+                model.append(model.make(producer=(producer, 0, 0)))
+
+        write(range(size))
+        return lines_run(lambda: write(range(size, size + 250))) / 250
+
+    assert_flat(count, 100)
+
+
+def test_ten_times_the_remote_segments_cost_an_upload_a_few_lines_for_each_page():
+    def count(pages):
+        segments = NO_SEGMENTS.extended(rows(pages * PAGE_ROWS + 100))
+        more = rows(1, len(segments))
+        return lines_run(lambda: segments.extended(more).at(segments.end // 2))
+
+    assert_flat(count, 2)
