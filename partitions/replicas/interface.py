@@ -219,6 +219,9 @@ class Replica(Protocol):
         """Offset of the producer's last batch or marker, NO_OFFSET if it is unknown. It changes
         whenever a transaction ends here."""
 
+    def last_sequence_of(self, producer_id: int) -> int:
+        """Sequence of the producer's last record in its present epoch; -1 if there is none."""
+
     def confirm(self, on_done: Callable[[bool], None]) -> None:
         """Ask a majority whether this replica still leads (ReadIndex); `on_done` runs once, later.
 

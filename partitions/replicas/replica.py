@@ -384,6 +384,10 @@ class PartitionReplica:
         state = self.log.producers.state(producer_id)
         return NO_OFFSET if state is None else state.offset
 
+    def last_sequence_of(self, producer_id: int) -> int:
+        state = self.log.producers.state(producer_id)
+        return state.batches[-1].last_sequence if state and state.batches else NO_SEQUENCE
+
     def in_transaction(self, producer_id: int, epoch: int) -> bool:
         state = self.log.producers.state(producer_id)
         return state is not None and state.in_transaction and state.epoch == epoch

@@ -95,11 +95,11 @@ def snapshot_records(image: MetadataImage) -> Iterator[r.Record]:
         if not broker.fenced:
             yield r.BrokerUnfenced(broker.node, broker.epoch)
     yield from _member_records(image)
-    for _, topic in sorted(image.topics.items()):
-        yield r.TopicCreated(topic.topic_id, topic.name)
+    for topic_id in sorted(image.topics):
+        yield r.TopicCreated(topic_id, image.topics[topic_id].name)
     yield from _partition_records(image)
-    for resource, settings in sorted(image.configs.items(), key=lambda item: item[0]):
-        for key, value in sorted(settings.items()):
+    for resource in sorted(image.configs):
+        for key, value in sorted(image.configs[resource].items()):
             yield r.ConfigSet(resource.type, resource.name, key, value)
     for topic_id, name in sorted(image.remote_topics.items()):
         yield r.RemoteTopicSet(topic_id, name, True)
@@ -114,7 +114,8 @@ def _frames(image: MetadataImage) -> Iterator[bytes]:
 
 
 def _partition_records(image: MetadataImage) -> Iterator[r.Record]:
-    for group, ref in sorted(image.groups.items(), key=lambda item: item[0]):
+    for group in sorted(image.groups):
+        ref = image.groups[group]
         partition = image.topics[ref.topic_id].partitions[ref.partition]
         yield r.PartitionAssigned(
             ref.topic_id, ref.partition, group, partition.replicas, partition.assignment_epoch

@@ -12,7 +12,6 @@ from partitions.security import Operation, topic_resource
 from partitions.wire import describe_committed_sequence as schema
 
 TIMEOUT_US = 10_000_000
-NO_SEQUENCE = -1
 
 
 def handle(
@@ -46,5 +45,4 @@ def _last_sequence(replica: Replica, producer_id: int, *, leads: bool) -> int:
     if replica.last_batch_of(producer_id) >= replica.high_watermark:
         text = "the producer's last batch is not committed yet"
         raise KafkaError(ErrorCode.OFFSET_NOT_AVAILABLE, text)
-    known = {each.producer_id: each.last_sequence for each in replica.active_producers()}
-    return known.get(producer_id, NO_SEQUENCE)
+    return replica.last_sequence_of(producer_id)

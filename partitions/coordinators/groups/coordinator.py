@@ -50,7 +50,9 @@ GROUPS_MAX = 20_000
 PAUSED_US = 500_000
 """A deadline that is noticed later means that the process was paused: requests are read first."""
 SLICE_GROUPS = 50
-"""Groups whose members are decoded per time slice."""
+"""Groups whose members are decoded, or whose expiry is checked, per time slice."""
+SLICE_OFFSETS = 1000
+"""Offsets whose expiry is checked per time slice, if they are of fewer groups."""
 LARGE_BYTES = 64 * 1024
 LIVE_BYTES_MAX = 64 * 1024 * 1024
 """Limit of committed records in one partition; above it, new offsets of a group are refused."""
@@ -378,8 +380,18 @@ class Coordinator(PartitionCoordinator):
     def expire(self) -> None:
         """Delete offsets that have expired (KIP-211)."""
         self._emptied.clear()
-        for group_id, committed in list(self._committed.groups.items()):
-            self._expire(group_id, committed)
+        self._in_slices(self._expire_all())
+
+    def _expire_all(self) -> Iterator[None]:
+        groups = offsets = 0
+        for group_id in list(self._committed.groups):
+            groups += 1
+            if (committed := self._committed.groups.get(group_id)) is not None:
+                offsets += len(committed.offsets)
+                self._expire(group_id, committed)
+            if groups >= SLICE_GROUPS or offsets >= SLICE_OFFSETS:
+                groups = offsets = 0
+                yield
 
     def _expire(self, group_id: str, committed: CommittedGroup) -> None:
         group = self.groups.get(group_id)

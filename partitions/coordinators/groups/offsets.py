@@ -8,7 +8,7 @@ live records.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from itertools import islice
+from itertools import chain, islice
 from typing import NamedTuple
 
 from partitions.coordinators.groups.assigned.records import ConsumerKey
@@ -60,6 +60,8 @@ class CommittedGroups:
     def __init__(self) -> None:
         self.groups: dict[str, CommittedGroup] = {}
         self.live_bytes = 0
+        self._by_topic: dict[tuple[str, bytes], dict[str, int]] = {}
+        """The number of each group's offsets, by the topic's name and id."""
 
     def apply(self, change: Change) -> None:
         """Apply a committed or loaded record."""
@@ -91,6 +93,20 @@ class CommittedGroups:
             assert type(value) is CommittedOffset
             committed.offsets[partition] = value
             self.live_bytes += size_of(Change(key, value))
+        if before is None or value is None or before.topic_id != value.topic_id:
+            self._count(key, before, -1)
+            self._count(key, value, 1)
+
+    def _count(self, key: OffsetKey, offset: CommittedOffset | None, change: int) -> None:
+        if offset is None:
+            return
+        topic = (key.topic, offset.topic_id)
+        counts = self._by_topic.setdefault(topic, {})
+        counts[key.group] = counts.get(key.group, 0) + change
+        if not counts[key.group]:
+            del counts[key.group]
+        if not counts:
+            del self._by_topic[topic]
 
     def _members(
         self, committed: CommittedGroup, key: GroupKey, value: CommittedOffset | bytes | None
@@ -123,19 +139,15 @@ class CommittedGroups:
 
     def offsets_in(self, gone: Callable[[str, bytes], bool]) -> list[OffsetKey]:
         """Every committed offset whose topic is deleted according to `gone(name, id)`. There may be
-        several 100,000 offsets: nothing is allocated for the others, and `gone` is called once per
-        topic."""
-        known: dict[tuple[str, bytes], bool] = {}
-        found = []
-        for group, committed in self.groups.items():
-            for (topic, partition), value in committed.offsets.items():
-                which = (topic, value.topic_id)
-                is_gone = known.get(which)
-                if is_gone is None:
-                    is_gone = known[which] = gone(topic, value.topic_id)
-                if is_gone:
-                    found.append(OffsetKey(group, topic, partition))
-        return found
+        several 100,000 offsets: `gone` is called once per topic, and only the groups of deleted
+        topics are read."""
+        deleted = {topic: groups for topic, groups in self._by_topic.items() if gone(*topic)}
+        return [
+            OffsetKey(group, topic, partition)
+            for group in dict.fromkeys(chain.from_iterable(deleted.values()))
+            for (topic, partition), value in self.groups[group].offsets.items()
+            if (topic, value.topic_id) in deleted
+        ]
 
     def value(self, key: Key) -> CommittedOffset | bytes | None:
         """A key's current value, or None."""

@@ -449,8 +449,10 @@ class TransactionCoordinator(PartitionCoordinator):
 
     def _expire(self) -> Iterator[None]:
         before_ms = self._reactor.wall_ms() - self._settings().expiration_ms
-        for some in slices(list(self._committed.by_id.items()), SLICE_IDS):
-            for name, known in some:
+        for some in slices(list(self._committed.by_id), SLICE_IDS):
+            for name in some:
+                if (known := self._committed.by_id.get(name)) is None:
+                    continue
                 is_open = known.is_ending or known.status is Status.ONGOING
                 if known.updated_ms < before_ms and not is_open:
                     delete = partial(self._delete, name, known)

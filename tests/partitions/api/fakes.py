@@ -181,6 +181,11 @@ class FakeReplica:
         headers = [parse_header(batch) for batch in self.batches]
         return max([h.base_offset for h in headers if h.producer_id == producer_id], default=-1)
 
+    def last_sequence_of(self, producer_id: int) -> int:
+        return {each.producer_id: each.last_sequence for each in self.producers}.get(
+            producer_id, -1
+        )
+
     def end_transaction(
         self, end: TransactionEnd, on_done: Callable[[AppendOutcome], None]
     ) -> None:

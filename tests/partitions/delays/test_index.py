@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+from dataclasses import replace
 from functools import partial
 
 import pytest
@@ -13,6 +14,7 @@ from partitions.records import Codec
 from partitions.storage import PartitionLog
 from raftlog.errors import DiskFailed
 from raftlog.volumes import Volume
+from tests.growth import assert_flat, lines_run
 from tests.partitions.delays.index_kit import CONFIG, NOW, SMALL, Room
 from tests.partitions.storage.kit import CREATION
 
@@ -130,6 +132,16 @@ def test_neither_a_start_nor_delivery_reads_the_batches_of_runs_again(monkeypatc
         room.check(now)
     assert not room.records
     assert min(offsets, default=200) >= 200 - SMALL.run_offsets
+
+
+def test_delivery_costs_about_the_same_with_ten_times_the_waiting_records():
+    """There are a few more runs to merge."""
+
+    def count(batches):
+        room = filled(batches, limits=replace(SMALL, run_offsets=100, run_bytes=10**6))
+        return lines_run(lambda: room.deliver(NOW + 1000, 20))
+
+    assert_flat(count, 30, factor=2)
 
 
 def test_the_loop_never_waits_for_the_disk():

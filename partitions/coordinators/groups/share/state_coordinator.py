@@ -51,6 +51,8 @@ class ShareStateCoordinator(PartitionCoordinator):
         tells a partition's leader that dead letters are missing. `present_epoch`: see `Rewinds`."""
         self.committed: dict[ShareKey, ShareSnapshot] = {}
         """The states, for readers."""
+        self._of_group: dict[str, dict[ShareKey, ShareSnapshot]] = {}
+        """The same by group."""
         self._pending: dict[ShareKey, ShareSnapshot | None] = {}
         """The last values that are not committed yet. Decisions use them: what they exclude is
         excluded even if they are lost, since a newer leader exists."""
@@ -70,9 +72,14 @@ class ShareStateCoordinator(PartitionCoordinator):
         before = self.committed.pop(change.key, None)
         if before is not None:
             self._live_bytes -= state_records.size_of(Change(change.key, before))
+        of_group = self._of_group.setdefault(change.key.group_id, {})
         if change.value is not None:
-            self.committed[change.key] = change.value
+            self.committed[change.key] = of_group[change.key] = change.value
             self._live_bytes += state_records.size_of(change)
+        else:
+            of_group.pop(change.key, None)
+            if not of_group:
+                del self._of_group[change.key.group_id]
 
     def _apply_update(self, key: ShareKey, slot: int, update: ShareSnapshot | None) -> None:
         slots = self._updates.setdefault(key, {})
@@ -119,7 +126,7 @@ class ShareStateCoordinator(PartitionCoordinator):
 
     def of_group(self, group_id: str) -> dict[ShareKey, ShareSnapshot]:
         """The committed states of a group."""
-        return {key: value for key, value in self.committed.items() if key.group_id == group_id}
+        return dict(self._of_group.get(group_id, {}))
 
     def _write(
         self,
