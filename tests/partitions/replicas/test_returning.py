@@ -17,7 +17,7 @@ from raftlog.engine import returning
 from raftlog.errors import CorruptLog, Inaccessible
 from raftlog.testing.disk import PowerCut, VirtualDisk
 from raftlog.types import HardState
-from raftlog.wal import Wal, marks
+from raftlog.wal import Wal, offline_reasons
 from raftlog.wal import wal as wal_module
 from tests.partitions.recover.kit import content
 from tests.partitions.storage.references.follower import (
@@ -451,7 +451,7 @@ def skip_the_syncs(patch):
             test_one_that_an_earlier_release_marked_stays_offline_with_a_torn_end,
         ),
         (
-            without(marks, "_FORMER_TEXTS", {}),
+            without(offline_reasons, "_FORMER_TEXTS", {}),
             test_one_whose_replay_an_earlier_release_gave_up_needs_the_write_ahead_log,
         ),
         (without(returning, "is_final"), test_one_that_diverged_never_returns),
