@@ -10,11 +10,10 @@ from functools import partial
 from partitions.delays.index.run_format import SUFFIX
 from partitions.storage.files import FileCache
 from partitions.storage.removal import Garbage
-from raftlog.errors import CorruptLog, DiskFailed
+from raftlog.errors import DiskFailed
 from raftlog.seams import Reactor
+from raftlog.tasks import Call
 from raftlog.volumes import usable_bytes
-
-Done = Callable[[BaseException | None], None]
 
 
 class RunFiles:
@@ -28,9 +27,9 @@ class RunFiles:
         self._directory = directory
         self._number = 0
 
-    def find(self, done: Done) -> None:
+    async def find(self) -> None:
         """Look for the files of earlier starts. This comes before any other call."""
-        self._reactor.offload(self._find, done, background=True)
+        await self._in_background(self._find)
 
     def _find(self) -> None:
         names = self._files.fs.listdir(self._directory)
@@ -44,13 +43,15 @@ class RunFiles:
         self._number += 1
         return f"{self._directory}/{self._number}{SUFFIX}"
 
-    def write(
-        self, path: str, pieces: list[tuple[int, bytes]], needed_bytes: int, done: Done
-    ) -> None:
+    async def write(self, path: str, pieces: list[tuple[int, bytes]], needed_bytes: int) -> None:
         """Write and sync (position, bytes) one after the other, if the disk has `needed_bytes`
-        free. `done` gets DiskFailed after a failed sync; OSError and CorruptLog are not final."""
-        job = partial(self._write, path, pieces, needed_bytes)
-        self._reactor.offload(job, done, background=True)
+        free. Raises DiskFailed after a failed sync; OSError and CorruptLog are not final."""
+        await self._in_background(partial(self._write, path, pieces, needed_bytes))
+
+    async def _in_background(self, job: Callable[[], None]) -> None:
+        offload = partial(self._reactor.offload, job, background=True)
+        if (error := await Call[BaseException | None](offload)) is not None:
+            raise error
 
     def _write(self, path: str, pieces: list[tuple[int, bytes]], needed_bytes: int) -> None:
         fs = self._files.fs
@@ -71,11 +72,6 @@ class RunFiles:
         garbage.may_go = True
         assert self._files.remover is not None
         self._files.remover.add(garbage)
-
-
-def is_passing(error: BaseException) -> bool:
-    """May the job that has raised this be done again?"""
-    return isinstance(error, OSError | CorruptLog)
 
 
 def _sync(path: str, sync: Callable[[], None]) -> None:

@@ -1,35 +1,46 @@
 """Keeps one index up to date with its log: loads, reads, writes, merges and removes runs.
 
-All of it is done in turns of one periodic task. The runs are sorted by offset, and do not overlap.
-The reader is at the first offset that no run has: usually after the last run, but in a gap between
-two if a run was lost.
+Two tasks share the work. `_follow_log` reads the log and merges runs, in short steps that never
+wait for the disk. `_write_files` writes what these steps produce, one file operation at a time. So
+the index keeps growing in memory while its disk is slow or full, up to `IndexLimits.held_bytes`.
+
+The runs are sorted by offset, and do not overlap. The reader is at the first offset that no run
+has: usually after the last run, but in a gap between two if a run was lost.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from functools import partial
+from collections.abc import Awaitable, Callable, Sequence
+from enum import Enum, auto
 
 from partitions.delays.index.limits import IndexLimits
 from partitions.delays.index.log_reader import LogReader
 from partitions.delays.index.merge import Merge, joint_extent, mergeable
 from partitions.delays.index.recent import Recent
 from partitions.delays.index.run import Damaged, Run
-from partitions.delays.index.run_files import RunFiles, is_passing
+from partitions.delays.index.run_files import RunFiles
 from partitions.delays.index.run_format import Extent, RunWriter
 from partitions.delays.progress import LAST_KEY, NO_PROGRESS, UNBOUNDED, DeliveryProgress
 from partitions.storage.files import FileCache
 from partitions.storage.log import PartitionLog
 from partitions.storage.reading import epoch_at
-from raftlog.boundary import PeriodicTask
 from raftlog.errors import CorruptLog, WouldBlock
 from raftlog.logs import get_logger
 from raftlog.seams import Reactor
+from raftlog.tasks import Call, Task, Wakeup, sleep
 
 logger = get_logger()
 
 RETRY_US = 5_000_000
 """The pause after a write that has failed."""
+_TASK_NAME = "index of delayed records"
+
+
+class _Phase(Enum):
+    LOADING = auto()
+    """The files of earlier starts are being listed and opened."""
+    OPEN = auto()
+    CLOSED = auto()
 
 
 class Shared:
@@ -107,8 +118,6 @@ class Upkeep:
         self._on_change = on_change
         self._on_corrupt = on_corrupt
         self._files = RunFiles(shared.files, shared.reactor, log.path)
-        self._task = PeriodicTask(shared.reactor, "index of delayed records", self._turn)
-        self._retry = PeriodicTask(shared.reactor, "index of delayed records", self.wake)
         self._reader = LogReader(log, 0)
         self._gap_end = UNBOUNDED
         """The offset of the run after the reader."""
@@ -117,21 +126,24 @@ class Upkeep:
         self._told_end: int | None = None
         """The end at the last `on_change`."""
         self._merge: Merge | None = None
-        self._is_listed = self._is_loaded = self._is_closed = False
-        self._is_blocked = self._has_job = False
-        self.wake()
+        self._phase = _Phase.LOADING
+        self._retry_at_us = 0
+        """No merge begins before this time, because a write has failed."""
+        self._step_wanted = Wakeup(shared.reactor)
+        self._write_wanted = Wakeup(shared.reactor)
+        self._following = Task(shared.reactor, _TASK_NAME, self._follow_log)
+        Task(shared.reactor, _TASK_NAME, self._write_files)
 
     @property
     def end(self) -> int | None:
         """The offset below which all waiting records are in the index. None while it is being
         loaded or repaired."""
-        is_whole = self._is_loaded and self._gap_end == UNBOUNDED and not self._is_closed
+        is_whole = self._phase is _Phase.OPEN and self._gap_end == UNBOUNDED
         return self._reader.offset if is_whole and self._reader.offset >= self._whole_at else None
 
     def wake(self) -> None:
-        """Take a turn soon."""
-        if not (self._task.is_due or self._is_blocked or self._is_closed):
-            self._task.after(0)
+        """Look for new work soon."""
+        self._step_wanted.set()
 
     def advance(self, progress: DeliveryProgress) -> None:
         """These records are done."""
@@ -144,12 +156,12 @@ class Upkeep:
     def follow_start(self) -> None:
         """Forget the records below the log's start."""
         start = self._log.log_start_offset
-        if self._is_closed or start <= self.done.done_below(LAST_KEY):
+        if self._phase is _Phase.CLOSED or start <= self.done.done_below(LAST_KEY):
             return
         self.advance(NO_PROGRESS.with_step(start, LAST_KEY))
         self.recent.low = max(self.recent.low, start)
         self._remove([run for run in self.runs if run.extent.high <= start])
-        if self._is_loaded and self._reader.offset <= start:
+        if self._phase is _Phase.OPEN and self._reader.offset <= start:
             self._seek()
 
     def discard(self, damage: Damaged) -> None:
@@ -161,20 +173,34 @@ class Upkeep:
 
     def close(self) -> None:
         """Stop all work. The files stay."""
-        self._is_closed = True
-        self._task.cancel()
-        self._retry.cancel()
+        self._phase = _Phase.CLOSED
+        self._following.cancel()
+        # The writer is not cancelled: if the sync that it waits for fails, the process has to end.
+        self._write_wanted.set()
         self._abandon_merge()
         for path in [*self._files.found, *[run.path for run in self.runs]]:
             self._shared.files.forget(path)
         self.runs, self.recent, self._reader = [], Recent(0), LogReader(self._log, 0)
         self._account()
 
-    # --- turns
+    # --- the task that reads and merges
 
-    def _turn(self) -> None:
-        if self._is_closed:
-            return
+    async def _follow_log(self) -> None:
+        if self._phase is _Phase.LOADING:
+            self.runs = []  # After an unexpected exception, loading begins again.
+            while not await self._succeeds(self._files.find()):
+                pass
+        while True:
+            resumption = self._step()
+            self._account()
+            self._shared.make_space()
+            if self.end not in (self._told_end, None):
+                self._told_end = self.end
+                self._on_change()
+            await resumption
+
+    def _step(self) -> Call[None]:
+        """Do a bounded amount of work, and return what the next step has to wait for."""
         files = self._shared.files
         try:
             with files.nowait():
@@ -182,35 +208,22 @@ class Upkeep:
                     files.pause()
                     self.wake()
         except WouldBlock as blocked:
-            self._task.cancel()
-            self._is_blocked = True
-            blocked.wait(self._task.later(self._resume))
+            wait = blocked.wait
+            # A read that has failed is simply tried again by the next step.
+            return Call(lambda done: wait(lambda error: done(None)))
         except Damaged as damage:
             self.discard(damage)
         except CorruptLog as error:
             self.close()
             self._on_corrupt(error)
-        self._account()
-        self._shared.make_space()
-        if self.end not in (self._told_end, None):
-            self._told_end = self.end
-            self._on_change()
-
-    def _resume(self, error: Exception | None) -> None:
-        self._is_blocked = False
-        self._turn()
+        return self._step_wanted.wait()
 
     def _work(self) -> bool:
         """Returns whether there is more to do at once."""
-        if not self._is_listed:
-            if self._may_begin_job():
-                self._files.find(self._job(self._listed))
-            return False
-        if not self._is_loaded:
+        if self._phase is _Phase.LOADING:
             self._load()
         self.follow_start()
         self._replace_finished()
-        self._save()
         has_more = self._read()
         return self._go_on_merging() or has_more
 
@@ -218,38 +231,71 @@ class Upkeep:
         unwritten = sum([len(run.unwritten) for run in self.runs if run.unwritten is not None])
         self._shared.account(self, self.recent.memory_bytes, self._reader.held_bytes + unwritten)
 
-    # --- jobs of the background thread, one at a time
+    # --- the task that writes
 
-    def _may_begin_job(self) -> bool:
-        return not (self._has_job or self._retry.is_due)
-
-    def _job(self, then: Callable[[], None]) -> Callable[[BaseException | None], None]:
-        self._has_job = True
-        return self._task.later(partial(self._job_ended, then))
-
-    def _job_ended(self, then: Callable[[], None], error: BaseException | None) -> None:
-        self._has_job = False
-        if error is not None and not is_passing(error):
-            raise error
-        if self._is_closed:
-            return
-        if error is None:
-            self.problem = ""
-            then()
+    async def _write_files(self) -> None:
+        """New runs come before the merge, because they hold memory that readers wait for."""
+        while self._phase is not _Phase.CLOSED:
+            if run := next((each for each in self.runs if each.unwritten is not None), None):
+                await self._write_run(run)
+            elif self._merge is not None and self._has_piece(self._merge):
+                await self._write_piece(self._merge)
+            else:
+                await self._write_wanted.wait()
+                continue
             self._account()
             self.wake()
-            return
+
+    async def _write_run(self, run: Run) -> None:
+        assert run.unwritten is not None
+        # A run stops where followers do, because deliveries need it. An empty one frees the files
+        # that it replaces.
+        reserve = self._shared.reserve_bytes() // 2 if run.count else 0
+        needed = reserve + 2 * len(run.unwritten)
+        if await self._succeeds(self._files.write(run.path, [(0, run.unwritten)], needed)):
+            self._files.remove(run.replaces)
+            run.unwritten, run.replaces = None, []
+
+    async def _write_piece(self, merge: Merge) -> None:
+        """Write what the merge has produced. The header comes last, and makes the file valid."""
+        writer = merge.writer
+        header = writer.finish(merge.extent) if merge.is_complete else None
+        pieces = [(writer.taken, writer.take())]
+        if header is not None:
+            pieces.append((0, header))
+        # The logs need the rest of the disk more than a merge does.
+        needed = 2 * (sum([run.size_bytes for run in merge.runs]) - pieces[0][0])
+        needed = max(needed, len(pieces[0][1])) + self._shared.reserve_bytes()
+        is_written = await self._succeeds(self._files.write(merge.path, pieces, needed))
+        if is_written and header is not None and merge is self._merge:
+            self._merge = None
+            self._shared.end_merge()
+            self._remove(merge.runs)
+            self._insert(Run(self._shared.files, merge.path, merge.extent, writer.pages))
+
+    async def _succeeds(self, operation: Awaitable[None]) -> bool:
+        """Await a file operation. Return False if the index was closed meanwhile, or, after a
+        pause, if the operation has failed and may be repeated. A failed sync raises DiskFailed."""
+        reason = None
+        try:
+            await operation
+        except (OSError, CorruptLog) as error:
+            reason = str(error)
+        if self._phase is _Phase.CLOSED:
+            return False
+        if reason is None:
+            self.problem = ""
+            return True
         if not self.problem:
             text = "the index of delayed records cannot be written, and is tried again"
-            logger.warning(text, path=self._log.path, reason=str(error))
-        self.problem = f"the index of waiting records cannot be written: {error}"
+            logger.warning(text, path=self._log.path, reason=reason)
+        self.problem = f"the index of waiting records cannot be written: {reason}"
         self._abandon_merge()
-        self._retry.after(RETRY_US)
+        self._retry_at_us = self._shared.reactor.now_us() + RETRY_US
+        await sleep(self._shared.reactor, RETRY_US)
+        return False
 
     # --- the files of earlier starts
-
-    def _listed(self) -> None:
-        self._is_listed = True
 
     def _load(self) -> None:
         paths = self._files.found
@@ -270,7 +316,7 @@ class Upkeep:
             else:
                 needless.append(run)
         self._remove(needless)
-        self._is_loaded = True
+        self._phase = _Phase.OPEN
         self._seek()
 
     def _epoch_before(self, offset: int) -> int:
@@ -327,26 +373,13 @@ class Upkeep:
         run = Run(self._shared.files, self._files.new_path(), extent, writer.pages)
         run.unwritten = header + writer.take()
         self._insert(run)
+        self._write_wanted.set()
         self.wake()
         return run
 
     def _insert(self, run: Run) -> None:
         self.runs.append(run)
         self.runs.sort(key=lambda each: each.extent.low)
-
-    def _save(self) -> None:
-        for run in self.runs:
-            if run.unwritten is not None and self._may_begin_job():
-                done = self._job(partial(self._saved, run))
-                # A run stops where followers do, because deliveries need it. An empty one frees
-                # the files that it replaces.
-                reserve = self._shared.reserve_bytes() // 2 if run.count else 0
-                needed = reserve + 2 * len(run.unwritten)
-                self._files.write(run.path, [(0, run.unwritten)], needed, done)
-
-    def _saved(self, run: Run) -> None:
-        self._files.remove(run.replaces)
-        run.unwritten, run.replaces = None, []
 
     # --- fewer runs
 
@@ -383,26 +416,21 @@ class Upkeep:
         merge = self._merge or self._begin_merge()
         if merge is None:
             return False
+        if self._has_piece(merge):
+            self._write_wanted.set()
+            return False
+        merge.turn(self.done)
+        return True
+
+    def _has_piece(self, merge: Merge) -> bool:
+        """Does the merge have to wait until its output is written?"""
         writer = merge.writer
-        if not merge.is_complete and writer.size - writer.taken < self._limits.write_bytes:
-            merge.turn(self.done)
-            return True
-        if self._may_begin_job():
-            header = writer.finish(merge.extent) if merge.is_complete else None
-            pieces = [(writer.taken, writer.take())]
-            if header is not None:
-                pieces.append((0, header))
-            # The logs need the rest of the disk more than a merge does.
-            needed = 2 * (sum([run.size_bytes for run in merge.runs]) - pieces[0][0])
-            needed = max(needed, len(pieces[0][1])) + self._shared.reserve_bytes()
-            done = self._job(partial(self._merge_written, merge, is_last=header is not None))
-            self._files.write(merge.path, pieces, needed, done)
-        return False
+        return merge.is_complete or writer.size - writer.taken >= self._limits.write_bytes
 
     def _begin_merge(self) -> Merge | None:
         count = self._limits.merged_runs
         runs = mergeable(self.runs, count) if len(self.runs) >= count else ()
-        if not runs or self._retry.is_due:
+        if not runs or self._shared.reactor.now_us() < self._retry_at_us:
             return None
         if self._shared.merging is not None:
             self._shared.mergers[self] = None
@@ -410,13 +438,6 @@ class Upkeep:
         self._shared.merging = self
         self._merge = Merge(runs, self._files.new_path(), self._limits)
         return self._merge
-
-    def _merge_written(self, merge: Merge, *, is_last: bool) -> None:
-        if is_last and merge is self._merge:
-            self._merge = None
-            self._shared.end_merge()
-            self._remove(merge.runs)
-            self._insert(Run(self._shared.files, merge.path, merge.extent, merge.writer.pages))
 
     def _abandon_merge(self) -> None:
         if self._merge is not None:

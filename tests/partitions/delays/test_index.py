@@ -9,6 +9,7 @@ from functools import partial
 import pytest
 
 from partitions.delays.index import IndexLimits
+from partitions.delays.index.run_files import RunFiles
 from partitions.delays.progress import STEPS_MAX
 from partitions.records import Codec
 from partitions.storage import PartitionLog
@@ -248,6 +249,20 @@ def test_a_failed_write_is_repeated_and_a_failed_sync_is_final():
     room.settle()
     assert room.index.problem
     room.disk.fail_sync()
+    with pytest.raises(DiskFailed):
+        room.settle()
+
+
+def test_a_failed_sync_is_final_also_if_the_index_was_closed_meanwhile(monkeypatch):
+    room, write = Room(), RunFiles._write
+
+    def close_and_write(*arguments):
+        room.index.close()
+        room.disk.fail_sync()
+        write(*arguments)
+
+    monkeypatch.setattr(RunFiles, "_write", close_and_write)
+    room.produce([NOW] * 50)
     with pytest.raises(DiskFailed):
         room.settle()
 
