@@ -11,7 +11,7 @@ from typing import Final, NamedTuple, TypeVar
 
 import trio
 
-from metadata.settings.tiering.url import ObjectStoreUrl, parse_url, plain_endpoint
+from metadata.settings.tiering.url import InputNames, ObjectStoreUrl, parse_url, plain_endpoint
 from partitions.object_stores.backend import Backend
 from partitions.object_stores.folder import Folder
 from partitions.object_stores.seam import (
@@ -27,26 +27,19 @@ T = TypeVar("T")
 REQUEST_MS: Final = 30_000
 SILENCE_S: Final = 300.0
 """An operation fails after this time without progress, also if it is a folder that hangs."""
-_OWN_WORDS: Final = {
-    "remote.log.storage.access.key and remote.log.storage.secret.key, or ": "",
-    "remote.log.storage.secret.key or in ": "",
-    "remote.log.storage.access.key or ": "",
-    "remote.log.storage.endpoint": "--endpoint",
-    "remote.log.storage.region": "--region or AWS_REGION",
-    "remote.log.storage.truststore.location": "SSL_CERT_FILE, or for S3 AWS_CA_BUNDLE",
-    "the broker's settings and environment have no key": "AWS_ACCESS_KEY_ID, "
-    "GOOGLE_APPLICATION_CREDENTIALS or AZURE_STORAGE_ACCOUNT_KEY is not set "
-    "(profiles are not read)",
-    "this broker's": "this machine's",
-}
-"""The backends name what a broker reads. This is what the commands read in its place."""
-
-
-def in_own_words(text: str) -> str:
-    """Return a backend's sentence with the options and variables of `quorate backup`."""
-    for of_brokers, own in _OWN_WORDS.items():
-        text = text.replace(of_brokers, own)
-    return text
+BACKUP_INPUTS: Final = InputNames(
+    endpoint="--endpoint",
+    region="--region or AWS_REGION",
+    trust_store="SSL_CERT_FILE, or for S3 AWS_CA_BUNDLE",
+    credentials="the environment",
+    s3_keys="AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+    gcs_key="the file GOOGLE_APPLICATION_CREDENTIALS",
+    azure_account="AZURE_STORAGE_ACCOUNT_NAME",
+    no_key="AWS_ACCESS_KEY_ID, GOOGLE_APPLICATION_CREDENTIALS or AZURE_STORAGE_ACCOUNT_KEY is not "
+    "set (profiles are not read)",
+    machine="machine",
+)
+"""`quorate backup` reads these options and variables where a broker reads its settings."""
 
 
 class Location(NamedTuple):
@@ -63,10 +56,9 @@ class Location(NamedTuple):
         if "://" not in self.url:
             return ObjectStoreUrl("file", "", str(Path(self.url).absolute()))
         try:
-            return parse_url(self.url)
+            return parse_url(self.url, BACKUP_INPUTS)
         except ValueError as error:
-            reason = in_own_words(str(error)).partition("; credentials belong")[0]
-            raise Invalid(f"the backup's URL is wrong: {reason}") from None
+            raise Invalid(f"the backup's URL is wrong: {error}") from None
 
 
 def open_objects(location: Location, *, creates: bool = False) -> ThreadedObjects:
@@ -84,7 +76,7 @@ def open_objects(location: Location, *, creates: bool = False) -> ThreadedObject
                 Path(url.path).mkdir(mode=0o700)
         return ThreadedObjects(Folder(url.path))
     except ObjectStoreError as error:
-        raise PreconditionFailed(in_own_words(str(error))) from error
+        raise PreconditionFailed(str(error)) from error
 
 
 def _cloud(url: ObjectStoreUrl, location: Location) -> Backend:
@@ -98,7 +90,8 @@ def _cloud(url: ObjectStoreUrl, location: Location) -> Backend:
     except ValueError:
         raise Invalid("--endpoint is not an address like https://HOST:PORT") from None
     given = dict.fromkeys(("access.key", "secret.key", "truststore.location"), "")
-    return Cloud(url, given | {"endpoint": endpoint, "region": location.region}, REQUEST_MS)
+    given |= {"endpoint": endpoint, "region": location.region}
+    return Cloud(url, given, REQUEST_MS, BACKUP_INPUTS)
 
 
 class ThreadedObjects:
@@ -154,9 +147,6 @@ async def _in_thread(call: Callable[[Callable[[], None]], T]) -> T:
             renewed_s = time.monotonic()
             token.run_sync_soon(renew)
 
-    try:
-        with trio.move_on_after(SILENCE_S) as scope:
-            return await trio.to_thread.run_sync(call, goes_on, abandon_on_cancel=True)
-    except ObjectStoreError as error:
-        raise type(error)(in_own_words(str(error))) from error
+    with trio.move_on_after(SILENCE_S) as scope:
+        return await trio.to_thread.run_sync(call, goes_on, abandon_on_cancel=True)
     raise ObjectStoreUnavailable(f"the object store did not respond within {SILENCE_S:g} s")

@@ -27,7 +27,7 @@ from obstore.exceptions import BaseError
 from obstore.store import AzureStore, GCSStore, S3Store
 
 from metadata.input import files
-from metadata.settings.tiering.url import ObjectStoreUrl, plain_endpoint
+from metadata.settings.tiering.url import BROKER_INPUTS, InputNames, ObjectStoreUrl, plain_endpoint
 from partitions.object_stores.cloud_errors import (
     ChecksumWanted,
     Unexplained404,
@@ -82,16 +82,23 @@ Store = S3Store | GCSStore | AzureStore
 class Cloud:
     """A `Backend`."""
 
-    def __init__(self, url: ObjectStoreUrl, given: Mapping[str, str], timeout_ms: int) -> None:
+    def __init__(
+        self,
+        url: ObjectStoreUrl,
+        given: Mapping[str, str],
+        timeout_ms: int,
+        names: InputNames = BROKER_INPUTS,
+    ) -> None:
         """`given`: the settings `remote.log.storage.*`, by the rest of their names."""
         endpoint = given["endpoint"] or _endpoint_of_environment(url.scheme)
         self._server = endpoint or _NAMES[url.scheme]
         self._start = f"{url.path}/" if url.path else ""
         timeout = timedelta(milliseconds=timeout_ms)
         self._scheme = url.scheme
+        self._names = names
         self._timeout = timeout
         self._ports = _ports_of(endpoint)
-        self._connect = partial(_connect, url, given, endpoint)
+        self._connect = partial(_connect, url, given, names, endpoint)
         self._store = self._connect(timeout, timeout / 3)
         self._downloader = self._connect(_NEVER, timeout / 3)
         copy_timeout = max(timeout, COPY_TIMEOUT)
@@ -285,7 +292,7 @@ class Cloud:
         try:
             yield
         except (BaseError, OSError, ValueError) as error:
-            found = explained(error, self._server, key)
+            found = explained(error, self._server, key, self._names)
             if isinstance(found, Unexplained404) and key and self._is_unlisted(key):
                 found = missing(key)
             raise found from None
@@ -332,6 +339,7 @@ def _ports_of(endpoint: str) -> set[int]:
 def _connect(
     url: ObjectStoreUrl,
     given: Mapping[str, str],
+    names: InputNames,
     endpoint: str,
     timeout: timedelta,
     silence: timedelta,
@@ -372,18 +380,16 @@ def _connect(
         azure = _azure(given, endpoint)
         return AzureStore(url.bucket, config=azure, client_options=client, retry_config=retry)
     except (BaseError, OSError, ValueError):
-        raise ObjectStoreDenied(
-            _UNUSABLE[url.scheme]
-        ) from None  # the library's text may quote a key
+        # The library's text may quote a key.
+        raise ObjectStoreDenied(_UNUSABLE[url.scheme].format(names=names)) from None
 
 
 _UNUSABLE = {
-    "s3": "the credentials are incomplete: S3 needs remote.log.storage.access.key and "
-    "remote.log.storage.secret.key, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+    "s3": "the credentials are incomplete: S3 needs {names.s3_keys}",
     "gs": "the credentials are unreadable: GCS needs the JSON of one service account's key, in "
-    "remote.log.storage.secret.key or in the file GOOGLE_APPLICATION_CREDENTIALS",
+    "{names.gcs_key}",
     "az": "the credentials are incomplete: Azure needs the account's name in "
-    "remote.log.storage.access.key or AZURE_STORAGE_ACCOUNT_NAME, and its key is Base64",
+    "{names.azure_account}, and its key is Base64",
 }
 
 

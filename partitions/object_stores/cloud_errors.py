@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from http import HTTPStatus
 
+from metadata.settings.tiering.url import BROKER_INPUTS, InputNames
 from partitions.object_stores.seam import (
     ObjectMissing,
     ObjectStoreDenied,
@@ -31,28 +32,38 @@ _NO_OBJECT = re.compile(r"NoSuchKey|BlobNotFound|specified blob does not exist|\
 """The last is how Azure answers for one key of several."""
 _RETAINED = re.compile(r"BlobImmutableDue|blob is immutable|RetentionPolicyNotMet|WORM protected")
 _NO_BUCKET = ("NoSuchBucket", "ContainerNotFound")
-_REGION = "the bucket is in another region: set remote.log.storage.region"
+_REGION = "the bucket is in another region: set {names.region}"
 _MEANINGS = {
     "InvalidAccessKeyId": "the store does not know the access key",
     "SignatureDoesNotMatch": "the secret key is wrong",
     "AuthenticationFailed": "the credentials are wrong",
     "ExpiredToken": "the credentials have expired",
-    "RequestTimeTooSkewed": "this broker's clock is wrong",
+    "RequestTimeTooSkewed": "this {names.machine}'s clock is wrong",
     "AuthorizationHeaderMalformed": _REGION,
     "PermanentRedirect": _REGION,
     **dict.fromkeys(_NO_BUCKET, "the bucket does not exist"),
 }
-_SILENT = "it does not respond in time"
 _CAUSES = (
-    ("certificate", "its certificate is not trusted: see remote.log.storage.truststore.location"),
-    ("invalidcontenttype", "it does not speak TLS: does the endpoint begin with http://?"),
-    ("dns error", "its name is unknown"),
-    ("connection refused", "it refuses connections"),
-    ("connectionrefused", "it refuses connections"),
-    ("timedout", _SILENT),
-    ("timed out", _SILENT),
-    ("invalid list response", "its response is not a listing: is the endpoint right?"),
+    (
+        ("certificate",),
+        ObjectStoreUnavailable,
+        "its certificate is not trusted: see {names.trust_store}",
+    ),
+    (
+        ("invalidcontenttype",),
+        ObjectStoreUnavailable,
+        "it does not speak TLS: does the endpoint begin with http://?",
+    ),
+    (("dns error",), ObjectStoreUnavailable, "its name is unknown"),
+    (("connection refused", "connectionrefused"), ObjectStoreUnavailable, "it refuses connections"),
+    (("timedout", "timed out"), ObjectStoreStalled, "it does not respond in time"),
+    (
+        ("invalid list response",),
+        ObjectStoreUnavailable,
+        "its response is not a listing: is the endpoint right?",
+    ),
 )
+"""Words in the library's text, which has no code for these failures, with our error for each."""
 _PASSING = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)
 _THROTTLED = ("SlowDown", "ServerBusy", "Throttling", "ThrottlingException", "RequestLimitExceeded")
 _PASSING_CODES = ("RequestTimeout", "NoSuchUpload", "IDPCommunicationError", *_THROTTLED)
@@ -89,7 +100,9 @@ def is_past_the_end(error: Exception) -> bool:
     return is_refused or _EMPTY_RANGE.search(str(error)) is not None
 
 
-def explained(error: Exception, server: str, key: str = "") -> ObjectStoreError:
+def explained(
+    error: Exception, server: str, key: str = "", names: InputNames = BROKER_INPUTS
+) -> ObjectStoreError:
     """`server` is how a sentence names the store, and `key` the object that had to exist."""
     text, status = str(error), _status_of(error)
     found = _CODE.search(text)
@@ -99,13 +112,13 @@ def explained(error: Exception, server: str, key: str = "") -> ObjectStoreError:
         if _is_passing(status, code):
             return ObjectStoreUnavailable(f"the token service of {server} has failed {said}")
         return ObjectStoreDenied(
-            f"there are no credentials for {server}: the broker's settings and environment have no "
-            "key, or the service that gives tokens does not give one"
+            f"there are no credentials for {server}: {names.no_key}, or the service that gives "
+            "tokens does not give one"
         )
     if code in _MEANINGS:
-        return ObjectStoreDenied(f"{_MEANINGS[code]}, says {server} {said}")
+        return ObjectStoreDenied(f"{_MEANINGS[code].format(names=names)}, says {server} {said}")
     if "redirect without LOCATION" in text:
-        return ObjectStoreDenied(_REGION)
+        return ObjectStoreDenied(_REGION.format(names=names))
     if status == HTTPStatus.NOT_FOUND and key and _NO_OBJECT.search(text):
         return missing(key)
     if status == HTTPStatus.NOT_FOUND and (key or not code):
@@ -120,7 +133,7 @@ def explained(error: Exception, server: str, key: str = "") -> ObjectStoreError:
         return ChecksumWanted(f"{server} wants another checksum of uploads {said}: {advice}")
     if status or code:
         return _of_response(status, code, server, said)
-    return _without_response(text.lower(), server)
+    return _without_response(text.lower(), server, names)
 
 
 def _of_response(status: int, code: str, server: str, said: str) -> ObjectStoreError:
@@ -138,7 +151,8 @@ def _of_response(status: int, code: str, server: str, said: str) -> ObjectStoreE
     return ObjectStoreUnavailable(f"{server} has failed {said}")
 
 
-def _without_response(text: str, server: str) -> ObjectStoreError:
-    cause = next((says for word, says in _CAUSES if word in text), "the connection has failed")
-    kind = ObjectStoreStalled if cause == _SILENT else ObjectStoreUnavailable
-    return kind(f"{server} cannot be used: {cause}")
+def _without_response(text: str, server: str, names: InputNames) -> ObjectStoreError:
+    for words, kind, cause in _CAUSES:
+        if any(word in text for word in words):
+            return kind(f"{server} cannot be used: {cause.format(names=names)}")
+    return ObjectStoreUnavailable(f"{server} cannot be used: the connection has failed")

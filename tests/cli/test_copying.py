@@ -6,11 +6,11 @@ import json
 
 import pytest
 
-from cli.copying.objects import Location, in_own_words, open_objects
+from cli.copying.objects import BACKUP_INPUTS, Location, open_objects
 from cli.exits import ExitCode
 from partitions.copy.cluster.survey import HIDDEN_TOPICS
 from partitions.object_stores import cloud, cloud_errors
-from partitions.tools.errors import PreconditionFailed
+from partitions.tools.errors import Invalid, PreconditionFailed
 from tests.partitions.copy.kit import Site
 from tests.partitions.tools.admin.test_security import server
 
@@ -58,10 +58,16 @@ def test_a_topic_that_was_left_out_is_not_listed_as_deleted(quorate, tmp_path):
 
 
 def test_errors_of_buckets_name_what_the_command_reads():
-    no_key = cloud_errors.explained(OSError("token request"), "S3")
-    texts = [*cloud._UNUSABLE.values(), *cloud_errors._MEANINGS.values(), str(no_key)]
-    for text in map(in_own_words, [*texts, *dict(cloud_errors._CAUSES).values()]):
-        assert "remote.log" not in text and "broker" not in text
+    said = ["token request", "redirect without LOCATION", "invalid peer certificate"]
+    said += [f"<Code>{code}</Code>" for code in cloud_errors._MEANINGS]
+    errors = [cloud_errors.explained(OSError(each), "S3", names=BACKUP_INPUTS) for each in said]
+    for url in ("https://host/bucket", "s3://id:key@bucket", "s3://host:9000/bucket"):
+        with pytest.raises(Invalid) as refusal:
+            Location(url).parsed()
+        errors.append(refusal.value)
+    unusable = [each.format(names=BACKUP_INPUTS) for each in cloud._UNUSABLE.values()]
+    for text in [*map(str, errors), *unusable]:
+        assert "remote.log" not in text and "broker" not in text and "{" not in text
 
 
 def test_the_login_of_a_source_has_its_own_option(quorate, mock):

@@ -19,10 +19,30 @@ _ENDPOINT = re.compile(
     re.ASCII,
 )
 _ESCAPES = {ord(each): f"%{ord(each):X}" for each in "%?#"}
-_CREDENTIALS = (
-    "credentials belong into remote.log.storage.access.key and remote.log.storage.secret.key, or "
-    "into the brokers' environment"
-)
+
+
+class InputNames(NamedTuple):
+    """What error messages call the inputs that configure an object store. The defaults are a
+    broker's settings; a command that has options of its own names those."""
+
+    endpoint: str = "remote.log.storage.endpoint"
+    region: str = "remote.log.storage.region"
+    trust_store: str = "remote.log.storage.truststore.location"
+    credentials: str = (
+        "remote.log.storage.access.key and remote.log.storage.secret.key, or into the brokers' "
+        "environment"
+    )
+    s3_keys: str = (
+        "remote.log.storage.access.key and remote.log.storage.secret.key, or AWS_ACCESS_KEY_ID and "
+        "AWS_SECRET_ACCESS_KEY"
+    )
+    gcs_key: str = "remote.log.storage.secret.key or in the file GOOGLE_APPLICATION_CREDENTIALS"
+    azure_account: str = "remote.log.storage.access.key or AZURE_STORAGE_ACCOUNT_NAME"
+    no_key: str = "the broker's settings and environment have no key"
+    machine: str = "broker"
+
+
+BROKER_INPUTS = InputNames()
 
 
 class ObjectStoreUrl(NamedTuple):
@@ -40,16 +60,18 @@ class ObjectStoreUrl(NamedTuple):
         return f"{self.scheme}://{self.bucket}/{self.path}".rstrip("/")
 
 
-def parse_url(text: str) -> ObjectStoreUrl:
+def parse_url(text: str, names: InputNames = BROKER_INPUTS) -> ObjectStoreUrl:
     """Raises ValueError with the reason."""
     scheme, found, rest = text.strip().partition("://")
     scheme = scheme.lower()
     if scheme in ("http", "https"):
-        raise ValueError("the address of a server belongs into remote.log.storage.endpoint")
+        raise ValueError(f"the address of a server belongs into {names.endpoint}")
     if not found or scheme not in SCHEMES:
         raise ValueError("it must begin with s3://, gs://, az:// or file://")
     if "?" in rest or "#" in rest or ("@" in rest and not rest.startswith("/")):
-        raise ValueError(f"it must have no user and no parameters; {_CREDENTIALS}")
+        raise ValueError(
+            f"it must have no user and no parameters; credentials belong into {names.credentials}"
+        )
     bucket, _, path = rest.partition("/")
     if scheme == "file":
         path = unquote(path, errors="surrogateescape")
@@ -63,7 +85,7 @@ def parse_url(text: str) -> ObjectStoreUrl:
     if not _BUCKET.fullmatch(bucket):
         raise ValueError(
             "it must begin with the name of a bucket; a server and its port belong into "
-            "remote.log.storage.endpoint"
+            f"{names.endpoint}"
         )
     if len(path) > PATH_CHARACTERS_MAX or not all(map(_PART.fullmatch, parts)):
         raise ValueError(
@@ -80,7 +102,7 @@ def plain_url(text: str) -> str | None:
 def plain_endpoint(text: str) -> str | None:
     """The address without a `/` at its end; None for an empty text."""
     if "@" in text or "?" in text:
-        raise ValueError(_CREDENTIALS)
+        raise ValueError(f"credentials belong into {BROKER_INPUTS.credentials}")
     if text and not _ENDPOINT.fullmatch(text):
         raise ValueError
     return text.rstrip("/") or None
