@@ -17,7 +17,16 @@ from partitions.copy import entries
 from partitions.copy.cluster import settings
 from partitions.copy.entries import Entry, Made
 from partitions.copy.in_use import InUse
-from partitions.copy.model import UNREADABLE, Group, Span, Subject, Survey, Topic, offsets_text
+from partitions.copy.model import (
+    OVERTAKEN_ENDING,
+    UNREADABLE,
+    Group,
+    Span,
+    Subject,
+    Survey,
+    Topic,
+    offsets_text,
+)
 
 
 class Verdict(StrEnum):
@@ -81,8 +90,8 @@ def purge_text(start: int, end: int) -> str:
 
 
 def overtaken_text(start: int, end: int) -> str:
-    """Return the sentence for any other deletion. Marks of stopped mirrors have it, so it stays."""
-    return f"the source has deleted {offsets_text(start, end)} before they were copied"
+    """Return the sentence for any other deletion."""
+    return f"the source has deleted {offsets_text(start, end)}{OVERTAKEN_ENDING}"
 
 
 def compare(

@@ -303,6 +303,11 @@ class Kind(StrEnum):
     """The copy has ended as it should, so this never becomes a `Fault`."""
 
 
+OVERTAKEN_ENDING: Final = " before they were copied"
+"""The sentence of `Kind.OVERTAKEN` ends so, and no other. A stopped mirror stores only its
+sentence, by which this and earlier releases recognize the kind. So the words must not change."""
+
+
 class Cause(NamedTuple):
     """Why the offsets from `start` to before `end` are not copied. The end is -1 if it is open."""
 

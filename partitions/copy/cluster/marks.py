@@ -13,11 +13,11 @@ from typing import Final, NamedTuple
 from partitions.client import Client, imports
 from partitions.client.configs import ResourceType
 from partitions.copy.cluster.survey import Entries, described, latest_metadata
+from partitions.copy.model import OVERTAKEN_ENDING, Kind
 
 _REASON_CHARACTERS_MAX: Final = 800
 _HEX_DIGITS: Final = frozenset("0123456789abcdef")
 _STOPPED: Final = " stopped: "
-_OVERTAKEN: Final = " before they were copied"
 _RESTORE: Final = " restore of "
 _OPENING: Final = " opening "
 _UNTIL: Final = " until "
@@ -44,11 +44,8 @@ class CopyMark(NamedTuple):
     """Says why a mirror is not continued, and is None while it is."""
     opening: str = ""
     """A restore that only has to open its topics gives the last one a checksum of their names."""
-
-    @property
-    def is_overtaken(self) -> bool:
-        """Was the mirror stopped because the source deleted records that were not copied yet?"""
-        return (self.stopped or "").endswith(_OVERTAKEN)
+    stopped_by: Kind | None = None
+    """`decode` sets this if the stored reason tells its kind, which only OVERTAKEN does."""
 
 
 def encode(mark: CopyMark) -> str:
@@ -70,7 +67,8 @@ def decode(text: str) -> CopyMark | None:
     if not slash or len(topic_id) != 32 or not _HEX_DIGITS.issuperset(topic_id):
         return None
     if not is_restore:
-        return CopyMark(cluster_id, topic_id, stopped=reason or None)
+        kind = Kind.OVERTAKEN if reason.endswith(OVERTAKEN_ENDING) else None
+        return CopyMark(cluster_id, topic_id, stopped=reason or None, stopped_by=kind)
     scope, _, opening = scope.partition(_OPENING)
     point, _, until = scope.removesuffix(_ALL_RECORDS).partition(_UNTIL)
     try:

@@ -68,6 +68,8 @@ _ANY_VALUE: Final = 1
 _TOPIC_RESOURCE: Final = 2
 _SECRET: Final = "the secret setting"
 _NO_EXPORT: Final = "the cluster cannot export them"
+"""Backups store omissions only as sentences, and `cannot_be_exported` recognizes two kinds by these
+words. So they must not change."""
 """Stored recovery points have these words, so they stay."""
 _DENIED: Final = (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, ErrorCode.GROUP_AUTHORIZATION_FAILED)
 _ABSENT: Final = (ErrorCode.SECURITY_DISABLED, ErrorCode.UNSUPPORTED_VERSION)

@@ -125,7 +125,8 @@ class MirrorTarget(ClusterTarget):
         self._held = {*await survey.hidden(self._client, self._held - present.keys()), *own}
         await self._load_journal(source, has_copies=bool(own))
         for topic in source.topics:
-            if (mark := own.get(topic.name)) and mark.is_overtaken and mark.topic_id == topic.id:
+            mark = own.get(topic.name)
+            if mark and mark.stopped_by is Kind.OVERTAKEN and mark.topic_id == topic.id:
                 await self._go_on_if_purged(source, topic)
         self.state.refusals = 0
         refused = await super().begin(source, positions)

@@ -190,7 +190,10 @@ class Promotion:
         return [f"group {name} still has members in the source" for name in reading]
 
     async def _tail(self, source: Client, there: Survey, partition: Partition) -> str | None:
-        """Equal ends do not show equal records: a source may have lost some, and got others."""
+        """Equal ends do not show equal records: a source may have lost some, and got others.
+
+        The mirror's own check (`continuity`) only runs once for each connection, and not in a dry
+        run. This one shares no state with it, so that one mistake cannot open a wrong copy."""
         topic_partition, end = TopicPartition(*partition[:2]), partition.end or 0
         (topic,) = [each for each in there.topics if each.name == topic_partition.topic]
         span = topic.partitions[topic_partition.partition]

@@ -5,6 +5,8 @@ from __future__ import annotations
 import pytest
 
 from partitions.copy.cluster.marks import CopyMark, RestoreScope, decode, encode
+from partitions.copy.comparison import overtaken_text
+from partitions.copy.model import Kind
 
 ID = "0f" * 16
 
@@ -28,6 +30,12 @@ def test_released_texts(ending, fields):
 @pytest.mark.parametrize("text", ["", "a tool", ID, "c/0f", f"c/{ID} x", f"c/{ID} restore of x"])
 def test_other_texts_are_no_marks(text):
     assert decode(text) is None
+
+
+def test_a_mirror_that_retention_has_overtaken_is_recognized_by_the_released_sentence():
+    text = f"c/{ID} stopped: the source has deleted offset 4 before they were copied"
+    assert encode(CopyMark("c", ID, stopped=overtaken_text(4, 5))) == text
+    assert decode(text).stopped_by is Kind.OVERTAKEN
 
 
 def test_a_reason_fits_into_the_setting():
