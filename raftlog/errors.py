@@ -140,5 +140,9 @@ class PeerFault(RaftError):
     """Another node sent something that breaks the protocol; its connection is closed."""
 
 
+class WrongSecret(PeerFault):
+    """The two sides of a connection have different secrets, or only one of them has one."""
+
+
 class Misconfigured(RaftError):
     """The operator's files or settings contradict each other."""

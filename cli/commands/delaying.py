@@ -69,10 +69,12 @@ def _delay(given: dict[str, Any]) -> Delay | None:
     if not value:
         raise Invalid(f"{option} is empty")
     try:
-        length_ms = after_ms(value) if at is None else at_ms(value) - time.time_ns() // 1_000_000
+        if at is None:
+            length_ms = after_ms(value, option)
+        else:
+            length_ms = at_ms(value, name=option) - time.time_ns() // 1_000_000
     except ValueError as error:
-        text = str(error).replace(f"the header {name}", option, 1)
-        raise Invalid(text) from None
+        raise Invalid(str(error)) from None
     return Delay((name, value), length_ms)
 
 

@@ -49,20 +49,19 @@ class Pair:
             if self.source is None:
                 yield None, target
             else:
-                with running.client_of(self.source) as source:
+                with running.client_of(self.source, "--from-config") as source:
                     try:
                         yield source, target
                     except ClientError as error:
                         addresses = {each.address for each in error.causes or [error]}
                         if addresses <= {*self.source.bootstrap} - {*self.target.bootstrap}:
-                            raise _of_source(failure(error)) from error
+                            raise _of_source(error) from error
                         raise
 
 
-def _of_source(error: Failed) -> Failed:
-    """The source has options of its own for its address and its login."""
-    reason = error.reason.replace("--client-config", "--from-config")
-    return type(error)(f"the source: {reason}", error.advice.replace("--bootstrap", "--from"))
+def _of_source(error: ClientError) -> Failed:
+    found = failure(error, address_option="--from")
+    return type(found)(f"the source: {found.reason}", found.advice)
 
 
 async def follow(

@@ -54,12 +54,11 @@ def run(work: Callable[[], Awaitable[T]]) -> T:
 
 
 @contextmanager
-def client_of(target: Target) -> Iterator[Client]:
-    """A client on trio."""
+def client_of(target: Target, settings_option: str = "--client-config") -> Iterator[Client]:
+    """Make a client on trio. Its errors name the option that has given its settings."""
     client_id = dict(target.client_settings).get("client.id", CLIENT_ID)
-    network = TrioSockets(
-        client_id, security(target), lookup_s=target.timeout_s, doubts_settings=True
-    )
+    protection = security(target)._replace(option=settings_option)
+    network = TrioSockets(client_id, protection, lookup_s=target.timeout_s, doubts_settings=True)
     with closing(Client(network, target.bootstrap, timeout_s=target.timeout_s)) as client:
         yield client
 

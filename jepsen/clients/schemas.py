@@ -7,10 +7,10 @@ import json
 from typing import Any, Final
 
 from jepsen.clients.client import Failed, Unknown
+from partitions.registry.codes import NOT_CHANGED
 
 TIMEOUT_S: Final = 18.0
 """The registry gives up first, and says whether the change may take effect."""
-NOT_CHANGED: Final = "Nothing is changed"
 
 
 def text_of(schema: int) -> str:

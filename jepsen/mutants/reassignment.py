@@ -67,7 +67,7 @@ def prefer_replicas_that_do_not_vote(patch: Patch) -> None:
 
     def careless(engine: Any, group: Any, target: Any) -> str | None:
         found = obstacle(engine, group, target)
-        if found != "it does not vote":
+        if target in group.node.configuration.voters:
             return found
         progress = group.node.progress.get(target)
         return None if progress and progress.state is ProgressState.REPLICATE else found

@@ -61,6 +61,10 @@ LINE_BYTES_MAX: Final = 16 << 20
 class Refused(Unsuitable):
     """A call failed on the machine."""
 
+    def __init__(self, machine: str, reason: str) -> None:
+        super().__init__(f"{machine}: {reason}")
+        self.reason = reason
+
 
 class Connection:
     """Thread-safe. Methods block, for a limited time, and raise Unsuitable."""
@@ -173,7 +177,7 @@ class Connection:
             try:
                 await self._call("beat", (), self._ssh.timeout_s)
             except Unsuitable as error:
-                self._lose(str(error).removeprefix(f"{self.name}: "))
+                self._lose(error.reason if isinstance(error, Refused) else str(error))
 
     async def _call(self, name: str, arguments: tuple[Any, ...], limit_s: float) -> Any:
         number = next(self._numbers)
@@ -191,7 +195,7 @@ class Connection:
             finally:
                 del self._waiting[number]
         if "error" in answer:
-            raise Refused(f"{self.name}: {answer['error']}")
+            raise Refused(self.name, answer["error"])
         if not answer:
             raise Unsuitable(self.lost)
         return answer["result"]

@@ -132,6 +132,8 @@ class RemoteStore(Store):
         self._parts = trio.Semaphore(PARTS_MAX)
         self._silence = Patience(SILENT_FACTOR_MAX)
         self.problem = "no member could be reached yet"
+        self.is_secret_wrong = False
+        """The last attempt to connect has failed, and a member has refused the secret."""
         self.on_unreachable: Callable[[], None] = lambda: None
         """Called when no address is reachable, once per interruption."""
 
@@ -147,13 +149,13 @@ class RemoteStore(Store):
                     address, sock, hello = reached
                     patience.succeeded()
                     backoff.reset()
-                    lost = False
+                    lost = self.is_secret_wrong = False
                     self._recognize(hello, join(*address))
                     self._addresses.sort(key=address.__eq__)  # Next time it is tried last.
                     await self._use(sock, join(*address))
                 else:
                     patience.failed(dialling.quickest_failure_s)
-                    self.problem = dialling.problem
+                    self.problem, self.is_secret_wrong = dialling.problem, dialling.is_secret_wrong
                     if not lost and not dialling.is_forming:
                         self.on_unreachable()
                         lost = True

@@ -29,7 +29,7 @@ from raftlog.addresses import join, split
 from raftlog.boundary import Boundary
 from raftlog.cbor_schema import ANYTHING, Kind
 from raftlog.engine.network.handshake import other_secret
-from raftlog.errors import PeerFault
+from raftlog.errors import PeerFault, WrongSecret
 from raftlog.framing import PREFIX, FrameTaker
 from raftlog.host.accepting import accept
 from raftlog.host.authentication import demand_proof, draw_nonce, prove, read_hello_frame
@@ -75,7 +75,7 @@ def decode_hello(body: bytes, secret: bytes) -> dict[str, Any]:
     fields = _fields(body)
     problem = other_secret(secret, fields.get("nonce", b""))
     if problem is not None:
-        raise PeerFault(problem)
+        raise WrongSecret(problem)
     return fields
 
 
@@ -111,7 +111,8 @@ async def dial(
             if not isinstance(error, (PeerFault, OSError, trio.TooSlowError)):
                 raise
             problem = _problem(error, sock, tls)
-    raise PeerFault(f"{join(host, port)}: {problem}")
+            kind = WrongSecret if isinstance(error, WrongSecret) else PeerFault
+    raise kind(f"{join(host, port)}: {problem}")
 
 
 async def _greet(sock: socket.socket, protection: Protection) -> dict[str, Any]:

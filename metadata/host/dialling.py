@@ -15,7 +15,7 @@ import trio
 
 from metadata.host.client_connections import Connections, dial
 from raftlog.addresses import join
-from raftlog.errors import PeerFault
+from raftlog.errors import PeerFault, WrongSecret
 
 HEAD_START_S: Final = 0.25
 
@@ -37,6 +37,8 @@ class Dialling:
         self.quickest_failure_s = inf
         self.is_forming = False
         """Whether a member has responded that has no store yet."""
+        self.is_secret_wrong = False
+        """Whether a member has another secret than this client."""
 
     def __enter__(self) -> Dialling:
         return self
@@ -73,6 +75,7 @@ class Dialling:
                 self.is_forming = True
                 raise PeerFault(f"{join(*address)} waits for the store's other members")
         except PeerFault as error:
+            self.is_secret_wrong |= isinstance(error, WrongSecret)
             self._problems[address] = str(error)
             self.quickest_failure_s = min(self.quickest_failure_s, trio.current_time() - began)
             head_start.cancel()

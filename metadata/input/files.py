@@ -74,6 +74,10 @@ class InvalidFile(ValueError):
         super().__init__(f"{self.name}{'' if line is None else f', line {line}'}: {cause}")
 
 
+class NotToml(InvalidFile):
+    """The syntax is not that of TOML, so the file may have another format."""
+
+
 class _Unreadable(Exception):
     """The cause, from code that does not count lines. All before it has been yielded."""
 
@@ -186,7 +190,7 @@ def parse_toml(text: str, source: Source) -> dict[str, Any]:
     try:
         table = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
-        raise InvalidFile(source, f"this is not TOML: {error}") from None
+        raise NotToml(source, f"this is not TOML: {error}") from None
     except RecursionError:
         raise InvalidFile(source, _TOO_DEEP) from None
     except ValueError:

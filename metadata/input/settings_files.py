@@ -10,6 +10,8 @@ from metadata.input import files
 from metadata.input.files import InvalidFile
 from metadata.input.properties import PROPERTIES_MAX, parse_properties
 
+_TOMLLIB_OVERWRITE = "overwrite"
+"""tomllib has no code for a key that is given twice, only this word in its message."""
 _HINT_OVERWRITE = ' (write a name that begins another one in quotes: "max.connections" = 100)'
 _HINT_PROPERTIES = "; text needs quotes, and the name of Kafka's file has to end with .properties"
 
@@ -36,8 +38,8 @@ def parse_settings(text: str, name: str) -> SettingsFile:
     try:
         table = files.parse_toml(text, name)
     except InvalidFile as error:
-        hint = _HINT_OVERWRITE if "overwrite" in error.cause else ""
-        if error.cause.startswith("this is not TOML") and (found := _plain(text, name)):
+        hint = _HINT_OVERWRITE if _TOMLLIB_OVERWRITE in error.cause else ""
+        if isinstance(error, files.NotToml) and (found := _plain(text, name)):
             if extension != ".toml":
                 return SettingsFile(found, is_kafkas=True)
             hint = hint or _HINT_PROPERTIES

@@ -79,6 +79,8 @@ class TopicRules:
 class TopicState(TopicRules):
     """A phase in the life of a topic. Its setting can only be given when the topic is created."""
 
+    participle: str = ""
+    """For a state with a setting, it completes the sentence "The topic cannot be ..."."""
     writes_markers: bool = True
     """If not, the end of a transaction is acknowledged without a marker."""
 
@@ -109,6 +111,7 @@ OPEN: Final = TopicState(
 )
 FILLING: Final = TopicState(
     name="being filled from a backup or another cluster",
+    participle="filled from a backup or another cluster",
     setting=IMPORT_SOURCE,
     writers=(Writer.COPIER,),
     advice="it takes no producers until the restore ends or `quorate mirror promote` opens it",
@@ -117,6 +120,7 @@ FILLING: Final = TopicState(
 )
 RESTORING: Final = TopicState(
     name="being restored from the object store",
+    participle="restored from the object store",
     setting=RESTORE_FROM,
     writers=_ALL_BUT_COPIERS,
     retention=Retention.NOTHING,

@@ -12,14 +12,14 @@ from operator import is_
 from typing import Final
 
 from metadata.store.bootstrap import Founded
-from metadata.store.errors import InvalidRequest, Unavailable
-from metadata.store.operations import AddMember, FoundMembers
-from metadata.store.state.machine import StoreMachine, encode_write, refuse_invalid
+from metadata.store.errors import Unavailable
+from metadata.store.operations import NEW_ADDRESS, FoundMembers
+from metadata.store.state.machine import StoreMachine, encode_write
 from metadata.store.state.members import Listed
 from metadata.store.values import MemberStatus
 from metadata.store.writes import Writes
 from raftlog.addresses import InvalidAddress, normal
-from raftlog.cbor_schema import shown
+from raftlog.cbor_schema import SchemaError, shown
 from raftlog.core import members_of, voters_of
 from raftlog.engine import MachineReplica
 from raftlog.engine.reconfiguration import Reconfiguration
@@ -33,10 +33,9 @@ EMPTY: Final = Configuration(())
 def check_address(address: str) -> None:
     """Raises InvalidAddress unless a member can be listed at this address."""
     try:
-        refuse_invalid(AddMember(normal(address)))
-    except InvalidRequest as error:
-        reason = str(error).partition(": ")[2]
-        raise InvalidAddress(f"{shown(address)} is not an address: {reason}") from None
+        NEW_ADDRESS.unpack(normal(address))
+    except SchemaError as error:
+        raise InvalidAddress(f"{shown(address)} is not an address: {error.reason}") from None
 
 
 def check_removal(members: Iterable[MemberStatus], gone: MemberStatus) -> None:

@@ -444,6 +444,7 @@ class _Address:
     pack = unpack
 
 
+NEW_ADDRESS: Final = _Address(is_new=True)
 _KEY: Final = Bytes(KEY_BYTES_MAX, low=1)
 _END: Final = Maybe(Bytes(KEY_BYTES_MAX))
 _NUMBER: Final = Int(0)
@@ -486,10 +487,10 @@ _SHAPES: Final = {
         _fields(Expire, Items(_LEASE, _MANY)),
         _fields(OpenSession),
         _fields(FoundMembers, Items(_FOUNDER, low=1, high=_MANY)),
-        _fields(AddMember, _Address(is_new=True)),
+        _fields(AddMember, NEW_ADDRESS),
         _fields(JoinMember, _Address(), _DIRECTORY),
         _fields(RemoveMember, _NUMBER, BOOL),
-        _fields(UpdateMember, _NUMBER, _Address(is_new=True)),
+        _fields(UpdateMember, _NUMBER, NEW_ADDRESS),
         _fields(Call, Items(_CALL, _MANY)),
         _fields(
             ChangeAuth,

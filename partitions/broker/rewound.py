@@ -21,9 +21,11 @@ from raftlog.seams import FileSystem
 from raftlog.types import MAX_TERM
 from raftlog.wal.wal import Wal
 
+START_AGAIN = "Start it again"
+"""Simulated operators obey this advice, as real ones do."""
 RESTART = (
     "its snapshot has a later state of the {name} than those from which the restored cluster has "
-    "continued. Start it again: it then gets the {name} from the other brokers, and keeps its "
+    f"continued. {START_AGAIN}: it then gets the {{name}} from the other brokers, and keeps its "
     "partitions"
 )
 _SUFFIX = ".rejoins"

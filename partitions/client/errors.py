@@ -53,6 +53,8 @@ class ClientError(Exception):
     """The request is a write that may have taken effect, or still may."""
     causes: tuple[ClientError, ...] = ()
     """If any broker would have done: the error of each one that was tried."""
+    is_credential_rejected: bool = False
+    """The broker has checked the password, token or ticket, and does not accept it."""
 
     def __post_init__(self) -> None:
         if self.failure is Failure.SETTINGS:
@@ -86,7 +88,10 @@ class ClientError(Exception):
     ) -> ClientError:
         """For an exception of a `Connection`."""
         if isinstance(error, ClientError):
-            return cls(error.reason, error.failure, error.code, address)
+            rejected = error.is_credential_rejected
+            return cls(
+                error.reason, error.failure, error.code, address, is_credential_rejected=rejected
+            )
         if isinstance(error, wire.MalformedFrame):
             return cls(
                 f"its response cannot be read: {error}", Failure.NO_RESPONSE, address=address

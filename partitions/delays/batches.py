@@ -69,19 +69,22 @@ def stamp_delivery(batch: bytearray, now_ms: int, producer: int, epoch: int, seq
     write_crc(batch)
 
 
-def check_times(data: bytes, count: int, now_ms: int, max_ms: int) -> None:
+def check_times(
+    data: bytes, count: int, now_ms: int, max_ms: int, name: str = "record {} of the batch"
+) -> None:
     """Check the times of `count` well-formed, decompressed records. Raises
-    KafkaError(INVALID_RECORD) for the first that is unreadable, or more than `max_ms` ahead."""
+    KafkaError(INVALID_RECORD) for the first that is unreadable, or more than `max_ms` ahead. The
+    error calls it `name`, with its number in place of the braces."""
     end = 0
     for number in range(count):
         _, at, end = _frame(data, end)
         try:
             due = _due_ms(data, at, now_ms)
         except ValueError as error:
-            raise invalid(f"record {number} of the batch: {error}") from None
+            raise invalid(f"{name.format(number)}: {error}") from None
         if due > now_ms + max_ms:
             raise invalid(
-                f"record {number} of the batch is due at {iso(due)}, and delay.max.ms={max_ms} "
+                f"{name.format(number)} is due at {iso(due)}, and delay.max.ms={max_ms} "
                 f"allows no later time than {iso(now_ms + max_ms)}"
             )
 

@@ -34,6 +34,8 @@ _ISO: Final = re.compile(
 )
 """Java's ZonedDateTime adds the name of the zone in brackets."""
 _DATE_AS_DIGITS: Final = re.compile(r"(19|2[0-2])\d\d(0[1-9]|1[0-2])[0-3]\d[0-2]\d[0-5]\d")
+_AT_HEADER: Final = "the header " + DELIVER_AT
+_AFTER_HEADER: Final = "the header " + DELIVER_AFTER
 _FORMS: Final = "write milliseconds since 1970, or a time like 2026-11-28T13:30:00Z"
 
 
@@ -46,46 +48,45 @@ def due_ms(headers: Iterable[tuple[str, bytes | None]], now_ms: int, default_ms:
     return max(times, default=now_ms + default_ms)
 
 
-def at_ms(value: bytes | None, is_stored: bool = False) -> int:
+def at_ms(value: bytes | None, is_stored: bool = False, name: str = _AT_HEADER) -> int:
     """The value of `deliver-at`: milliseconds since 1970, or ISO 8601 with a zone. A record that
-    `is_stored` keeps the time that an earlier release has read."""
+    `is_stored` keeps the time that an earlier release has read. Errors call the value `name`."""
     if value is not None and len(value) == 13 and value.isdigit() and value[0] != 0x30:
         return int(value)
-    text = _text(DELIVER_AT, value)
+    text = _text(name, value)
     try:
         number = _NUMBER.fullmatch(text)
         if number is not None and not is_stored and _DATE_AS_DIGITS.fullmatch(number[1]):
             raise ValueError(f"it looks like a date and a time without a zone; {_FORMS}")
         return _calendar_ms(text.upper()) if number is None else _number_ms(number)
     except ValueError as error:
-        raise _refusal(DELIVER_AT, text, error) from None
+        raise _refusal(name, text, error) from None
 
 
 @lru_cache(maxsize=256)
-def after_ms(value: bytes | None) -> int:
+def after_ms(value: bytes | None, name: str = _AFTER_HEADER) -> int:
     """The value of `deliver-after`: a duration with its unit, like `90s`, `1h30m` or `PT5M`."""
     if value is not None and len(value) < 15 and value.endswith(b"ms") and value[:-2].isdigit():
         return int(value[:-2])
-    text = _text(DELIVER_AFTER, value)
+    text = _text(name, value)
     try:
         return _duration_ms(text)
     except ValueError as error:
-        raise _refusal(DELIVER_AFTER, text, error) from None
+        raise _refusal(name, text, error) from None
 
 
 def _refusal(name: str, text: str, reason: ValueError) -> ValueError:
-    return ValueError(f"the header {name}={text!r} is not allowed: {reason}")
+    return ValueError(f"{name}={text!r} is not allowed: {reason}")
 
 
 def _text(name: str, value: bytes | None) -> str:
     if not value:
-        raise ValueError(f"the header {name} has no value: give it one, or leave it out")
+        raise ValueError(f"{name} has no value: give it one, or leave it out")
     if len(value) > CHARACTERS_MAX:
-        raise ValueError(f"the header {name} has more than {CHARACTERS_MAX} bytes")
+        raise ValueError(f"{name} has more than {CHARACTERS_MAX} bytes")
     if len(value) in (4, 8) and value[0] == 0:
         raise ValueError(
-            f"the header {name} is the binary number {int.from_bytes(value, 'big')}: "
-            "write it as text"
+            f"{name} is the binary number {int.from_bytes(value, 'big')}: write it as text"
         )
     text = value.decode(errors="replace").strip()
     # Serializers that write headers as JSON put quotes around a text.

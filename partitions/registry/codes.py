@@ -44,6 +44,11 @@ class Code(IntEnum):
         return int(str(self.value)[:3])
 
 
+NOT_CHANGED = "Nothing is changed"
+"""A refusal that begins so has certainly had no effect. Confluent's API has no code for that, so
+clients look for these words."""
+
+
 class Refusal(Exception):
     """A request is not carried out. `str` gives the sentence for the client."""
 

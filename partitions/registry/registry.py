@@ -15,7 +15,7 @@ from partitions.client import NO_RETRY, Client
 from partitions.registry import changes, checks, names, writer
 from partitions.registry.changes import LATEST
 from partitions.registry.checks import Basis, Draft
-from partitions.registry.codes import Code, Refusal
+from partitions.registry.codes import NOT_CHANGED, Code, Refusal
 from partitions.registry.reader import Lock, Reader
 from partitions.registry.records import SchemaValue
 from partitions.registry.state import Schema, State, Version
@@ -121,7 +121,7 @@ class Registry:
         try:
             return await self.reader.current()
         except Refusal as error:
-            raise Refusal(error.code, f"Nothing is changed. {error}") from error
+            raise Refusal(error.code, f"{NOT_CHANGED}. {error}") from error
 
     async def register(
         self, subject: str, given: Draft, current: State | None = None
@@ -144,7 +144,7 @@ class Registry:
                     continue
                 if done := await self._register(subject, draft, basis, deadline_s):
                     return done
-        text = f"Nothing is changed. Others keep changing the subject {subject}; try again."
+        text = f"{NOT_CHANGED}. Others keep changing the subject {subject}; try again."
         raise Refusal(Code.TIMEOUT, text)
 
     async def _find(

@@ -22,7 +22,7 @@ from partitions.client import TRANSIENT, Client, ClientError, Coordinator, KeyTy
 from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch
 from partitions.registry import repairs
-from partitions.registry.codes import Code, Refusal
+from partitions.registry.codes import NOT_CHANGED, Code, Refusal
 from partitions.registry.reader import RECENT_S, Lock, Reader, explained
 from partitions.registry.state import State
 
@@ -232,6 +232,6 @@ class Writer:
             except ClientError:
                 return
 
-    def _refusal(self, code: Code, why: str, outcome: str = "Nothing is changed") -> Refusal:
+    def _refusal(self, code: Code, why: str, outcome: str = NOT_CHANGED) -> Refusal:
         topic = self._reader.partition.topic
         return Refusal(code, f"{outcome}. The registry cannot write to the topic {topic}: {why}")

@@ -21,7 +21,7 @@ from hmac import compare_digest
 from trio.lowlevel import wait_readable
 
 from raftlog.engine.network.handshake import NONCE_BYTES, PROOF_BYTES, hello_bytes, proof
-from raftlog.errors import PeerFault
+from raftlog.errors import WrongSecret
 from raftlog.framing import PREFIX
 
 _DIFFERENT = "the other side has a different secret"
@@ -46,7 +46,7 @@ async def prove(sock: socket.socket, secret: bytes, sent: bytes, heard: bytes) -
         sock.sendall(proof(secret, True, *hellos))
         given = await _read_exactly(sock, PROOF_BYTES)
         if not compare_digest(given, proof(secret, False, *hellos)):
-            raise PeerFault(_DIFFERENT)
+            raise WrongSecret(_DIFFERENT)
 
 
 async def demand_proof(
@@ -64,7 +64,7 @@ async def demand_proof(
         if compare_digest(given, proof(each, True, *hellos)):
             return proof(each, False, *hellos)
     sock.sendall(bytes(PROOF_BYTES))  # so that the other side logs it too
-    raise PeerFault(_DIFFERENT)
+    raise WrongSecret(_DIFFERENT)
 
 
 async def _read_exactly(sock: socket.socket, count: int) -> bytes:

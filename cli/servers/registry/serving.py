@@ -18,7 +18,7 @@ from partitions.client import TRANSIENT, ClientError, Retry
 from partitions.errors import ErrorCode
 from partitions.registry import repairs
 from partitions.registry import topic as own_topic
-from partitions.registry.codes import Code, Refusal
+from partitions.registry.codes import NOT_CHANGED, Code, Refusal
 from partitions.registry.reader import Reader, explained
 from partitions.registry.registry import TIMEOUT_S, Registry
 from partitions.registry.state import State
@@ -63,7 +63,7 @@ class TrioHost:
             with trio.fail_after(WAIT_S):
                 await limiter.acquire()
         except trio.TooSlowError:
-            text = "Nothing is changed. The registry is busy with other schemas; try again."
+            text = f"{NOT_CHANGED}. The registry is busy with other schemas; try again."
             raise Refusal(Code.TIMEOUT, text) from None
         try:
             return await trio.to_thread.run_sync(work, abandon_on_cancel=True)

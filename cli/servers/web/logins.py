@@ -185,7 +185,7 @@ class Logins:
                     with closing(client):
                         await client.connect(address)
                 except ClientError as error:
-                    if error.reason == login.refusal:
+                    if error.is_credential_rejected:
                         return False
                     errors.append(error)
                     user.client.routes.rotate()

@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 from jepsen.simulated.mistakes import until
 from jepsen.simulated.starts import any_call
 from jepsen.simulated.swarm.findings import Findings
+from partitions.broker.rewound import START_AGAIN
 from partitions.client import ClientError
 from partitions.records import Record, build_batch
 from partitions.recover import examine, restoring
@@ -229,7 +230,7 @@ class Restore(_Story):
         def all_serve() -> bool:
             """A supervisor restarts those that have to fetch their metadata again."""
             for broker in cluster.brokers.values():
-                if not broker.running and "Start it again" in (broker.failure or ""):
+                if not broker.running and START_AGAIN in (broker.failure or ""):
                     broker.start()
             return all(each.running and each.broker.registered for each in cluster.brokers.values())
 

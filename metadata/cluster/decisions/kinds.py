@@ -86,7 +86,7 @@ def _check_state(
         if before is not None and not state.is_selected_by(before):
             raise _invalid(state.setting, "it can only be given when a topic is created")
         if state not in kind.begins_as:
-            text = f"{name} cannot be {state.name.removeprefix('being ')} as {kind.name}"
+            text = f"{name} cannot be {state.participle} as {kind.name}"
             raise _invalid(state.setting, text)
     if len(states) > 1:
         raise _invalid(states[0].setting, f"it cannot be combined with {states[1].setting}")

@@ -9,7 +9,6 @@ sequence. Below feature level 9, a call has one batch.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Final
@@ -45,7 +44,8 @@ from raftlog.tasks import Call
 OPERATION: Final = "deliver"
 TIMEOUT_US: Final = 3_000_000
 _NULL_KEY: Final = b"\x01"
-_NUMBERED: Final = re.compile(r"^record \d+ of the batch")
+_RECORD: Final = "the record"
+"""The reason for a refusal names no position, because the batch that was checked is not kept."""
 _NO_CONNECTION: Final = -1
 _EMPTY_BODY: Final = b"\x01\x01\x00"
 _BEFORE_APPEND: Final = (
@@ -157,7 +157,9 @@ class Deliveries:
         except KafkaError as error:
             if len(rest) > 1:  # The settings have changed since `screen`.
                 raise
-            return {rest[0].offset: _of_one(error.message)}
+            if isinstance(error, RecordsRefused):
+                return _by_offset(rest, error)
+            return {rest[0].offset: error.message}
 
         def check(done: Callable[[KafkaError | None], None]) -> None:
             origin, starts = (_NO_CONNECTION, group), record_checks.starts
@@ -171,7 +173,7 @@ class Deliveries:
         except RecordsRefused as refusal:
             if not refusal.records:
                 raise
-            return {rest[at].offset: _of_one(text) for at, text in refusal.records}
+            return _by_offset(rest, refusal)
         return {}
 
     # --- appending
@@ -235,15 +237,15 @@ def _bytes_max(config: TopicConfig) -> int:
 def _reason(body: bytes, config: TopicConfig, now_ms: int) -> str:
     """Why the target refuses a record, its schemas and size aside; empty if it does not."""
     if config.compacts and body.startswith(_NULL_KEY):
-        return f"the record {NO_KEY}"
+        return f"{_RECORD} {NO_KEY}"
     if config.kind is WAITING_ROOM:
         data = bytes(delivery_batch([body], now_ms)[HEADER_BYTES:])
         try:
-            check_times(data, 1, now_ms, config.delay_max_ms)
+            check_times(data, 1, now_ms, config.delay_max_ms, _RECORD)
         except KafkaError as error:
-            return _of_one(error.message)
+            return error.message
     return ""
 
 
-def _of_one(reason: str) -> str:
-    return _NUMBERED.sub("the record", reason)
+def _by_offset(records: list[Waiting], refusal: RecordsRefused) -> dict[int, str]:
+    return {records[at].offset: f"{_RECORD} {reason}" for at, reason in refusal.reasons}

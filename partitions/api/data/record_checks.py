@@ -41,10 +41,18 @@ _NO_KEY_FOR_TARGET = "has no key, and the target of this waiting room is compact
 class RecordsRefused(KafkaError):
     """A batch is refused because of some of its records."""
 
-    def __init__(self, code: ErrorCode, message: str, records: list[tuple[int, str]]) -> None:
+    def __init__(
+        self,
+        code: ErrorCode,
+        message: str,
+        records: list[tuple[int, str]],
+        reasons: list[tuple[int, str]],
+    ) -> None:
         super().__init__(code, message)
         self.records = records
-        """(number in the batch, reason)."""
+        """(number in the batch, sentence)."""
+        self.reasons = reasons
+        """Here the same sentences lack their subject, such as "record 3 of the batch"."""
 
 
 class Starts:
@@ -177,7 +185,7 @@ class RecordChecks:
         ]
         self._names_left = max(1, self._names_left - len(named))
         more = f"; {len(reasons) - 1} more records are refused" if len(reasons) > 1 else ""
-        return RecordsRefused(code, named[0][1] + more, named)
+        return RecordsRefused(code, named[0][1] + more, named, reasons[: len(named)])
 
 
 def _is_plausible(header: BatchHeader, accepted: range) -> bool:

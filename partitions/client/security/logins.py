@@ -36,7 +36,7 @@ async def log_in(
         request = wire.sasl_authenticate.SaslAuthenticateRequest(auth_bytes=message)
         response = await connection.request(request, VERSION, left_s())
         if response.error_code:
-            raise refused(login.refusal)
+            raise _rejected(login)
         reply = await blocking(partial(_reply, exchange, bytes(response.auth_bytes)))
         if reply is None:
             return response.session_lifetime
@@ -55,6 +55,10 @@ def _reply(exchange: Exchange, message: bytes) -> bytes | None:
 def refused(reason: str) -> ClientError:
     """The error for a login that cannot succeed with these settings."""
     return ClientError(reason, Failure.SETTINGS)
+
+
+def _rejected(login: Login) -> ClientError:
+    return ClientError(login.refusal, Failure.SETTINGS, is_credential_rejected=True)
 
 
 class Password(NamedTuple):
@@ -103,4 +107,4 @@ class Bearer:
         pairs = {"auth": f"Bearer {self.token()}", **self._extensions}
         fields = "".join(f"{name}={value}\1" for name, value in pairs.items())
         if (yield f"n,,\1{fields}\1".encode()):
-            raise refused(self.refusal)
+            raise _rejected(self)

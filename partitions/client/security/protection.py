@@ -40,6 +40,8 @@ class Security(NamedTuple):
 
     tls: ssl.SSLContext | None = None
     login: Login | None = None
+    option: str = "--client-config"
+    """Advice names this option, with which the user gives the settings."""
 
     def why_closed(self) -> str:
         """Advice when a broker closes the connection at the first request."""
@@ -50,4 +52,4 @@ class Security(NamedTuple):
                 "; if its clients log in, set security.protocol to SASL_SSL, and if they need a "
                 "certificate, ssl.certificate.location"
             )
-        return "; if this port has TLS or logins, set security.protocol (see --client-config)"
+        return f"; if this port has TLS or logins, set security.protocol (see {self.option})"

@@ -19,9 +19,9 @@ _NOT_TLS: Final = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE")
 """OpenSSL's reasons when a server answers something else than TLS."""
 _ADVICE: Final = {
     "TLSV13_ALERT_CERTIFICATE_REQUIRED": "it wants a certificate from clients: set "
-    "ssl.certificate.location and ssl.key.location",
-    "TLSV1_ALERT_UNKNOWN_CA": "it does not trust the certificate in ssl.certificate.location: use "
-    "one of the cluster's CA",
+    "{prefix}ssl.certificate.location and {prefix}ssl.key.location",
+    "TLSV1_ALERT_UNKNOWN_CA": "it does not trust the certificate in "
+    "{prefix}ssl.certificate.location: use one of the {server}'s CA",
 }
 
 
@@ -39,19 +39,19 @@ def encrypted(plain: socket.socket, host: str, context: ssl.SSLContext) -> ssl.S
         raise Refused(_NO_TLS if error.reason in _NOT_TLS else advice(error)) from error
 
 
-def advice(error: ssl.SSLError) -> str:
-    """What is wrong, and what to do."""
+def advice(error: ssl.SSLError, prefix: str = "", server: str = "cluster") -> str:
+    """Say what is wrong, and what to do. The names of this server's settings have the `prefix`."""
     if isinstance(error, ssl.SSLCertVerificationError):
         if error.verify_code in _UNKNOWN_AUTHORITY:
             return (
-                "its certificate is from an unknown authority: set ssl.ca.location to the "
-                "certificate of the cluster's CA"
+                f"its certificate is from an unknown authority: set {prefix}ssl.ca.location to the "
+                f"certificate of the {server}'s CA"
             )
         if error.verify_code in _OTHER_NAME:
             return f"{error.verify_message.rstrip('.')}: connect to a name that it is valid for"
     known = _ADVICE.get(error.reason)
     if known is not None:
-        return known
+        return known.format(prefix=prefix, server=server)
     from raftlog.host.tls_session import explain  # with trio, which takes long to import
 
     return explain(error)

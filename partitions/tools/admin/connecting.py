@@ -187,11 +187,17 @@ def told(error: ClientError) -> str:
     return f"{error.reason} [{error.code.name}]" if is_code else error.reason
 
 
-def failure(error: ClientError, doing: str = "", *, down: type[Failed] = Unreachable) -> Failed:
+def failure(
+    error: ClientError,
+    doing: str = "",
+    *,
+    down: type[Failed] = Unreachable,
+    address_option: str = "--bootstrap",
+) -> Failed:
     """What went wrong and what to do. `down` is the type for a particular broker, such as a leader,
     that cannot be connected to."""
     if error.causes and not error.unknown:
-        return nobody_responds(error.causes)
+        return nobody_responds(error.causes, address_option)
     kind, advice = type_of(error.code), ADVICE.get(error.code, "")
     if error.unknown and error.failure is not Failure.ERROR_CODE:
         kind, advice = TimedOut, timeout_advice(unknown=True)
@@ -216,7 +222,7 @@ def timeout_advice(*, unknown: bool) -> str:
     return f"{still}Raise --timeout, or see `quorate cluster status`"
 
 
-def nobody_responds(errors: Sequence[ClientError]) -> Failed:
+def nobody_responds(errors: Sequence[ClientError], address_option: str = "--bootstrap") -> Failed:
     """The failure when none of several addresses has responded."""
     reasons = ", ".join(f"{each.address} ({told(each)})" for each in errors)
     if responded := [e for e in errors if e.failure in (Failure.SETTINGS, Failure.ERROR_CODE)]:
@@ -224,7 +230,7 @@ def nobody_responds(errors: Sequence[ClientError]) -> Failed:
     if any(each.failure is Failure.NO_RESPONSE for each in errors):
         return TimedOut(f"connected, but no broker responds: {reasons}", f"one {WHY_SILENT}")
     return Unreachable(
-        f"cannot reach the cluster: {reasons}", "is it running, and is --bootstrap right?"
+        f"cannot reach the cluster: {reasons}", f"is it running, and is {address_option} right?"
     )
 
 

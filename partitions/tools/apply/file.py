@@ -123,7 +123,7 @@ class _Table:
         except (InvalidConfig, MetadataError) as error:
             self.refuse(key, error.message)
         except files.InvalidFile as error:
-            self.refuse(key, str(error).replace("give --type", "give its `type`"))
+            self.refuse(key, str(error))
 
     def allow(self, keys: Collection[str]) -> None:
         for key in [each for each in self.values if each not in keys]:
@@ -244,7 +244,8 @@ def _schema(subject: str, table: _Table, folder: Path) -> DeclaredSchema:
         table.note(table.location, "the subject's name is empty")
     if file := table.required("file"):
         with table.checking("file"):
-            kind, text = read_schema(folder.absolute() / files.expanded(file), kind or None)
+            path = folder.absolute() / files.expanded(file)
+            kind, text = read_schema(path, kind or None, "its `type`")
     references = table.dotted("references")
     return DeclaredSchema(
         table.location,

@@ -7,6 +7,8 @@ from typing import Final, NamedTuple
 
 VARIABLE: Final = "QUORATE_SCHEMA_REGISTRY"
 DEFAULT_URL: Final = "http://127.0.0.1:8081"
+DEFAULT_ORIGIN: Final = "the default"
+"""This is the origin of `DEFAULT_URL`, where other URLs have the option or file that named them."""
 PREFIX: Final = "schema.registry."
 URL: Final = f"{PREFIX}url"
 USER_INFO: Final = "basic.auth.user.info"

@@ -19,7 +19,7 @@ from partitions.client.dialing import dial, left_s, reason_of
 from partitions.client.security.tls import CLOSED, advice
 from partitions.registry import names
 from partitions.tools import admin_port
-from partitions.tools.client_settings.registries import PREFIX, SOURCE, USER_INFO
+from partitions.tools.client_settings.registries import DEFAULT_ORIGIN, PREFIX, SOURCE, USER_INFO
 from partitions.tools.errors import Denied, Failed, LoginFailed, NotFound, TimedOut, Unreachable
 from partitions.tools.registry_client.connecting import NAME_IT, Registry, Server, authorization_of
 
@@ -298,16 +298,14 @@ class RegistryClient:
         if isinstance(error, ssl.SSLError) and not isinstance(error, CLOSED):
             if getattr(error, "reason", "") in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE"):
                 return "it has no TLS: use http://"
-            return (
-                advice(error).replace(" ssl.", f" {PREFIX}ssl.").replace("cluster's", "registry's")
-            )
+            return advice(error, PREFIX, "registry")
         return reason_of(error) + (
             "; does it need https://?" if is_sent and not server.is_tls else ""
         )
 
     def _unreachable(self, failures: Sequence[str]) -> str:
         text, origin = f"no schema registry at {'; '.join(failures)}", self.registry.origin
-        if origin == "the default":
+        if origin == DEFAULT_ORIGIN:
             return f"{text}. Start one with `quorate dev --registry`, or {NAME_IT}"
         return f"{text} [{origin}]" if origin else text
 

@@ -145,7 +145,7 @@ def _agreed(given: registries.RegistrySettings) -> tuple[tuple[Server, ...], str
             raise _usage(f"no schema registry is known for this cluster: {NAME_IT}")
         if url := dev_registry.url():
             return (_server(url, ""),), "of `quorate dev`"
-        return (_server(registries.DEFAULT_URL, ""),), "the default"
+        return (_server(registries.DEFAULT_URL, ""),), registries.DEFAULT_ORIGIN
     lists = [
         [_server(url.strip(), origin) for url in text.split(",")] for origin, text in given.named
     ]

@@ -20,8 +20,9 @@ _ONLY_JSON: Final = ("object", "integer", "number")
 _KEYWORDS: Final = {"$schema", "$id", "$ref", "properties", "oneOf", "anyOf", "allOf"}
 
 
-def read_schema(path: Path, given_type: str | None) -> tuple[str, str]:
-    """The type and the text. Raises InvalidFile, also if the type is not clear."""
+def read_schema(path: Path, given_type: str | None, type_option: str = "--type") -> tuple[str, str]:
+    """Return the type and the text. Raises InvalidFile, which asks for `type_option` if the type is
+    not clear."""
     is_proto = (given_type or _EXTENSIONS.get(files.extension(path))) == "PROTOBUF"
     text = read_proto(path) if is_proto else files.read_text(path, SCHEMAS)
     if not text.strip():
@@ -37,7 +38,7 @@ def read_schema(path: Path, given_type: str | None) -> tuple[str, str]:
         raise InvalidFile(path, "it has a schema inside a request: `jq -r .schema` takes it out")
     kind = kind or _type_of(document)
     if kind is None:
-        raise InvalidFile(path, "it may be Avro or JSON Schema: give --type")
+        raise InvalidFile(path, f"it may be Avro or JSON Schema: give {type_option}")
     return kind, bare
 
 

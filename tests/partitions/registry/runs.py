@@ -7,12 +7,12 @@ from random import Random
 from typing import Any
 
 from jepsen.clients.client import Failed, Unknown
-from jepsen.clients.schemas import NOT_CHANGED, number_of, text_of
+from jepsen.clients.schemas import number_of, text_of
 from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
 from jepsen.workers import RunContext, Worker
 from jepsen.workloads import WORKLOADS
 from partitions.registry.checks import Draft
-from partitions.registry.codes import Refusal
+from partitions.registry.codes import NOT_CHANGED, Refusal
 from tests.partitions.registry.kit import SECOND_US, TOPIC, Instance, Killed, started
 
 WORKERS, RATE = 4, 5

@@ -159,7 +159,7 @@ async def _with_store(visit: Visit, login: Login, work: Callable[[Store], Awaita
                 with trio.CancelScope() as scope:
                     store.on_unreachable = scope.cancel
                     return await work(store)
-                problem = store.problem
+                problem, is_secret_wrong = store.problem, store.is_secret_wrong
     except (errors.LoginRequired, errors.LoginFailed) as error:
         raise NoAccess("login", str(error)) from None
     except errors.PermissionDenied as error:
@@ -169,7 +169,7 @@ async def _with_store(visit: Visit, login: Login, work: Callable[[Store], Awaita
         raise Refused(f"The store: {error}.", status) from None
     except Misconfigured as error:
         raise Refused(f"The store: {error}.", 400) from None
-    if "secret" in problem:
+    if is_secret_wrong:
         raise NoAccess(
             "login", "the store needs its secret" + (", not this one" if login.secret else "")
         )

@@ -25,7 +25,7 @@ from partitions.records import (
     encode_batch,
     split_batches,
 )
-from partitions.records.dead_letters import ADDED_KEY, RENAMED
+from partitions.records.dead_letters import ADDED_KEY, EXHAUSTED, NOT_COPIED, REJECTED, RENAMED
 from partitions.records.header import MAGIC
 from partitions.records.imported import BATCH_BYTES_MAX
 from partitions.records.record import decode_record, read_varint, write_bytes, write_varint
@@ -43,11 +43,11 @@ HEADERS_MAX = 5_000
 """In a batch, besides those of its first letter; a record with more is not copied."""
 _ANY_BYTES = "surrogateescape"
 """Names of headers are copied also if they are not UTF-8."""
-_REJECTED = "Offset rejected by client."
-_EXHAUSTED = "Offset delivery count exceeded the threshold."
-_TOO_LARGE = " The record is not copied: it is too large for this topic."
-_TOO_MANY_HEADERS = " The record is not copied: it has too many headers."
-_UNREADABLE = " The record is not copied: it cannot be decoded."
+_REJECTED = f"{REJECTED}."
+_EXHAUSTED = f"{EXHAUSTED}."
+_TOO_LARGE = f" {NOT_COPIED}: it is too large for this topic."
+_TOO_MANY_HEADERS = f" {NOT_COPIED}: it has too many headers."
+_UNREADABLE = f" {NOT_COPIED}: it cannot be decoded."
 
 
 class Demands(NamedTuple):

@@ -7,15 +7,12 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from partitions.records import Record
-from partitions.records.dead_letters import ADDED_KEY, RENAMED
+from partitions.records.dead_letters import ADDED_KEY, EXHAUSTED, NOT_COPIED, REJECTED, RENAMED
 
 Headers = Iterable[tuple[str, bytes | None]]
 
 HEADERS = "__dlq.errors."
 """What brokers add (KIP-1191)."""
-REJECTED = b"Offset rejected by client"
-EXHAUSTED = b"Offset delivery count exceeded the threshold"
-NOT_COPIED = b"The record is not copied"
 
 
 class Origin(NamedTuple):
@@ -35,9 +32,10 @@ def origin(headers: Headers) -> Origin:
         for name in ("offset", "partition", "delivery.count", "message")
     ]
     reason, _, fault = why.rstrip(b".").partition(b". ")
-    reason = {REJECTED: b"rejected", EXHAUSTED: b"failed %s times" % deliveries}.get(reason, reason)
+    short = {REJECTED.encode(): b"rejected", EXHAUSTED.encode(): b"failed %s times" % deliveries}
+    reason = short.get(reason, reason)
     fault = b" (%s)" % fault if fault else b""
-    return Origin(offset, partition, reason + fault, NOT_COPIED not in why)
+    return Origin(offset, partition, reason + fault, NOT_COPIED.encode() not in why)
 
 
 def topic_of(headers: Headers) -> str:
