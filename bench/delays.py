@@ -1,10 +1,11 @@
-"""A waiting room of one partition on three brokers: `python -m bench.delays`.
+"""A delay topic of one partition on three brokers: `python -m bench.delays`.
 
-The room is filled with records of 100 bytes, in compressed batches, that are due at random times of
-tomorrow. While those wait, it measures how late records arrive at 1,000 a second; how fast 100,000
-of one moment arrive, and how long another producer waits meanwhile; and how soon deliveries go on
-after the leader, and then all brokers, were killed. A consumer checks that each record arrives
-once, and not early. Heap is a broker's anonymous memory at its peak, beyond that of the empty room.
+The delay topic is filled with records of 100 bytes, in compressed batches, that are due at random
+times of tomorrow. While those wait, it measures how late records arrive at 1,000 a second; how fast
+100,000 of one moment arrive, and how long another producer waits meanwhile; and how soon deliveries
+go on after the leader, and then all brokers, were killed. A consumer checks that each record
+arrives once, and not early. Heap is a broker's anonymous memory at its peak, beyond that of the
+empty delay topic.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ from partitions.client.sockets import Sockets, run
 from partitions.delays.times import DELIVER_AFTER, DELIVER_AT
 from partitions.records import Codec, Record, build_batch, iter_records, split_batches
 
-ROOM, TARGET, OTHER = (TopicPartition(name, 0) for name in ("later", "now", "other"))
+DELAY_TOPIC, TARGET, OTHER = (TopicPartition(name, 0) for name in ("later", "now", "other"))
 VALUE_BYTES, BATCH_RECORDS = 100, 1000
 DAY_MS = 86_400_000
 PER_SECOND, BURST = 1000, 100_000
@@ -63,7 +64,7 @@ def _percentile(values: Sequence[float], share: float) -> float:
 
 
 class Scene:
-    """The room, its producer, and the consumer of its target."""
+    """The delay topic, its producer, and the consumer of its target."""
 
     def __init__(self, cluster: BenchCluster) -> None:
         self._cluster = cluster
@@ -104,13 +105,13 @@ class Scene:
                 if is_whole
                 else _batch(DELIVER_AFTER, times[:size], self._random)
             )
-            run(records.produce(self._client, ROOM, batch))
+            run(records.produce(self._client, DELAY_TOPIC, batch))
             if number % 20 == 0:
                 self._look_at_heap()
         end = time.monotonic() + 5 * PATIENCE_S
         while not becomes_idle(self._cluster.pids, 0.1, 0.5) and time.monotonic() < end:
             self._look_at_heap()
-        waiting = run(delays.describe(self._client, *ROOM)).waiting
+        waiting = run(delays.describe(self._client, *DELAY_TOPIC)).waiting
         if waiting != count:
             raise SystemExit(f"{waiting} records wait, and {count} were written")
         cpu_us = 1e6 * (sum(self._cluster.cpu_seconds()) - cpu) / count
@@ -124,7 +125,7 @@ class Scene:
         times = [str(start + each) for each in self._random.sample(after_ms, len(after_ms))]
         for at in range(0, len(times), BATCH_RECORDS):
             batch = _batch(DELIVER_AT, times[at : at + BATCH_RECORDS], self._random)
-            run(records.produce(self._client, ROOM, batch))
+            run(records.produce(self._client, DELAY_TOPIC, batch))
         if _now_ms() > start:
             raise SystemExit("the machine is too busy: records were due before all were written")
         return start
@@ -172,7 +173,7 @@ class Scene:
 
     def kill_leader(self) -> None:
         """From the kill to the arrival of a record that was due just after it."""
-        (topic,) = metadata(address(self._cluster.bootstrap), [ROOM.topic]).topics
+        (topic,) = metadata(address(self._cluster.bootstrap), [DELAY_TOPIC.topic]).topics
         killed = self._kill([topic.partitions[0].leader_id])
         say("the leader is killed", delivers_after_s=(self._receive(1)[0][0] - killed) / 1000)
 
@@ -276,7 +277,9 @@ def main(count: int, batch_records: int, build: str) -> None:
         with running(Path(folder), environment=environment) as cluster:
             cluster.create_topic(TARGET.topic, 1)
             cluster.create_topic(OTHER.topic, 1)
-            led_topic_on(cluster.bootstrap, ROOM.topic, 1, config={DELAY_TARGET: TARGET.topic})
+            led_topic_on(
+                cluster.bootstrap, DELAY_TOPIC.topic, 1, config={DELAY_TARGET: TARGET.topic}
+            )
             with closing(Scene(cluster)) as scene:
                 scene.fill(count, batch_records)
                 scene.say_heap(f"{count:,} wait")

@@ -15,7 +15,7 @@ are judged; workers: one machine with several brokers; scale: thousands of parti
 rights: what they cost; commands: `quorate produce` and `consume` with 1 GB and 10 GB; large:
 terabytes and slow disks (`python -m bench.large --help`); tiered: object storage (`python -m
 bench.tiered --help`); console: its pages and a search; copy: backup, restore and mirror with 1 GB
-and 10 GB (`python -m bench.copying --help`); delays: a waiting room with ten million records
+and 10 GB (`python -m bench.copying --help`); delays: a delay topic with ten million records
 (RECORDS; `python -m bench.delays --help`); tables: topics into Arrow (RECORDS, MEGABYTES).
 """
 

@@ -57,7 +57,7 @@ COMMANDS = {
     "queue": Entry(
         "cli.commands.queue.main", "queue", "Run a shell command for each message of a queue."
     ),
-    "delay": Entry("cli.commands.delay", "delay", "Waiting rooms: records that arrive later."),
+    "delay": Entry("cli.commands.delay", "delay", "Delay topics: records that arrive later."),
     "group": Entry(
         "cli.commands.group.main", "group", "Consumer groups: members, lag, moving their offsets."
     ),

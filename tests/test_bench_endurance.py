@@ -62,7 +62,7 @@ def test_growth_is_told_from_other_shapes(name):
 )
 def test_files_may_return_to_their_level_after_a_dip(measure, sixths, status):
     points = [(at, sixths[at // 150]) for at in range(0, 900, 10)]
-    assert growth.judge(Series(measure, "brokers, waiting room"), points, 900).status == status
+    assert growth.judge(Series(measure, "brokers, delay topic"), points, 900).status == status
 
 
 @pytest.mark.parametrize(

@@ -51,8 +51,11 @@ class Cluster(Quorate):
         self.wait_until(self.listens)
         for kind in _WITH_TOPICS:
             self._clients_of(kind).create_topics(self.addresses(LASTING))
-        room = delays.CONFIGS[delays.ROOM] | self._plan.configs(EVENTS)
-        for topic, configs in (delays.TARGET, self._plan.tiered()), (delays.ROOM, room):
+        delay_topic = delays.CONFIGS[delays.DELAY_TOPIC] | self._plan.configs(EVENTS)
+        for topic, configs in (
+            (delays.TARGET, self._plan.tiered()),
+            (delays.DELAY_TOPIC, delay_topic),
+        ):
             led_topic_on(self.bootstrap(), topic, len(delay.KEYS), config=configs)
         for topic, partitions in self._plan.topics().items():
             led_topic_on(self.bootstrap(), topic, partitions, config=self._plan.configs(topic))

@@ -48,7 +48,7 @@ CAUSES = {
     "*: backup, checked topics": "the checkers read these topics whole at the end",
     "*, dead letters": "the checkers read this topic whole at the end",
     "*: backup, compacted topics": "a backup keeps their history until `--full`",
-    "*, room with records for the next hour": "retention stops at a record that waits",
+    "*, delay topic with records for the next hour": "retention stops at a record that waits",
 }
 """Growth that is as it should be, by patterns of names."""
 

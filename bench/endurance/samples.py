@@ -15,7 +15,7 @@ from bench.endurance import growth
 from bench.endurance.cluster import CHECKED, LASTING, MIB, Cluster
 from bench.endurance.growth import Points, Series
 from bench.endurance.plan import STATES
-from jepsen.clients.delays import ROOM, TARGET
+from jepsen.clients.delays import DELAY_TOPIC, TARGET
 from jepsen.workloads import delay
 from partitions import wire
 from partitions.client import ANY, ClientError
@@ -30,9 +30,9 @@ _FILE_OF_REPLICA = re.compile(r"/partitions/\d+-[^/]+/[^/]+$")
 
 
 def _kind_of_partition(topic: str, partition: str) -> str:
-    if topic == ROOM:
+    if topic == DELAY_TOPIC:
         is_held = partition == str(delay.KEYS[-1])
-        return "room with records for the next hour" if is_held else "waiting room"
+        return "delay topic with records for the next hour" if is_held else "delay topic"
     if topic.startswith("__"):
         return "internal topics"
     if topic.startswith("dlq."):

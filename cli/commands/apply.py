@@ -1,4 +1,4 @@
-"""`quorate apply`: topics, queues, waiting rooms and schemas from a file."""
+"""`quorate apply`: topics, queues, delay topics and schemas from a file."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 def apply(
     file: Path, dry_run: bool, max_replicas: int | None, wait_s: float, output: str, target: Target
 ) -> None:
-    """Create the topics, queues, waiting rooms and schemas that a TOML file declares.
+    """Create the topics, queues, delay topics and schemas that a TOML file declares.
 
     It adds partitions, and sets the settings that the file names. It deletes nothing, and a second
     run does nothing. The whole file is checked before the first change.

@@ -1,4 +1,4 @@
-"""`quorate delay`: waiting rooms, and the records in them."""
+"""`quorate delay`: delay topics, and the records in them."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ import click
 
 from cli.commands.decoding import decode_option, decoding_if
 from cli.input.completion import complete_topics
+from cli.input.former_spellings import also_spelled
 from cli.input.values import Duration
 from cli.records.rendering import json_value
 from cli.shared_options import (
@@ -29,7 +30,7 @@ from partitions.client.delays import cancel as cancel_offsets
 from partitions.records import Record
 from partitions.tools.admin import delays, refused_records
 from partitions.tools.admin.connecting import doing, run
-from partitions.tools.admin.delays import LEADERS, ROOM_PREFIX, Room, Waiting
+from partitions.tools.admin.delays import DELAY_PREFIX, LEADERS, DelayTopic, Waiting
 from partitions.tools.admin.topic_partitions import no_partition
 from partitions.tools.errors import Failed, Invalid
 from partitions.tools.words import counted, moment
@@ -40,37 +41,40 @@ if TYPE_CHECKING:
 SHOWN_BYTES = 60
 """Of a key or a value in a table."""
 CANCELLED, TOO_LATE, WOULD_BE = "cancelled", "does not wait", "would be cancelled"
-_PLACE = {"room": "ROOM", "partition": "PARTITION"}
+_PLACE = {"room": "DELAY TOPIC", "partition": "PARTITION"}
 _COUNTS = {"waiting": "WAITING", "overdue": "OVERDUE", "refused": "REFUSED", "next": "NEXT DUE"}
 _partition_option = click.option(
     "--partition",
     "-p",
     type=click.IntRange(min=0),
-    help="Only in this partition. --offset needs it if the room has several.",
+    help="Only in this partition. --offset needs it if the delay topic has several.",
 )
 _offset_option = click.option(
     "--offset",
     "offsets",
     type=click.IntRange(0, 2**63 - 1),
     multiple=True,
-    help="A record's offset in the room, as `quorate delay list` shows it. May be repeated.",
+    help="A record's offset in the delay topic, as `quorate delay list` shows it. May be repeated.",
 )
 _all_option = click.option("--all", "takes_all", is_flag=True, help="All refused records.")
 
 
 @click.group()
 def delay() -> None:
-    """Waiting rooms: records that reach a topic later.
+    """Delay topics: records that reach a topic later.
 
     `quorate produce --delay 90s` and `--at` send such records, and so does any Kafka client with a
-    header `deliver-after` or `deliver-at`. NAME is a waiting room, or the topic that it delivers
+    header `deliver-after` or `deliver-at`. NAME is a delay topic, or the topic that it delivers
     to.
     """
 
 
 @delay.command(epilog="Example: quorate delay create orders")
 @click.argument("topic", shell_complete=complete_topics)
-@click.option("--room", metavar="NAME", help=f"The room's name. [default: {ROOM_PREFIX}TOPIC]")
+@click.option(
+    "--delay-topic", metavar="NAME", help=f"The delay topic's name. [default: {DELAY_PREFIX}TOPIC]"
+)
+@also_spelled("delay_topic", "--room")
 @click.option(
     "--default-delay",
     "default_ms",
@@ -84,34 +88,37 @@ def delay() -> None:
     help="Records that ask for a longer delay are refused. [default: 366d]",
 )
 @click.option(
-    "--if-not-exists", is_flag=True, help="Succeed if the topic has this room; it is not changed."
+    "--if-not-exists",
+    is_flag=True,
+    help="Succeed if TOPIC has this delay topic already; it is not changed.",
 )
 @output_option
 @target_options
 def create(
     topic: str,
-    room: str | None,
+    delay_topic: str | None,
     default_ms: int | None,
     max_ms: int | None,
     if_not_exists: bool,
     output: str,
     target: Target,
 ) -> None:
-    """Create a waiting room for a topic, with as many partitions and replicas.
+    """Create a delay topic that delivers to TOPIC, with as many partitions and replicas.
 
-    The room is a topic, too: `quorate config set` changes it, and `quorate topic delete` deletes it
+    As with any topic, `quorate config set` changes it, and `quorate topic delete` deletes it
     with the records that wait.
     """
     given = {DELAY_DEFAULT: default_ms, DELAY_MAX: max_ms}
     settings = {name: str(value) for name, value in given.items() if value is not None}
-    name = ROOM_PREFIX + topic if room is None else room
+    name = DELAY_PREFIX + topic if delay_topic is None else delay_topic
     made, is_new = run(target, delays.create, topic, name, settings, if_not_exists)
-    about = {"room": made.name, "target": topic, "partitions": made.partitions}
+    key = "room" if output == "json" else "delay_topic"  # JSON keeps its released name.
+    about = {key: made.name, "target": topic, "partitions": made.partitions}
     emit_record(output, about | {"outcome": "created" if is_new else "existed"})
     if is_new and run(target, delays.checks_schemas, topic):
         note(
-            f"quorate: {topic} validates schemas, and so does its room: producers have to give "
-            f"their serializers the name {topic}, or the subjects of {name} have to be aliases"
+            f"quorate: {topic} validates schemas, and so does its delay topic: producers have to "
+            f"give their serializers the name {topic}, or the subjects of {name} have to be aliases"
         )
 
 
@@ -120,7 +127,7 @@ def create(
 @output_option
 @target_options
 def describe(name: str, output: str, target: Target) -> None:
-    """Show for each partition of a room what waits, and why records do not arrive.
+    """Show for each partition of a delay topic what waits, and why records do not arrive.
 
     Overdue records wait although their time has passed. Records that the target has refused are
     kept, and the last 100 are named with the reasons.
@@ -138,16 +145,20 @@ def describe(name: str, output: str, target: Target) -> None:
             echo(f"{place}: offset {each['offset']} was refused: {each['reason']}")
 
 
-async def _states(client: Client, name: str | None) -> list[tuple[Room, list[dict[str, Any]]]]:
-    """Of the rooms of `name`, or of all."""
-    rooms = await (
-        delays.all_rooms(client) if name is None else delays.required_rooms(client, name)
+async def _states(
+    client: Client, name: str | None
+) -> list[tuple[DelayTopic, list[dict[str, Any]]]]:
+    """Of the delay topics of `name`, or of all."""
+    delay_topics = await (
+        delays.all_delay_topics(client)
+        if name is None
+        else delays.required_delay_topics(client, name)
     )
     found = []
-    for room in rooms:
-        with doing(f"asking what waits in {room.name!r}", LEADERS):
-            rows = await delays.states(client, room)
-        found.append((room, [row | {"target": room.target} for row in rows]))
+    for delay_topic in delay_topics:
+        with doing(f"asking what waits in {delay_topic.name!r}", LEADERS):
+            rows = await delays.states(client, delay_topic)
+        found.append((delay_topic, [row | {"target": delay_topic.target} for row in rows]))
     return found
 
 
@@ -187,16 +198,16 @@ def list_delays(
     output: str,
     target: Target,
 ) -> None:
-    """List the waiting rooms, or with NAME the records that wait, the next one first.
+    """List the delay topics, or with NAME the records that wait, the next one first.
 
     The table cuts long keys and values; --output json has them whole, with the headers.
     """
     if name is None:
         if partition is not None or key is not None or refused:
             raise Invalid(
-                "--partition, --key and --refused need the NAME of a room or of its target"
+                "--partition, --key and --refused need the NAME of a delay topic or of its target"
             )
-        _list_rooms(output, target)
+        _list_delay_topics(output, target)
         return
     if refused and key is not None:
         raise Invalid("--refused excludes --key")
@@ -217,13 +228,17 @@ def list_delays(
         decoding.finish()
 
 
-def _list_rooms(output: str, target: Target) -> None:
+def _list_delay_topics(output: str, target: Target) -> None:
     rows = [
-        {"room": room.name, "target": room.target, "partitions": room.partitions}
+        {
+            "room": delay_topic.name,
+            "target": delay_topic.target,
+            "partitions": delay_topic.partitions,
+        }
         | delays.totals(own)
-        for room, own in run(target, _states, None)
+        for delay_topic, own in run(target, _states, None)
     ]
-    columns = {"room": "ROOM", "target": "TARGET"} | _COUNTS
+    columns = {"room": "DELAY TOPIC", "target": "TARGET"} | _COUNTS
     if any(row["problem"] for row in rows):
         columns["problem"] = "PROBLEM"
     emit_rows(output, rows if output == "json" else _with_times(rows), columns)
@@ -232,13 +247,15 @@ def _list_rooms(output: str, target: Target) -> None:
 async def _topic_partitions(
     client: Client, name: str, partition: int | None, *, for_offsets: bool = False
 ) -> list[tuple[str, int]]:
-    rooms = await delays.required_rooms(client, name)
-    found = [each for each in delays.partitions_in(rooms) if partition in (None, each[1])]
+    delay_topics = await delays.required_delay_topics(client, name)
+    found = [each for each in delays.partitions_in(delay_topics) if partition in (None, each[1])]
     if partition is not None and not found:
-        raise no_partition(rooms[0].name, partition, rooms[0].partitions)
+        raise no_partition(delay_topics[0].name, partition, delay_topics[0].partitions)
     if for_offsets and len(found) > 1:
-        names = sorted({room for room, _ in found})
-        wanted = f"one of the rooms {', '.join(names)} as NAME" if names[1:] else "--partition"
+        names = sorted({delay_topic for delay_topic, _ in found})
+        wanted = (
+            f"one of the delay topics {', '.join(names)} as NAME" if names[1:] else "--partition"
+        )
         raise Invalid(f"--offset needs {wanted}")
     return found
 
@@ -348,19 +365,25 @@ async def _cancel(
     rows: list[dict[str, Any]],
 ) -> None:
     """Adds the outcome of each record to `rows`."""
-    for room, number in await _topic_partitions(client, name, partition, for_offsets=bool(offsets)):
-        with doing(f"cancelling records in partition {number} of {room!r}", LEADERS):
+    for delay_topic, number in await _topic_partitions(
+        client, name, partition, for_offsets=bool(offsets)
+    ):
+        with doing(f"cancelling records in partition {number} of {delay_topic!r}", LEADERS):
             chosen = offsets
             if key is not None or dry_run:
-                chosen = await _matching(client, room, number, set(offsets), key)
-            done = set(chosen if dry_run else await cancel_offsets(client, room, number, chosen))
+                chosen = await _matching(client, delay_topic, number, set(offsets), key)
+            done = set(
+                chosen if dry_run else await cancel_offsets(client, delay_topic, number, chosen)
+            )
         for offset in offsets or chosen:
             outcome = TOO_LATE if offset not in done else WOULD_BE if dry_run else CANCELLED
-            rows.append({"room": room, "partition": number, "offset": offset, "outcome": outcome})
+            rows.append(
+                {"room": delay_topic, "partition": number, "offset": offset, "outcome": outcome}
+            )
 
 
 async def _matching(
-    client: Client, room: str, partition: int, offsets: set[int], key: bytes | None
+    client: Client, delay_topic: str, partition: int, offsets: set[int], key: bytes | None
 ) -> list[int]:
     found: list[int] = []
 
@@ -372,7 +395,7 @@ async def _matching(
         )
         return True
 
-    await delays.scan(client, room, partition, take)
+    await delays.scan(client, delay_topic, partition, take)
     return found
 
 
@@ -431,11 +454,11 @@ def _chosen(offsets: tuple[int, ...], takes_all: bool) -> list[int]:
 
 
 async def _would_drop(
-    client: Client, room: str, partition: int, offsets: Sequence[int]
+    client: Client, delay_topic: str, partition: int, offsets: Sequence[int]
 ) -> list[dict[str, Any]]:
-    kept = await refused_records.offsets_in(client, room, partition)
+    kept = await refused_records.offsets_in(client, delay_topic, partition)
     return refused_records.rows_of(
-        room, partition, offsets, dict.fromkeys(kept, "would be dropped")
+        delay_topic, partition, offsets, dict.fromkeys(kept, "would be dropped")
     )
 
 
@@ -451,15 +474,19 @@ def _decide(
     rows: list[dict[str, Any]] = []
 
     async def work(client: Client) -> None:
-        for room, number in await _topic_partitions(
+        for delay_topic, number in await _topic_partitions(
             client, name, partition, for_offsets=bool(offsets)
         ):
-            with doing(f"handling refused records in partition {number} of {room!r}", LEADERS):
-                chosen = offsets or await refused_records.offsets_in(client, room, number)
+            with doing(
+                f"handling refused records in partition {number} of {delay_topic!r}", LEADERS
+            ):
+                chosen = offsets or await refused_records.offsets_in(client, delay_topic, number)
                 for at in range(0, len(chosen), PAGE_RECORDS):
                     if at:
                         note(f"quorate: {at} of {len(chosen)} records of partition {number}")
-                    rows.extend(await action(client, room, number, chosen[at : at + PAGE_RECORDS]))
+                    rows.extend(
+                        await action(client, delay_topic, number, chosen[at : at + PAGE_RECORDS])
+                    )
 
     columns = _PLACE | {"offset": "OFFSET", "outcome": "OUTCOME", "reason": "REASON"}
     try:

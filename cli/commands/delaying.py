@@ -1,4 +1,4 @@
-"""`--delay` and `--at` of the commands that send: a header, and the room that obeys it."""
+"""`--delay` and `--at` of the commands that send: a header, and the delay topic that obeys it."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def delay_options(command: Command) -> Command:
             "delay_text",
             metavar="DURATION",
             help="Consumers get each record so long after it was sent, such as 90s or 1h30m. "
-            "Until then it is in the topic's waiting room: see `quorate delay`.",
+            "Until then it waits in a delay topic: see `quorate delay`.",
         ),
         click.option(
             "--at",
@@ -78,51 +78,53 @@ def _delay(given: dict[str, Any]) -> Delay | None:
     return Delay((name, value), length_ms)
 
 
-def room_for(topic: str, delay: Delay, target: Target, *, creates: bool = False) -> str:
+def delay_topic_for(topic: str, delay: Delay, target: Target, *, creates: bool = False) -> str:
     """The topic to which delayed records for `topic` are sent. `creates`: also if it is missing."""
     from partitions.tools.admin import delays
     from partitions.tools.admin.connecting import run
 
-    rooms = run(target, delays.rooms_of if creates else delays.required_rooms, topic)
-    if rooms:
-        room = rooms[0]
+    delay_topics = run(
+        target, delays.delay_topics_of if creates else delays.required_delay_topics, topic
+    )
+    if delay_topics:
+        delay_topic = delay_topics[0]
     else:
-        room, _ = run(target, delays.create, topic, delays.ROOM_PREFIX + topic, {}, True)
-        note(f"quorate: created the waiting room {room.name}")
-    delays.require_bound(room)
-    if room.max_ms is not None and delay.length_ms > room.max_ms:
+        delay_topic, _ = run(target, delays.create, topic, delays.DELAY_PREFIX + topic, {}, True)
+        note(f"quorate: created the delay topic {delay_topic.name}")
+    delays.require_bound(delay_topic)
+    if delay_topic.max_ms is not None and delay.length_ms > delay_topic.max_ms:
         raise Invalid(
             f"a delay of {duration(delay.length_ms)} is longer than delay.max.ms of the waiting "
-            f"room {room.name}, which is {duration(room.max_ms)}"
+            f"delay topic {delay_topic.name}, which is {duration(delay_topic.max_ms)}"
         )
     if delay.length_ms < 0:
         ago = duration(-delay.length_ms)
         note(
             f"quorate: warning: --at was {ago} ago, so the records are due at once, unless the "
-            "room has a default delay"
+            "delay topic has a default delay"
         )
-    if room.target_partitions is None:
-        note(f"quorate: warning: the target {room.target} is deleted, or hidden from you")
-    elif room.target_partitions != room.partitions:
-        total = f"--total {room.target_partitions}"
+    if delay_topic.target_partitions is None:
+        note(f"quorate: warning: the target {delay_topic.target} is deleted, or hidden from you")
+    elif delay_topic.target_partitions != delay_topic.partitions:
+        total = f"--total {delay_topic.target_partitions}"
         note(
-            f"quorate: warning: {room.name} has fewer partitions than {room.target}, so a key's "
-            "delayed records may go to another partition than its other ones; "
-            f"{hint('quorate topic add-partitions', room.name, options=total)} changes that"
+            f"quorate: warning: {delay_topic.name} has fewer partitions than {delay_topic.target}, "
+            "so a key's delayed records may go to another partition than its other ones; "
+            f"{hint('quorate topic add-partitions', delay_topic.name, options=total)} changes that"
         )
-    return room.name
+    return delay_topic.name
 
 
 def warn_of_idle_headers(topic: str, headers: Iterable[tuple[str, str]], target: Target) -> None:
-    """Only waiting rooms obey a header with a time."""
+    """Only delay topics obey a header with a time."""
     names = [name for name, _ in headers if name in HEADERS]
     if not names:
         return
     from partitions.tools.admin import delays
     from partitions.tools.admin.connecting import run
 
-    if all(room.name != topic for room in run(target, delays.rooms_of, topic)):
+    if all(delay_topic.name != topic for delay_topic in run(target, delays.delay_topics_of, topic)):
         note(
-            f"quorate: warning: {topic} is no waiting room, so the header {names[0]} delays "
+            f"quorate: warning: {topic} is not a delay topic, so the header {names[0]} delays "
             "nothing; --delay and --at do"
         )

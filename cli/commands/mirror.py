@@ -205,7 +205,7 @@ def _tell(sentences: Sequence[str], output: str) -> None:
 @click.option(
     "--redeliver",
     is_flag=True,
-    help="A waiting room whose source did not say what it has delivered delivers all its records.",
+    help="A delay topic whose source did not say what it has delivered delivers all its records.",
 )
 @click.option("--dry-run", is_flag=True, help="Only compare.")
 @wait_option("How long to wait for the source's clients to stop.")

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.commands.delaying import Delay, delay_options, room_for, warn_of_idle_headers
+from cli.commands.delaying import Delay, delay_options, delay_topic_for, warn_of_idle_headers
 from cli.input.completion import complete_topics
 from cli.input.names import name_argument
 from cli.input.paths import InputFile
@@ -95,7 +95,7 @@ class Tally:
         if error.name() == "INVALID_RECORD":  # librdkafka drops the broker's message
             self.advice = (
                 "a compacted topic needs keys, and one that checks schemas needs --value-schema "
-                "or --key-schema; a waiting room needs a time that it can read, within delay.max.ms"
+                "or --key-schema; a delay topic needs a time that it can read, within delay.max.ms"
             )
         elif error.name() == "POLICY_VIOLATION":
             self.advice = (
@@ -291,7 +291,7 @@ def produce(
     lines = reader(source, form, how, _encoders(topic, chosen, target))
     warn_of_idle_headers(topic, headers, target)
     if delay is not None:
-        topic, lines = room_for(topic, delay, target), delay.applied(lines)
+        topic, lines = delay_topic_for(topic, delay, target), delay.applied(lines)
     for option, names in _SETTINGS_OF_OPTIONS.items():
         target = target.without(*names) if is_given(option) else target
     if acks != "all":

@@ -299,7 +299,7 @@ CLIENTS: Final = (
         "sum by (job) (quorate_delay_kept_records{}) > 0"
         " or sum by (job) (increase(quorate_delay_refused_records_total{}[15m])) > 0",
         "1m",
-        f"The target of a waiting room of {_JOB} has refused records.",
+        f"The target of a delay topic of {_JOB} has refused records.",
         "delayed-records-do-not-arrive",
     ),
     Alert(

@@ -1,13 +1,13 @@
-"""Checks that the records of a waiting room arrive in its target: once, in order, and not early.
+"""Checks that the records of a delay topic arrive in its target: once, in order, and not early.
 
     write   [key, producer, [[value, timing, ms], ...]], and then offset, now, stamp
     cancel  [key, offsets], and then the offsets that were cancelled
     read    [key, offset], and then now, [[offset, value, timestamp, is intact], ...]
 
 A key is a partition of both topics. `now` is the client's wall clock, which is right, and `stamp`
-the time at which the room's leader has appended the batch. A record is due `ms` after `now` if its
-timing is AT, and otherwise after `stamp`. A write or a cancel with an unknown outcome may have
-happened or not.
+the time at which the delay topic's leader has appended the batch. A record is due `ms` after `now`
+if its timing is AT, and otherwise after `stamp`. A write or a cancel with an unknown outcome may
+have happened or not.
 
 Leaders' clocks may be wrong, so two things count as early. One is a timestamp of delivery before
 the record's time, by a single millisecond. The other relies on nothing that brokers say: a record
@@ -32,10 +32,10 @@ AT, AFTER, DEFAULT = "at", "after", "default"
 PLAIN, IDEMPOTENT, COMMIT, ABORT = "plain", "idempotent", "commit", "abort"
 """Producers. The last two write in a transaction, and end it in this way."""
 ON_PURPOSE: Final = "on purpose"
-"""The error of a write that is in the room, and was aborted."""
+"""The error of a write that is in the delay topic, and was aborted."""
 PARTITIONS: Final = 3
 DEFAULT_MS: Final = 300
-"""The room's `delay.default.ms`."""
+"""The delay topic's `delay.default.ms`."""
 PATIENCE_MS: Final = 20_000
 """A record is lost if it is overdue for this long while there is no fault."""
 SLACK_MS: Final = 50
@@ -124,7 +124,7 @@ class _Seen:
         self.target = defaultdict[int, dict[int, _Arrival]](dict)
         """By key and offset."""
         self.cancelled: dict[tuple[int, int], Op] = {}
-        """The acknowledged cancel of each key and offset of the room."""
+        """The acknowledged cancel of each key and offset of the delay topic."""
         self.first_transaction: dict[int, int] = {}
         """When the first one of each key began."""
         self.found: list[Found] = []
@@ -169,7 +169,7 @@ class _Seen:
                 record.offset, record.due = offset + number, due_ms(timing, ms, now, stamp)
                 other = self._taken.setdefault((key, record.offset), record)
                 if other is not record:
-                    said = f"got offset {record.offset} of the room, like {other.value}"
+                    said = f"got offset {record.offset} of the delay topic, like {other.value}"
                     self.found.append(("inconsistent-offsets", f"{record} {said}"))
 
     def _cancel(self, invoke: Op, end: Op | None) -> None:

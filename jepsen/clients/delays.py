@@ -1,4 +1,4 @@
-"""Clients of a waiting room and its target. `jepsen.checkers.delays` describes the operations."""
+"""Clients of a delay topic and its target. `jepsen.checkers.delays` describes the operations."""
 
 from __future__ import annotations
 
@@ -41,14 +41,14 @@ from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch, iter_records, split_batches
 from partitions.wire import ApiKey
 
-ROOM, TARGET = "delay-room", "delay-target"
+DELAY_TOPIC, TARGET = "delay-room", "delay-target"
 _SMALL: Final = {"segment.bytes": "2000"}
 CONFIGS: Final = {
     TARGET: _SMALL,
-    ROOM: _SMALL
+    DELAY_TOPIC: _SMALL
     | {"delay.target.topic": TARGET, "delay.default.ms": str(DEFAULT_MS), "retention.ms": "200"},
 }
-"""In the order of their creation. The room's retention is shorter than most delays."""
+"""In the order of their creation. The delay topic's retention is shorter than most delays."""
 TIMEOUT_S: Final = 1.0
 WAIT_MS: Final = 50
 OPEN_S: Final = 0.03
@@ -58,13 +58,13 @@ _VERSIONS: Final = VERSIONS | {ApiKey.PRODUCE: 12, ApiKey.INIT_PRODUCER_ID: 4, A
 """With these, partitions need not be added to a transaction, and each has an epoch of its own."""
 _RETRY: Final = Retry(TIMEOUT_S, 0.02, frozenset([ErrorCode.CONCURRENT_TRANSACTIONS]))
 """No batch is repeated that may have been written. Once its producer has expired, it would be in
-the room twice, and rightly arrive twice."""
+the delay topic twice, and rightly arrive twice."""
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _NO_PRODUCER: Final = (-1, -1)
 
 
 async def create_topics(client: Client, replicas: int) -> None:
-    """Create the target and the room, unless they exist."""
+    """Create the target and the delay topic, unless they exist."""
     for name, configs in CONFIGS.items():
         await topics.create(client, name, PARTITIONS, replicas, configs, exist_ok=True)
 
@@ -88,7 +88,7 @@ class DelayClient:
     async def invoke(self, f: str, value: Any) -> Any:
         key = value[0]
         try:
-            await self._connect(Leader(TARGET if f in ("read", "trim") else ROOM, key))
+            await self._connect(Leader(TARGET if f in ("read", "trim") else DELAY_TOPIC, key))
             if f == "read":
                 return [*value, *await self._read(*value)]
             if f == "write":
@@ -99,7 +99,7 @@ class DelayClient:
             if f == "write":
                 return [*value, *await self._write(*value)]
             if f == "cancel":
-                return [*value, await delays.cancel(self._client, ROOM, *value)]
+                return [*value, await delays.cancel(self._client, DELAY_TOPIC, *value)]
             results(await topics.trim(self._client, {TopicPartition(TARGET, key): value[1]}))
         except ClientError as error:
             raise outcome(error) from error
@@ -114,7 +114,7 @@ class DelayClient:
                 await create_topics(self._client, self._replicas)
             raise
 
-    # --- the room
+    # --- the delay topic
 
     async def _init_producer(self, producer: str) -> None:
         request = wire.init_producer_id.InitProducerIdRequest(
@@ -157,7 +157,7 @@ class DelayClient:
         sequence: int,
         transactional_id: str | None = None,
     ) -> list[int]:
-        now, partition = self._client.network.wall_ms(), TopicPartition(ROOM, key)
+        now, partition = self._client.network.wall_ms(), TopicPartition(DELAY_TOPIC, key)
         batch = build_batch(
             [_record(value, timing, ms, now) for value, timing, ms in wanted],
             base_timestamp=now,

@@ -1,4 +1,4 @@
-"""Mutants: waiting rooms, and the marks of their targets."""
+"""Mutants: delay topics, and the marks of their targets."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from jepsen.mutants.table import Patch, mutant
 from partitions.api.data.deliveries import Deliveries
 from partitions.delays.delivery import Delivery
 from partitions.delays.index import Due, DueIndex, Waiting, log_reader
-from partitions.delays.room import Room
+from partitions.delays.replicas import DelayPartition
 from partitions.delays.state import LeaderState
 from partitions.delays.targets import Target
 from partitions.delays.waiting import WaitingRecords
@@ -30,8 +30,8 @@ def deliver_what_is_almost_due(patch: Patch) -> None:
 
 @mutant()
 def let_retention_pass_waiting_records(patch: Patch) -> None:
-    """A room's retention is that of any other topic."""
-    patch.setattr(Room, "kept_from", lambda self: self.replica.high_watermark)
+    """A delay topic's retention is that of any other topic."""
+    patch.setattr(DelayPartition, "kept_from", lambda self: self.replica.high_watermark)
 
 
 @mutant()
@@ -39,9 +39,9 @@ def go_on_before_the_target_commits(patch: Patch) -> None:
     """A step is done as soon as its batch is sent."""
     send = Deliveries.send
 
-    def hasty(self: Deliveries, group: int, room_id: bytes, *rest: Any) -> None:
+    def hasty(self: Deliveries, group: int, delay_topic_id: bytes, *rest: Any) -> None:
         batches, time_ms, done = rest
-        send(self, group, room_id, batches, time_ms, lambda last_sequence: None)
+        send(self, group, delay_topic_id, batches, time_ms, lambda last_sequence: None)
         done(max(batches, default=0))
 
     patch.setattr(Deliveries, "send", hasty)
@@ -55,29 +55,29 @@ def ignore_the_mark_of_a_room(patch: Patch) -> None:
 
 @mutant()
 def let_the_mark_of_a_room_expire(patch: Patch) -> None:
-    """The target forgets a room like an idempotent producer."""
+    """The target forgets a delay topic like an idempotent producer."""
     expire = ProducerTable.expire
 
-    def also_rooms(self: ProducerTable, offset: int) -> None:
+    def also_delay_topics(self: ProducerTable, offset: int) -> None:
         expire(self, offset)
         for producer, state in list(self._states.items()):
-            if producers._is_room(producer) and state.offset < offset:
+            if producers._is_delay_topic(producer) and state.offset < offset:
                 del self._states[producer]
 
-    patch.setattr(ProducerTable, "expire", also_rooms)
+    patch.setattr(ProducerTable, "expire", also_delay_topics)
     patch.setattr(ProducerTable, "may_expire", lambda self: bool(self._states))
 
 
 @mutant()
 def deliver_aborted_records(patch: Patch) -> None:
-    """The index of a room knows no aborted transactions."""
+    """The index of a delay topic knows no aborted transactions."""
     with_visibility = vars(log_reader)["with_visibility"]
     patch.setattr(log_reader, "with_visibility", lambda data, aborted: with_visibility(data, []))
 
 
 @mutant()
 def forget_cancellations_on_failover(patch: Patch) -> None:
-    """A new leader of a room delivers what was cancelled."""
+    """A new leader of a delay topic delivers what was cancelled."""
     begin = LeaderState.__init__
 
     def forgetful(self: LeaderState, *, waiting: WaitingRecords, **rest: Any) -> None:

@@ -1,4 +1,4 @@
-"""The scenario for waiting rooms: its faults, its settings, and moves of both topics."""
+"""The scenario for delay topics: its faults, its settings, and moves of both topics."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from random import Random
 from typing import Final
 
-from jepsen.clients.delays import ROOM, TARGET, create_topics
+from jepsen.clients.delays import DELAY_TOPIC, TARGET, create_topics
 from jepsen.simulated.background_tasks import try_move
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.schedule import Step
@@ -28,7 +28,7 @@ REPLICAS: Final = 3
 def steps(random: Random) -> Iterator[Step]:
     """Leaders are deposed while clocks are wrong. A clock that drifts jumps back at the heal.
 
-    Long jumps are rarer: after one, few records of a room wait for their usual time.
+    Long jumps are rarer: after one, few records of a delay topic wait for their usual time.
     """
     for at_s in (0.3, 1.3, 2.3, 3.3):
         whom = random.choice(("room", "room", "target", "target", "transactions"))
@@ -53,4 +53,6 @@ async def reassign(context: SimulatedContext, random: Random) -> None:
     while not context.healed and LOST_DISK not in context.planned:
         await context.pause(random.uniform(0, 0.4))
         nodes = random.sample(sorted(context.cluster.brokers), random.randint(1, REPLICAS))
-        await try_move(context, client, random.choice((ROOM, TARGET)), random.choice(KEYS), nodes)
+        await try_move(
+            context, client, random.choice((DELAY_TOPIC, TARGET)), random.choice(KEYS), nodes
+        )

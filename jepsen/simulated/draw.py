@@ -46,7 +46,7 @@ FEATURES: Final = {
     "retention": Feature({"retention.bytes": "20000", "retention.ms": "600000"}),
     "rolling": Feature({"segment.ms": "300", "index.interval.bytes": "0"}),
     "transactions": Feature(),
-    "room": Feature(level=levels.WAITING_ROOMS, excludes=("retention",)),
+    "room": Feature(level=levels.DELAY_TOPICS, excludes=("retention",)),
     "validation": Feature(_VALIDATE, levels.SCHEMA_CHECKS),
     "size-limit": Feature({"max.message.bytes": "10000"}),
     "recompression": Feature({"compression.type": "lz4"}),
@@ -63,7 +63,7 @@ SIDE_WORKLOADS: Final = {
     "admin": 1,
     "offsets": 1,
     "share": levels.DEAD_LETTERS,
-    "delay": levels.WAITING_ROOMS,
+    "delay": levels.DELAY_TOPICS,
 }
 ACTIVITIES: Final = {
     "operators": levels.IMPORTS,

@@ -108,8 +108,8 @@ OWN_CONFIGS: Final = (
 )
 IMPORTED: Final = "imported"
 """A topic that is filled at given offsets."""
-ROOM: Final = "room"
-"""A waiting room of one of the operators' own topics."""
+DELAY_TOPIC: Final = "room"
+"""A delay topic of one of the operators' own topics."""
 PARTITIONS_MAX: Final = 3
 GONE: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
 UNPLACED: Final = (ErrorCode.INVALID_REPLICA_ASSIGNMENT, ErrorCode.INVALID_REPLICATION_FACTOR)
@@ -484,23 +484,24 @@ class _Operators:
         return bool(results(await imports.append(client, {partition: piece})))
 
     async def _delay(self, client: SimClient) -> bool:
-        """Send a record for later, and cancel one. Or give the room a target, or delete it."""
+        """Send a record for later, and cancel one. Or give the delay topic a target, or delete
+        it."""
         random, names = self._random, self._own()
         if not names:
             return False
         target = {DELAY_TARGET: random.choice(names)}
-        if self._image.topic(ROOM) is None:
+        if self._image.topic(DELAY_TOPIC) is None:
             own = {**OWN_CONFIGS[1], **target, "delay.default.ms": "700"}
-            await client.create_topic(ROOM, 1, random.randint(self._least, 3), own)
+            await client.create_topic(DELAY_TOPIC, 1, random.randint(self._least, 3), own)
         elif random.random() < 0.1:
-            await client.delete_topic(ROOM)
+            await client.delete_topic(DELAY_TOPIC)
             return True
         elif random.random() < 0.3:
-            await configs.alter(client, configs.ResourceType.TOPIC, {ROOM: target})
+            await configs.alter(client, configs.ResourceType.TOPIC, {DELAY_TOPIC: target})
         for _ in range(2):
-            await client.produce(ROOM, 0, self._batch(700))
-        listed = (await delays.describe(client, ROOM, 0, 1)).records
-        await delays.cancel(client, ROOM, 0, [each.offset for each in listed])
+            await client.produce(DELAY_TOPIC, 0, self._batch(700))
+        listed = (await delays.describe(client, DELAY_TOPIC, 0, 1)).records
+        await delays.cancel(client, DELAY_TOPIC, 0, [each.offset for each in listed])
         return True
 
     async def _delete(self, client: SimClient) -> bool:
@@ -576,12 +577,12 @@ class _Operators:
                 await client.produce(
                     topic_partition.topic, topic_partition.partition, self._batch(1)
                 )
-        if self._image.topic(ROOM) is not None and (names := self._own()):
+        if self._image.topic(DELAY_TOPIC) is not None and (names := self._own()):
             await configs.alter(
-                client, configs.ResourceType.TOPIC, {ROOM: {DELAY_TARGET: names[0]}}
+                client, configs.ResourceType.TOPIC, {DELAY_TOPIC: {DELAY_TARGET: names[0]}}
             )
             due_us = cluster.reactor.now_us() + TIDY_US
-            while (state := await delays.describe(client, ROOM, 0)).overdue:
+            while (state := await delays.describe(client, DELAY_TOPIC, 0)).overdue:
                 if cluster.reactor.now_us() > due_us:
                     raise Violation(
                         "unsettled", f"{state.overdue} records stay overdue: {state.problem}"

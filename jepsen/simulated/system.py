@@ -8,7 +8,7 @@ from random import Random
 from typing import Any, Final
 
 from jepsen.clients.client import AsyncClient
-from jepsen.clients.delays import ROOM, TARGET, DelayClient
+from jepsen.clients.delays import DELAY_TOPIC, TARGET, DelayClient
 from jepsen.clients.groups import GroupClient, static_name
 from jepsen.clients.members import Group
 from jepsen.clients.share_groups import LETTERS, ShareClient
@@ -229,7 +229,9 @@ def select_node(cluster: SimCluster, whom: str, random: Random) -> int | None:
     elif whom == "letters":
         broker = cluster.leader(LETTERS, 0)
     elif whom in ("room", "target"):
-        broker = cluster.leader(ROOM if whom == "room" else TARGET, random.choice(delay.KEYS))
+        broker = cluster.leader(
+            DELAY_TOPIC if whom == "room" else TARGET, random.choice(delay.KEYS)
+        )
     elif whom in COORDINATED:
         topic, partitions = COORDINATED[whom]
         broker = cluster.leader(topic, random.randrange(partitions))

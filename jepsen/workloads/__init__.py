@@ -4,7 +4,7 @@
 `judging` the checks of all; `odd_values` explains a history that they cannot read.
 
 `queue`, `copy`, `offsets`, `share`, `table` and `admin` are for logs
-like Kafka's, `delay` is for waiting rooms, `total_queue` is for queues without offsets, `schemas`
+like Kafka's, `delay` is for delay topics, `total_queue` is for queues without offsets, `schemas`
 is for a schema registry, the others are for databases. Workloads are pure: the operations depend on
 the seed, and `jepsen.live` or a simulation executes them.
 """

@@ -1,4 +1,4 @@
-"""Records are written to a waiting room, some are cancelled, and its target is read."""
+"""Records are written to a delay topic, some are cancelled, and its target is read."""
 
 from __future__ import annotations
 

@@ -21,9 +21,9 @@ Until then, brokers only write what the release of the present level reads.
 | | the backoff of share groups |
 | | `import.source` and batches at given offsets, `remote.log.restore.into` |
 | | the settings with which brokers check the schemas of records, and their look-ups |
-| | waiting rooms: their settings, notes in their logs, deliveries and their marks |
+| | delay topics: their settings, notes in their logs, deliveries and their marks |
 | 9 | `format.version=6` in `meta.properties` |
-| | waiting rooms: steps of several batches, pages of cancellations, retries, copies |
+| | delay topics: steps of several batches, pages of cancellations, retries, copies |
 | | `WishSet`, `PartitionRecreated`, the dynamic settings of moves for space |
 | | `StopReserved` |
 | | updates of the states of share groups |
@@ -74,8 +74,8 @@ KAFKAS_VALUES: Final = 8
 IMPORTS: Final = 8
 SCHEMA_CHECKS: Final = 8
 SHARE_BACKOFF: Final = 8
-WAITING_ROOMS: Final = 8
-ROOM_STATE: Final = 9
+DELAY_TOPICS: Final = 8
+DELAY_TOPIC_STATE: Final = 9
 WISHES: Final = 9
 STOP_RESERVATIONS: Final = 9
 SHARE_UPDATES: Final = 9

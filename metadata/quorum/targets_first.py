@@ -1,4 +1,4 @@
-"""Lets one request create waiting rooms and their targets, in whichever order it lists them."""
+"""Lets one request create delay topics and their targets, in whichever order it lists them."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from metadata.settings.delays import DELAY_TARGET
 
 
 class TargetsFirst:
-    """Holds back each room of a request until its target is created or refused."""
+    """Holds back each delay topic of a request until its target is created or refused."""
 
     def __init__(
         self,
@@ -21,19 +21,19 @@ class TargetsFirst:
         """`configs` are the settings of the request's topics, by name."""
         self._later = later
         self._targets = {name: own.get(DELAY_TARGET, "").strip() for name, own in configs.items()}
-        rooms: dict[str, list[str]] = {}
+        delay_topics: dict[str, list[str]] = {}
         for name, target in self._targets.items():
-            rooms.setdefault(target, []).append(name)
+            delay_topics.setdefault(target, []).append(name)
         self._waiting: dict[str, list[Callable[[], None]]] = {}
-        """Rooms that form a circle wait for nothing, and are refused."""
+        """Delay topics that form a circle wait for nothing, and are refused."""
         reached = [
             name for name, target in self._targets.items() if not target or target not in configs
         ]
         while reached:
             name = reached.pop()
-            if name and name in rooms:
+            if name and name in delay_topics:
                 self._waiting[name] = []
-                reached += rooms[name]
+                reached += delay_topics[name]
         self._imagined: dict[str, MetadataImage] = {}
 
     def begin(self, name: str, create: Callable[[], None]) -> None:
@@ -45,7 +45,7 @@ class TargetsFirst:
             waiting.append(create)
 
     def ended(self, name: str) -> None:
-        """Go on with the rooms of this topic."""
+        """Go on with the delay topics of this topic."""
         for create in self._waiting.pop(name, ()):
             self._later(create)
 

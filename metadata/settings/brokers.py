@@ -456,7 +456,7 @@ LIMITS: tuple[ConfigDef, ...] = (
         OneOf(("header", "records")),
         "What is checked of a produced batch. `header`: its header and CRC; a batch with broken "
         "records is stored, and stops its consumers. `records`: every record too, which takes "
-        "the broker's time. Records are always checked in compacted topics, in waiting rooms, "
+        "the broker's time. Records are always checked in compacted topics, in delay topics, "
         "and in topics that check schemas.",
         dynamic=True,
         kafka_note="Kafka has no such setting, and always checks the records.",

@@ -1,4 +1,4 @@
-"""Settings that make a topic a waiting room, whose records are delivered to another topic later."""
+"""The settings of delay topics, whose records are delivered to another topic later."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ DELAYS: Final[tuple[ConfigDef, ...]] = (
         Scope.TOPIC,
         Whole(0, 10 * _YEAR_MS),
         "How long a record without a header `deliver-at` or `deliver-after` waits in a waiting "
-        "room. A change does not apply to records that were written before.",
+        "delay topic. A change does not apply to records that were written before.",
         dynamic=True,
         kafka=False,
     ),
@@ -30,7 +30,7 @@ DELAYS: Final[tuple[ConfigDef, ...]] = (
         str(_YEAR_MS),
         Scope.TOPIC,
         Whole(0, 10 * _YEAR_MS),
-        "The longest delay in a waiting room. A record that asks for more is refused.",
+        "The longest delay in a delay topic. A record that asks for more is refused.",
         dynamic=True,
         kafka=False,
     ),
@@ -40,7 +40,7 @@ DELAYS: Final[tuple[ConfigDef, ...]] = (
         "",
         Scope.TOPIC,
         Pattern(r"([0-9a-f]{32})?", "a topic's id in hexadecimal"),
-        "The id of a waiting room's target. The controller sets it whenever `delay.target.topic` "
+        "The id of a delay topic's target. The controller sets it whenever `delay.target.topic` "
         "is set, so another topic that gets the same name later receives nothing.",
         dynamic=True,
         kafka=False,
@@ -53,7 +53,7 @@ DELAYS: Final[tuple[ConfigDef, ...]] = (
         "",
         Scope.TOPIC,
         Pattern(r"[a-zA-Z0-9._-]{0,249}", "a topic's name"),
-        "Makes this topic a waiting room: brokers append each of its records to the named topic "
+        "Makes this topic a delay topic: brokers append each of its records to the named topic "
         "when it is due. Setting it needs READ on this topic and WRITE on that one. Only an empty "
         "topic that is neither compacted nor tiered can get it. It can be changed, but not "
         "removed.",

@@ -29,7 +29,7 @@ class Writer(Enum):
     PRODUCER = auto()
     """A client produces records."""
     DELIVERY = auto()
-    """A broker passes records on: a waiting room those that are due, a share group dead letters."""
+    """A broker passes records on: a delay topic those that are due, a share group dead letters."""
     COPIER = auto()
     """A restore or a mirror imports batches at their own offsets."""
     COORDINATOR = auto()
@@ -127,20 +127,20 @@ RESTORING: Final = TopicState(
 )
 """The setting stays for good. A partition is OPEN as soon as its log names all old segments."""
 CLOSING: Final = TopicState(
-    name="becoming a waiting room",
+    name="becoming a delay topic",
     writers=(),
     error="NOT_ENOUGH_REPLICAS",
     advice="send the batch again",
 )
 """A leader has said that its partition is empty, and keeps it so for a moment."""
 OPENING: Final = TopicState(
-    name="a waiting room that this node has not opened yet",
+    name="a delay topic that this node has not opened yet",
     writers=(),
     error="NOT_LEADER_OR_FOLLOWER",
     advice="it takes no records until its metadata is up to date",
     retention=Retention.NOTHING,
 )
-"""A batch without the room's stamp would be due at the wrong time."""
+"""A batch without the delay topic's stamp would be due at the wrong time."""
 STATES: Final = (OPEN, FILLING, RESTORING, CLOSING, OPENING)
 
 ORDINARY: Final = TopicKind(
@@ -149,8 +149,8 @@ ORDINARY: Final = TopicKind(
     begins_as=(FILLING, RESTORING),
     copy=Copy.SAME_KIND,
 )
-WAITING_ROOM: Final = TopicKind(
-    name="a waiting room",
+DELAY_TOPIC: Final = TopicKind(
+    name="a delay topic",
     setting=DELAY_TARGET,
     writers=(Writer.PRODUCER, Writer.DELIVERY, Writer.COPIER),
     begins_as=(FILLING,),
@@ -172,7 +172,7 @@ INTERNAL: Final = TopicKind(
     copy=Copy.LEFT_OUT,
 )
 """The topic's name selects it."""
-KINDS: Final = (ORDINARY, WAITING_ROOM, INTERNAL)
+KINDS: Final = (ORDINARY, DELAY_TOPIC, INTERNAL)
 
 
 def kind_of(topic: str, own: Mapping[str, str]) -> TopicKind:

@@ -48,7 +48,7 @@ from partitions.broker.services import (
 from partitions.broker.store import BrokerStore
 from partitions.broker.watchdog import Watchdog
 from partitions.delays.index import Indexes
-from partitions.delays.room import Rooms
+from partitions.delays.replicas import DelayPartitions
 from partitions.health_causes import HealthWarning
 from partitions.ops import outages
 from partitions.ops.health import CertificateExpiry
@@ -56,12 +56,12 @@ from partitions.ops.high_watermarks import HighWatermarks
 from partitions.ops.warnings import (
     of_addresses,
     of_certificates,
+    of_delay_topic_contents,
+    of_delay_topics,
     of_disk,
     of_idle_delays,
     of_moves,
     of_refusals,
-    of_room_contents,
-    of_rooms,
     of_share_groups,
     of_space,
     of_two_replicas,
@@ -263,8 +263,10 @@ class Broker:
         self.services = self._make_services(host.budget_bytes)
         self.sessions = self.services.for_sessions()
         indexes = Indexes(files=manager.files, reactor=reactor, reserve_bytes=manager.disk.minimum)
-        self.rooms = Rooms(reactor=reactor, indexes=indexes, targets=self.services.deliveries)
-        manager.on_room = self.rooms.open
+        self.delay_partitions = DelayPartitions(
+            reactor=reactor, indexes=indexes, targets=self.services.deliveries
+        )
+        manager.on_delay_replica = self.delay_partitions.open
         self.high_watermarks = HighWatermarks(
             engine=engine, rpc=rpc, manager=manager, image=self._image, leader=notices.table.leader
         )
@@ -432,8 +434,10 @@ class Broker:
                 *(node, self.metadata.image, self.services.share_leader),
                 self.services.coordinators.share_states,
             ),
-            *of_rooms(self.rooms.problems()),
-            *of_room_contents(self.rooms.keeping(), self.rooms.lacking_partitions()),
+            *of_delay_topics(self.delay_partitions.problems()),
+            *of_delay_topic_contents(
+                self.delay_partitions.keeping(), self.delay_partitions.lacking_partitions()
+            ),
         ]
 
     def _filling(self) -> list[HealthWarning]:

@@ -41,7 +41,7 @@ def sources_of(
         broker.high_watermarks,
         lambda: {name: failed[name] for name in broker.sessions.logins.listeners},
         broker.certificates,
-        broker.rooms,
+        broker.delay_partitions,
         broker.properties,
         lambda: broker.store,
         pauses,

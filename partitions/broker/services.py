@@ -15,13 +15,13 @@ from metadata.quorum.leader_notices import LeaderNotices
 from metadata.rpc import Rpc
 from metadata.settings import ConfigEntry, TopicEntries, broker_entries, group_entries
 from partitions.api import SessionServices, registry
-from partitions.api.admin.new_rooms import NewRooms
+from partitions.api.admin.new_delay_topics import NewDelayTopics
 from partitions.api.admin.services import AdminServices
 from partitions.api.admin.store_quorum import StoreView
 from partitions.api.consumer_groups.services import GroupServices
+from partitions.api.data.delay_topic_rules import DelayTopicRules
 from partitions.api.data.deliveries import Deliveries
 from partitions.api.data.fetch_sessions import FetchSessions
-from partitions.api.data.room_rules import RoomRules
 from partitions.api.data.schema_checks import SchemaChecks
 from partitions.api.data.services import DataServices
 from partitions.api.discovery.services import DiscoveryServices
@@ -364,13 +364,13 @@ class BrokerServices:
             partitions=partitions,
             topic=settings.schemas_topic,
         )
-        room_rules = RoomRules(image, live.layers)
-        schemas = SchemaChecks(reactor, lookup, room_rules.subject_topics)
+        delay_topic_rules = DelayTopicRules(image, live.layers)
+        schemas = SchemaChecks(reactor, lookup, delay_topic_rules.subject_topics)
         self.deliveries = Deliveries(
             reactor=reactor,
             rpc=rpc,
             image=image,
-            rules=room_rules,
+            rules=delay_topic_rules,
             leadership=leadership,
             schemas=schemas,
         )
@@ -410,7 +410,9 @@ class BrokerServices:
             controller=controller,
             calls=calls,
             configs=configs,
-            new_rooms=NewRooms(services=BaseServices(**base), leadership=leadership, rpc=rpc),
+            new_delay_topics=NewDelayTopics(
+                services=BaseServices(**base), leadership=leadership, rpc=rpc
+            ),
             log_directory=os.path.abspath(live.text("log.dirs")),
             store_view=store_view,
         )

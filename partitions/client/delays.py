@@ -1,4 +1,4 @@
-"""Waiting rooms: what waits in their partitions, what they keep, and their state for copies."""
+"""Delay topics: what waits in their partitions, what they keep, and their state for copies."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ async def describe(
     after: tuple[int, int] = (-1, -1),
 ) -> wire.describe_delays.DescribeDelaysResponse:
     """The state of a partition, with a page of the records behind `after`, a due time and an
-    offset. Raises ClientError with INVALID_TOPIC_EXCEPTION if the topic is no waiting room."""
+    offset. Raises ClientError with INVALID_TOPIC_EXCEPTION if the topic is not a delay topic."""
     request = wire.describe_delays.DescribeDelaysRequest(
         topic=topic,
         partition=partition,
@@ -135,8 +135,8 @@ async def export_state(
 async def import_state(
     client: Client, states: Mapping[TopicPartition, bytes]
 ) -> dict[TopicPartition, ClientError | None]:
-    """Merge states into rooms that are being filled, as far as these have the records. It does no
-    harm to repeat that, or to import an older state after a newer one."""
+    """Merge states into delay topics that are being filled, as far as these have the records. It
+    does no harm to repeat that, or to import an older state after a newer one."""
     return await client.gather(
         {partition: _import(client, partition, state) for partition, state in states.items()}
     )
@@ -167,8 +167,8 @@ def includes(state: bytes, other: bytes) -> bool:
 
 
 async def _export(client: Client, topic: str, partition: int) -> bytes:
-    """The room goes on between the pages. Progress ends cancellations and adds kept records, so it
-    is read after the former and before the latter."""
+    """The delay topic goes on between the pages. Progress ends cancellations and adds kept records,
+    so it is read after the former and before the latter."""
     times: list[int] = []
     offsets: list[int] = []
     request = wire.describe_room_state.DescribeRoomStateRequest(topic=topic, partition=partition)
@@ -194,7 +194,7 @@ def _decode_state(state: bytes) -> Any:
         plain = zlib.decompressobj().decompress(state, _STATE_BYTES_MAX)
         return _STATE.unpack(decode_stored(plain, depth_max=4))[1:]
     except (ValueError, zlib.error) as error:
-        text = f"this is not the state of a waiting room: {error}"
+        text = f"this is not the state of a delay topic: {error}"
         raise ClientError.of(ErrorCode.CORRUPT_MESSAGE, text) from None
 
 

@@ -6,10 +6,10 @@ A source is a live cluster (`cluster.source`) or a backup (`backup.source`). A t
 
 Rules:
 
-- A cycle first surveys the source: groups' offsets and the states of waiting rooms, then the ends
+- A cycle first surveys the source: groups' offsets and the states of delay topics, then the ends
   of the partitions, and last the end of the schemas. It copies up to these ends, the schemas first,
-  and offsets and states last. So no record is without its schema, and no group or room is ahead of
-  the records.
+  and offsets and states last. So no record is without its schema, and no group or delay topic is
+  ahead of the records.
 - Only what a consumer with `read_committed` sees is copied. Aborted batches and markers leave gaps.
 - A `Chunk` says that a range of offsets has exactly these batches, and begins where the one before
   has ended. Whatever breaks this chain is a `Fault`, which names the offsets.

@@ -141,8 +141,8 @@ def _topic(topic: Topic, copy: Topic | None) -> Iterator[Finding]:
         verdict, text = _records(
             span, copy.partitions[number] if number < len(copy.partitions) else None
         )
-        if verdict is Verdict.EQUAL and topic.rooms and copy.room_target:
-            verdict, text = _room(topic, copy, number)
+        if verdict is Verdict.EQUAL and topic.delay_states and copy.delay_target:
+            verdict, text = _delay_state(topic, copy, number)
         yield Finding(Subject.PARTITION, verdict, text and f"{topic.name}-{number}: {text}")
 
 
@@ -175,14 +175,18 @@ def _records(span: Span | None, copied: Span | None) -> tuple[Verdict, str]:
     return Verdict.EQUAL, ""
 
 
-def _room(topic: Topic, copy: Topic, number: int) -> tuple[Verdict, str]:
+def _delay_state(topic: Topic, copy: Topic, number: int) -> tuple[Verdict, str]:
     state, copied = [
-        each.rooms[number] if number < len(each.rooms) else None for each in (topic, copy)
+        each.delay_states[number] if number < len(each.delay_states) else None
+        for each in (topic, copy)
     ]
     if state is None or (
         state.data and (copied is None or not delays.includes(copied.data, state.data))
     ):
-        return Verdict.BEHIND, "the copy does not know all that the room has delivered or cancelled"
+        return (
+            Verdict.BEHIND,
+            "the copy does not know all that the delay topic has delivered or cancelled",
+        )
     return Verdict.EQUAL, ""
 
 

@@ -213,7 +213,9 @@ class Copier:
         if has_schemas:
             await self._copy({p: t for p, t in tasks.items() if t.topic.name != registry}, survey)
             survey = self._with_later_spans(survey)
-            await self._target.finish(self._with_safe_rooms(survey), self.positions, self._faults)
+            await self._target.finish(
+                self._with_safe_delay_topics(survey), self.positions, self._faults
+            )
         self.progress.stopped_topics = len(self.stopped)
         if not self._target.keeps_generations:
             self.progress.stopped_topics += unlisted
@@ -232,12 +234,12 @@ class Copier:
         ]
         return replace(survey, topics=topics)
 
-    def _with_safe_rooms(self, survey: Survey) -> Survey:
-        """A record only counts as delivered if the copy of the room's target has it."""
+    def _with_safe_delay_topics(self, survey: Survey) -> Survey:
+        """A record only counts as delivered if the copy of the delay topic's target has it."""
         lacking = {fault.topic for fault in self._faults if not fault.is_copied_anew}
         topics = [
-            replace(topic, rooms=[None] * len(topic.rooms))
-            if lacking & {topic.name, topic.room_target}
+            replace(topic, delay_states=[None] * len(topic.delay_states))
+            if lacking & {topic.name, topic.delay_target}
             else topic
             for topic in survey.topics
         ]

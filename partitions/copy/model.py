@@ -7,7 +7,7 @@ from enum import StrEnum
 from fnmatch import fnmatchcase
 from typing import Final, NamedTuple, Protocol, TypeVar
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from metadata.settings.delays import DELAY_TARGET
 
@@ -96,13 +96,14 @@ class Span(Struct, frozen=True):
     end: int
 
 
-class RoomState(Struct, frozen=True):
-    """Says which records in a partition of a waiting room are delivered or cancelled."""
+class DelayState(Struct, frozen=True):
+    """Says which records in a partition of a delay topic are delivered or cancelled."""
 
     data: bytes
     """Only brokers read this. It is empty if no record is to count as done."""
     may_repeat: bool = False
-    """The room was delivering, so its target may have records that do not count as delivered."""
+    """The delay topic was delivering, so its target may have records that do not count as
+    delivered."""
 
 
 class Topic(Struct, frozen=True, kw_only=True):
@@ -120,20 +121,22 @@ class Topic(Struct, frozen=True, kw_only=True):
     """None: its leader has not answered."""
     watermarks: dict[int, int] = {}
     """The high watermarks of the partitions in which an open transaction holds back records."""
-    rooms: list[RoomState | None] = []
-    """A waiting room has a state for each partition, which is None if it is not known this time.
-    The list is empty if the source is of a release that does not export them."""
+    delay_states: list[DelayState | None] = field(name="rooms", default_factory=list)
+    """A delay topic has a state for each partition, which is None if it is not known this time.
+    The list is empty if the source is of a release that does not export them. Backups keep the
+    released name of this field."""
     is_bound: bool = True
-    """If not, this room delivers nothing, because the topic of its target's name is another one."""
+    """If not, this delay topic delivers nothing, because the topic of its target's name is another
+    one."""
 
     @property
     def may_repeat(self) -> bool:
-        """Was this room delivering while it was surveyed?"""
-        return any(state and state.may_repeat for state in self.rooms)
+        """Was this delay topic delivering while it was surveyed?"""
+        return any(state and state.may_repeat for state in self.delay_states)
 
     @property
-    def room_target(self) -> str:
-        """The topic into which this one delivers. It is empty unless this is a waiting room."""
+    def delay_target(self) -> str:
+        """The topic into which this one delivers. It is empty unless this is a delay topic."""
         return self.settings.get(DELAY_TARGET, "")
 
     @property

@@ -1,11 +1,11 @@
-"""The due times of the records in a waiting room's batches.
+"""The due times of the records in a delay topic's batches.
 
 The leader writes two times into a batch's header. The maximum timestamp is its clock
 (LogAppendTime), from which `deliver-after` counts. The base timestamp, which clients ignore in such
-a batch, differs from it by the room's default delay. So due times follow from the stored bytes
-alone, whatever the topic's settings are later. In a batch that a broker has passed on, it is the
-earlier of the two (feature level 9): a `deliver-at` in the past counts as served there, and gets
-the default delay too. It is 0 in the copy of a kept record.
+a batch, differs from it by the delay topic's default delay. So due times follow from the stored
+bytes alone, whatever the topic's settings are later. In a batch that a broker has passed on, it is
+the earlier of the two (feature level 9): a `deliver-at` in the past counts as served there, and
+gets the default delay too. It is 0 in the copy of a kept record.
 
 A record's *body* is its key, value and headers as they are encoded in a batch. Delivery copies it.
 """

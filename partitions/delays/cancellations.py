@@ -129,14 +129,14 @@ class CancellationWriter:
             if len(rows) <= TIER_FACTOR**level:
                 break
         else:
-            kind, needed = self._page_with_room()
+            kind, needed = self._page_with_space()
             rows |= needed
         note = notes.encode_cancelled(kind, rows)
         write(kind, note)
         self._notes[kind] = note
         self._notes |= dict.fromkeys([tier for tier in notes.CANCELLED_TIERS if tier < kind])
 
-    def _page_with_room(self) -> tuple[int, dict[int, int]]:
+    def _page_with_space(self) -> tuple[int, dict[int, int]]:
         used = [kind for kind in self._pages if self._notes[kind] is not None]
         unused = [kind for kind in self._pages if self._notes[kind] is None]
         for kind in used[:_PAGES_TRIED] + unused + used[_PAGES_TRIED:]:

@@ -1,7 +1,7 @@
-"""The leader of a room's partition delivers its records, one step at a time.
+"""The leader of a delay topic's partition delivers its records, one step at a time.
 
 1. It takes the records that are due, and finds those that the target would refuse.
-2. It commits a *plan* to the room's log: these records are the batches number m to n.
+2. It commits a *plan* to the delay topic's log: these records are the batches number m to n.
 3. It sends the batches, until the target's leader has committed them. That leader appends no batch
    whose number is not above its log's mark.
 4. The next note says that they are done. Usually that is the plan of the next step.
@@ -160,7 +160,7 @@ class Delivery:
         mark = await self._send(plan, self._batches) if self._batches else number
         if mark > number:
             # Either another leader has gone on, and no note of this one is committed any more, or
-            # a forced recovery has taken entries from the room's log.
+            # a forced recovery has taken entries from the delay topic's log.
             await self._abandon(mark)
             return
         retried = _offsets_in(plan) if plan.is_retry else []
@@ -236,8 +236,8 @@ class Delivery:
         await self._commit(self._plan(target, due, now_ms, reasons))
 
     async def _learn_mark(self, group: int) -> None:
-        """After a forced recovery, the target may have numbers that the room's log has lost. It
-        would take a new batch with such a number for a repetition."""
+        """After a forced recovery, the target may have numbers that the delay topic's log has lost.
+        It would take a new batch with such a number for a repetition."""
         if group not in self._marks:
             ask = partial(self._targets.send, group, self._replica.topic_id, {}, 0)
             self._marks = {group: await Call[int](ask)}
@@ -318,7 +318,8 @@ class Delivery:
             )
 
     async def _commit(self, step: DeliveryStep) -> None:
-        """Write a step to the room's log. If it is not committed, this leadership is over."""
+        """Write a step to the delay topic's log. If it is not committed, this leadership is
+        over."""
         self.state.write_step(step)
         self._unsent = step.plan
         await self.state.committed()
@@ -334,7 +335,9 @@ class Delivery:
         rows = self.state.kept.rows
         self.state.keep([rows[at]._replace(reason=reasons[at]) for at in reasons if at in rows])
         lost = [offset for offset, record in found.items() if record is None]
-        self._end_retries(reasons | dict.fromkeys(lost, "the room's log does not have the record"))
+        self._end_retries(
+            reasons | dict.fromkeys(lost, "the delay topic's log does not have the record")
+        )
         if batches:
             done, self._began_us = self._index.progress, self._reactor.now_us()
             plan = DeliveryPlan(target.group, self._reactor.wall_ms(), done, (), is_retry=True)
@@ -376,11 +379,13 @@ class Delivery:
 
     async def _send(self, plan: DeliveryPlan, batches: dict[int, Packed]) -> int:
         """Return the target's mark."""
-        room_id, time_ms = self._replica.topic_id, max(plan.time_ms, self._reactor.wall_ms())
+        delay_topic_id, time_ms = self._replica.topic_id, max(plan.time_ms, self._reactor.wall_ms())
         data = {number: batch.data for number, batch in batches.items()}
         is_first, self._may_have_arrived = not self._may_have_arrived, True
         try:
-            return await Call[int](partial(self._targets.send, plan.group, room_id, data, time_ms))
+            return await Call[int](
+                partial(self._targets.send, plan.group, delay_topic_id, data, time_ms)
+            )
         except NotAppended:
             if is_first:
                 await self._abandon(self.state.step.number)

@@ -1,8 +1,9 @@
-"""The records that the target has refused, which a room keeps until they are retried or dropped.
+"""The records that the target has refused, which a delay topic keeps until they are retried or
+dropped.
 
 Each has a row in one of several notes, the *pages*, and a change writes only the pages that it
 concerns. A row is written before the plan that leaves its record out. That plan may be lost or
-withdrawn, so the row only counts when the room's progress has passed the record.
+withdrawn, so the row only counts when the delay topic's progress has passed the record.
 """
 
 from __future__ import annotations
@@ -60,7 +61,7 @@ class KeptRecords:
     def change(self, stored: Iterable[Refusal] = (), removed: Iterable[int] = ()) -> None:
         """Add, replace and remove rows. Raises KafkaError, maybe after some pages were written."""
         changes: dict[int, dict[int, Refusal | None]] = {}
-        former, free = self._pages[notes.REFUSED], self._page_with_room()
+        former, free = self._pages[notes.REFUSED], self._page_with_space()
         stored, removed = list(stored), list(removed)
         if former and (stored or removed):
             self._replace_former_note(free)
@@ -74,7 +75,7 @@ class KeptRecords:
         for kind, changed in changes.items():
             self._change_page(kind, changed)
 
-    def _page_with_room(self) -> int:
+    def _page_with_space(self) -> int:
         return min(notes.KEPT_PAGES, key=lambda kind: len(self._pages[kind]) // PAGE_ROWS)
 
     def _replace_former_note(self, kind: int) -> None:

@@ -1,6 +1,6 @@
 """Moves kept records out of retention's way.
 
-The leader appends a copy of each to the room, in a batch that the index skips. When that is
+The leader appends a copy of each to the delay topic, in a batch that the index skips. When that is
 committed, the record's row points to the copy. A copy without a row is never read.
 """
 

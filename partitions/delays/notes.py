@@ -1,4 +1,4 @@
-"""What a waiting room writes into its own log, as entries without offsets.
+"""What a delay topic writes into its own log, as entries without offsets.
 
 The latest note of each kind counts. A note only concerns records before it, so it may go with its
 segment: by then they are all below the log's start.
@@ -59,7 +59,7 @@ class DeliveryPlan(NamedTuple):
 
 
 class DeliveryStep(NamedTuple):
-    """How far the room is."""
+    """How far the delay topic is."""
 
     number: int = 0
     done: DeliveryProgress = NO_PROGRESS

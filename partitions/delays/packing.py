@@ -1,7 +1,8 @@
 """Makes batches of the records that are due.
 
 Neighbours in the order of delivery share a batch if they came in one, and it has that batch's
-codec. Consumers of a share group acquire whole batches, so they are served as without the room.
+codec. Consumers of a share group acquire whole batches, so they are served as without the delay
+topic.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ class Packed(NamedTuple):
     """A batch that has no time and no producer yet."""
 
     offsets: list[int]
-    """Its records have these offsets in the room."""
+    """Its records have these offsets in the delay topic."""
     data: bytearray
 
 

@@ -1,4 +1,4 @@
-"""Which records of a waiting room are done, in a few numbers however many there are.
+"""Which records of a delay topic are done, in a few numbers however many there are.
 
 Records are delivered in the order of their keys, (due time, offset). One cursor in that order is
 not enough, because a record may arrive with a time that the cursor has passed. So a cursor only
@@ -20,7 +20,7 @@ LAST_KEY: Final[Key] = (UNBOUNDED, UNBOUNDED)
 STEPS_MAX: Final = 16
 """With so many steps, the records below the last horizon are delivered before any newer one."""
 STORED_STEPS_MAX: Final = 2 * STEPS_MAX
-"""The copy of a room also has a step for the start of the original's log."""
+"""The copy of a delay topic also has a step for the start of the original's log."""
 _VERSION: Final = b"\x01"
 _STEP: Final = Struct(">qqq")
 
@@ -52,7 +52,7 @@ class DeliveryProgress(NamedTuple):
         return below
 
     def is_done(self, due_ms: int, offset: int) -> bool:
-        """Has this record left the waiting room?"""
+        """Has this record left the delay topic?"""
         return offset < self.done_below((due_ms, offset))
 
     def with_step(self, horizon: int, cursor: Key) -> DeliveryProgress:
@@ -87,11 +87,11 @@ def decode_progress(data: bytes) -> DeliveryProgress:
     """Raises ValueError for anything that `encode_progress` does not write."""
     count, rest = divmod(len(data) - 1, _STEP.size)
     if data[:1] != _VERSION or rest or count > STORED_STEPS_MAX:
-        raise ValueError(f"these {len(data)} bytes are not the progress of a waiting room")
+        raise ValueError(f"these {len(data)} bytes are not the progress of a delay topic")
     steps = [
         ProgressStep(horizon, (due, offset)) for horizon, due, offset in _STEP.iter_unpack(data[1:])
     ]
     progress = DeliveryProgress(tuple(steps))
     if NO_PROGRESS.union(progress) != progress:
-        raise ValueError("the steps of a waiting room's progress are out of order")
+        raise ValueError("the steps of a delay topic's progress are out of order")
     return progress

@@ -1,4 +1,5 @@
-"""The state of a room's partition as its leader changes it: steps, cancellations, kept records.
+"""The state of a delay topic's partition as its leader changes it: steps, cancellations, kept
+records.
 
 A note counts here from its proposal on, because whatever depends on it is committed after it.
 """
@@ -8,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 
-from metadata.cluster.feature_levels import ROOM_STATE
+from metadata.cluster.feature_levels import DELAY_TOPIC_STATE
 from metadata.settings.kinds import FILLING
 from partitions.delays import notes
 from partitions.delays.cancellations import CANCELLED_MAX, FORMER_CANCELLED_MAX, CancellationWriter
@@ -52,7 +53,7 @@ class LeaderState:
     @property
     def has_new_formats(self) -> bool:
         """Does the cluster's feature level allow what release 857b1237 cannot read?"""
-        return self._level() >= ROOM_STATE
+        return self._level() >= DELAY_TOPIC_STATE
 
     @property
     def kept(self) -> KeptRecords:
@@ -97,7 +98,7 @@ class LeaderState:
             raise _deposed()
 
     def write_step(self, step: DeliveryStep) -> None:
-        """Propose the note that says how far the room is."""
+        """Propose the note that says how far the delay topic is."""
         self._write(notes.STEP, notes.encode_step(step))
         self.step = step
 
@@ -161,7 +162,7 @@ class LeaderState:
             raise KafkaError(ErrorCode.POLICY_VIOLATION, text)
         kept.change(refused, accepted)
 
-    # --- the state of another room, of which this one is a copy
+    # --- the state of another delay topic, of which this one is a copy
 
     def merge_kept(self, theirs: Sequence[Refusal], offsets: range, done: DeliveryProgress) -> None:
         """Take the rows that the original had among `offsets` when it had come as far as `done`.
@@ -193,12 +194,12 @@ class LeaderState:
         for horizon, cursor in done.steps:
             merged = merged.with_step(min(horizon, self.replica.end_offset), cursor)
         if len(merged.steps) > STORED_STEPS_MAX:
-            text = "this progress does not continue the one that the room has"
+            text = "this progress does not continue the one that the delay topic has"
             raise KafkaError(ErrorCode.INVALID_REQUEST, text)
         if merged != self.step.done:
             self.write_step(DeliveryStep(self.step.number, merged))
 
 
 def _deposed() -> KafkaError:
-    text = "the room's leadership has moved; what was asked for may still take effect"
+    text = "the delay topic's leadership has moved; what was asked for may still take effect"
     return KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, text)

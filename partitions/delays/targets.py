@@ -1,4 +1,4 @@
-"""What a waiting room needs of its target, on whichever broker that is."""
+"""What a delay topic needs of its target, on whichever broker that is."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ class Target(NamedTuple):
     group: int
     bytes_max: int
     """It takes no larger batch."""
-    partitions_without_room: int
-    """Its topic has so many partitions more than the room."""
+    extra_partitions: int
+    """Its topic has so many partitions more than the delay topic."""
 
 
 class NotAppended(KafkaError):
@@ -31,10 +31,10 @@ class Targets(Protocol):
     def feature_level(self) -> int:
         """Return the cluster's feature level."""
 
-    def rules(self, room: PartitionReplica) -> TopicConfig:
-        """Return the room's settings, with the target's rules for records added."""
+    def rules(self, delay_topic: PartitionReplica) -> TopicConfig:
+        """Return the delay topic's settings, with the target's rules for records added."""
 
-    def find(self, room: PartitionReplica) -> Target:
+    def find(self, delay_topic: PartitionReplica) -> Target:
         """Raises KafkaError with a reason that tells an operator what to do."""
 
     def bytes_max(self, group: int) -> int:
@@ -50,7 +50,7 @@ class Targets(Protocol):
     def send(
         self,
         group: int,
-        room_id: bytes,
+        delay_topic_id: bytes,
         batches: Mapping[int, bytearray],
         time_ms: int,
         done: Callable[[int | KafkaError], None],

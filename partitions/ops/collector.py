@@ -71,7 +71,7 @@ def collect(sources: Sources) -> Iterator[Rows | None]:
     yield from _copies(seen)
     yield from _led(sources, seen)
     yield from compaction.rows(sources.compactions, sources.manager.replicas)
-    yield from delays.rows(sources.rooms)
+    yield from delays.rows(sources.delay_partitions)
     yield from disk_reads.rows(sources.manager.readers)
     yield from disk_writes.rows(sources.engine.write_back)
     yield from stored_data.rows(sources.scrub(), sources.manager.files.tables)

@@ -1,4 +1,4 @@
-"""Metrics of waiting rooms, from the leaders of their partitions."""
+"""Metrics of delay topics, from the leaders of their partitions."""
 
 from __future__ import annotations
 
@@ -6,25 +6,25 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Final
 
-from partitions.delays.room import Rooms
+from partitions.delays.replicas import DelayPartitions
 from raftlog.metrics.exposition import Rows, one
 
 TOPICS_MAX: Final = 1000
-"""Rooms with rows of their own."""
+"""Delay topics with rows of their own."""
 
 
-def rows(rooms: Rooms) -> Iterator[Rows | None]:
+def rows(delay_partitions: DelayPartitions) -> Iterator[Rows | None]:
     """None where other tasks may run."""
     waiting, overdue, kept = Counter[str](), Counter[str](), Counter[str]()
-    for room in rooms.led():
-        backlog = room.backlog()
-        waiting[room.replica.topic] += backlog.waiting
-        overdue[room.replica.topic] += backlog.overdue
-        kept[room.replica.topic] += room.kept_count()
+    for delay_partition in delay_partitions.led():
+        backlog = delay_partition.backlog()
+        waiting[delay_partition.replica.topic] += backlog.waiting
+        overdue[delay_partition.replica.topic] += backlog.overdue
+        kept[delay_partition.replica.topic] += delay_partition.kept_count()
         yield None
     topics = sorted(waiting)[:TOPICS_MAX]
     yield Rows("quorate_delay_waiting_records", lambda: [((t,), waiting[t]) for t in topics])
     yield Rows("quorate_delay_overdue_records", lambda: [((t,), overdue[t]) for t in topics])
     yield Rows("quorate_delay_kept_records", lambda: [((t,), kept[t]) for t in topics])
-    yield one("quorate_delay_delivered_records_total", rooms.totals.delivered)
-    yield one("quorate_delay_refused_records_total", rooms.totals.refused)
+    yield one("quorate_delay_delivered_records_total", delay_partitions.totals.delivered)
+    yield one("quorate_delay_refused_records_total", delay_partitions.totals.refused)

@@ -12,7 +12,7 @@ from partitions.coordinators.groups.coordinators import GroupCoordinators
 from partitions.coordinators.groups.share.leader import ShareLeader
 from partitions.coordinators.groups.share.state_coordinators import ShareStateCoordinators
 from partitions.coordinators.transactions.coordinators import TransactionCoordinators
-from partitions.delays.room import Rooms
+from partitions.delays.replicas import DelayPartitions
 from partitions.health_causes import HealthWarning
 from partitions.ops.health import CertificateExpiry, ReadinessFacts
 from partitions.ops.high_watermarks import HighWatermarks
@@ -89,7 +89,7 @@ class Sources:
     failed_logins: Callable[[], Mapping[str, int]]
     """For each listener with logins."""
     certificates: Callable[[], Iterable[CertificateExpiry]]
-    rooms: Rooms
+    delay_partitions: DelayPartitions
     properties: Properties | None = None
     """Of the broker's directory."""
     store: Callable[[], Member | None] = lambda: None

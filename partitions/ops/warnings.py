@@ -20,17 +20,17 @@ from partitions.ops.health import CertificateExpiry
 from raftlog.engine.network.certificates import EXPIRES_SOON
 from raftlog.engine.network.refusals import Refusal
 
-ROOMS_MAX = 20
-"""Warnings about waiting rooms that a broker tells."""
+DELAY_TOPICS_MAX = 20
+"""Warnings about delay topics that a broker tells."""
 SHARE_GROUPS_MAX = 20
 
 
 def of_idle_delays(topics: Iterable[str]) -> Iterator[HealthWarning]:
-    """For the ordinary topics that producers take for waiting rooms."""
+    """For the ordinary topics that producers take for delay topics."""
     for topic in topics:
         yield HealthWarning(
             Cause.IDLE_DELAY,
-            f"{topic} gets records with a delay, but is no waiting room, so they are not "
+            f"{topic} gets records with a delay, but is not a delay topic, so they are not "
             "delivered; save them, delete the topic, and run `quorate delay create`",
             [topic],
         )
@@ -105,25 +105,27 @@ def of_two_replicas(image: MetadataImage) -> Iterator[HealthWarning]:
         yield HealthWarning(Cause.TWO_REPLICAS, text(), reworded=text)
 
 
-def of_rooms(problems: Iterable[tuple[str, str, str]]) -> Iterator[HealthWarning]:
-    """For the waiting rooms that cannot deliver, each with its target and the reason."""
-    for topic, target, problem in sorted(set(problems))[:ROOMS_MAX]:
+def of_delay_topics(problems: Iterable[tuple[str, str, str]]) -> Iterator[HealthWarning]:
+    """For the delay topics that cannot deliver, each with its target and the reason."""
+    for topic, target, problem in sorted(set(problems))[:DELAY_TOPICS_MAX]:
         text = f"the records of {topic} wait, because {problem}"
-        yield HealthWarning(Cause.ROOM, text, [topic, target])
+        yield HealthWarning(Cause.DELAY_TOPIC_STUCK, text, [topic, target])
 
 
-def of_room_contents(keeping: Iterable[str], narrow: Iterable[str]) -> Iterator[HealthWarning]:
-    """For the waiting rooms that keep refused records, and those that lack partitions."""
-    for topic in sorted(keeping)[:ROOMS_MAX]:
+def of_delay_topic_contents(
+    keeping: Iterable[str], narrow: Iterable[str]
+) -> Iterator[HealthWarning]:
+    """For the delay topics that keep refused records, and those that lack partitions."""
+    for topic in sorted(keeping)[:DELAY_TOPICS_MAX]:
         yield HealthWarning(
-            Cause.ROOM_KEEPS,
+            Cause.DELAY_TOPIC_KEEPS,
             f"{topic} keeps records that its target has refused; see them with `quorate delay list "
             f"{shell_word(topic)} --refused`, and retry or drop them",
             [topic],
         )
-    for topic in sorted(narrow)[:ROOMS_MAX]:
+    for topic in sorted(narrow)[:DELAY_TOPICS_MAX]:
         yield HealthWarning(
-            Cause.ROOM_SPLITS_KEYS,
+            Cause.DELAY_TOPIC_SPLITS_KEYS,
             f"{topic} has fewer partitions than its target, so a key's delayed records reach "
             f"another partition than its others; add partitions to {topic}",
             [topic],

@@ -99,15 +99,15 @@ class DiskUsage(NamedTuple):
     replicas: tuple[ReplicaOnDisk, ...]
 
 
-class WaitingRoom(Protocol):
-    """What the replica of a waiting room has in addition (`partitions.delays`)."""
+class DelayHooks(Protocol):
+    """What the replica of a delay topic has in addition (`partitions.delays`)."""
 
     def rules(self) -> TopicConfig:
         """Return the settings by which producers' records are checked: also the target's."""
 
     def stamp(self, batch: memoryview, writer: Writer) -> int:
-        """Write the leader's clock into a new batch, and return it. Raises KafkaError if the room
-        keeps too many refused records."""
+        """Write the leader's clock into a new batch, and return it. Raises KafkaError if the delay
+        topic keeps too many refused records."""
 
     def kept_from(self) -> int:
         """Retention must not remove this offset or later ones. If kept records are the reason,
@@ -282,15 +282,15 @@ class Replica(Protocol):
     def histories(self) -> list[History]:
         """Where the log begins, and where it went on after each rewind."""
 
-    room: WaitingRoom | None
+    delay_partition: DelayHooks | None
 
     def close_for(self, duration_us: int) -> None:
-        """Refuse batches for this time, or until the topic is a waiting room."""
+        """Refuse batches for this time, or until the topic is a delay topic."""
 
     def append_delivered(
         self, batches: Sequence[memoryview], on_done: Callable[[AppendOutcome], None]
     ) -> int:
-        """Append those of a waiting room's batches whose numbers are above its last sequence.
+        """Append those of a delay topic's batches whose numbers are above its last sequence.
         Returns the new last sequence; `on_done` runs later, when that is committed. Raises
         KafkaError. A batch with the number 0 can be refused like a new one, but is never
         appended."""

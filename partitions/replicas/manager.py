@@ -23,7 +23,7 @@ from metadata.cluster.image import ImageDelta, MetadataImage, Partition, Topic
 from metadata.cluster.records import ResourceType
 from metadata.quorum.groups import STATE_DIRECTORIES
 from metadata.settings import BrokerLayers, TopicConfig, topic_config
-from metadata.settings.kinds import WAITING_ROOM
+from metadata.settings.kinds import DELAY_TOPIC
 from metadata.settings.tiering import restored_offsets
 from partitions.object_stores.seam import ObjectStore
 from partitions.replicas.catch_up import CatchUp, CatchUpSettings
@@ -168,8 +168,8 @@ class ReplicaManager:
         )
         """Called when the assignment of a partition that is led here has changed, and for every
         partition after `on_leadership`."""
-        self.on_room: Callable[[PartitionReplica], None] = lambda replica: None
-        """Called for each running replica of a waiting room, maybe more than once."""
+        self.on_delay_replica: Callable[[PartitionReplica], None] = lambda replica: None
+        """Called for each running replica of a delay topic, maybe more than once."""
         self._is_current, self._was_current = is_current, False
         self._removing: Counter[int] = Counter()
         """Groups whose directories are not removed yet. They cannot be created again before."""
@@ -626,12 +626,12 @@ class ReplicaManager:
         )
         self.catch_up.limit(replica.group_handle, replica.partition, replica.config)
         self._register(group, replica)
-        self._open_room(replica)
+        self._open_delay_topic(replica)
 
-    def _open_room(self, replica: PartitionReplica) -> None:
-        """An outdated image may have a former target, or a former room of the same name."""
-        if replica.config.kind is WAITING_ROOM and self._was_current:
-            self.on_room(replica)
+    def _open_delay_topic(self, replica: PartitionReplica) -> None:
+        """An outdated image may have a former target, or a former delay topic of the same name."""
+        if replica.config.kind is DELAY_TOPIC and self._was_current:
+            self.on_delay_replica(replica)
 
     def _remove(self, group: int) -> None:
         if group in self.replicas or group in self.offline or group in self.postponed:
@@ -708,7 +708,7 @@ class ReplicaManager:
                 if partition.group in self._engine.groups:
                     self.catch_up.limit(replica.group_handle, replica.partition, config)
             if partition.group in self._engine.groups:
-                self._open_room(replica)
+                self._open_delay_topic(replica)
 
     # --- helpers
 

@@ -15,10 +15,10 @@ from functools import partial
 from metadata.settings import TopicConfig
 from metadata.settings.kinds import (
     CLOSING,
+    DELAY_TOPIC,
     OPEN,
     OPENING,
     RESTORING,
-    WAITING_ROOM,
     Retention,
     TopicState,
     Writer,
@@ -44,10 +44,10 @@ from partitions.replicas.interface import (
     NO_TIMESTAMP,
     ActiveProducer,
     AppendOutcome,
+    DelayHooks,
     EpochEnd,
     TimestampedOffset,
     TrimOutcome,
-    WaitingRoom,
 )
 from partitions.replicas.min_insync import InsyncGate, above_majority, has_one_voter
 from partitions.replicas.offline import storage_error
@@ -91,19 +91,6 @@ class PartitionReplica:
     """Implements `interface.Replica` for handlers and `engine.Application` for the group."""
 
     __slots__ = (
-        "config",
-        "creation",
-        "group_handle",
-        "high_watermark",
-        "is_leader",
-        "leader_epoch",
-        "log",
-        "partition",
-        "room",
-        "topic",
-        "topic_id",
-        "traffic",
-        "uploads",
         "_admitted",
         "_closed_until_us",
         "_failed",
@@ -112,6 +99,19 @@ class PartitionReplica:
         "_led",
         "_reactor",
         "_watchers",
+        "config",
+        "creation",
+        "delay_partition",
+        "group_handle",
+        "high_watermark",
+        "is_leader",
+        "leader_epoch",
+        "log",
+        "partition",
+        "topic",
+        "topic_id",
+        "traffic",
+        "uploads",
     )
 
     def __init__(
@@ -138,7 +138,7 @@ class PartitionReplica:
         self.leader_epoch = -1
         self.high_watermark = max(log.log_start_offset, log.snapshot().position.offset)
         self.traffic = Traffic()
-        self.room: WaitingRoom | None = None
+        self.delay_partition: DelayHooks | None = None
         self.group_handle: Group
         self._admitted: tuple[Writer, ...] = ()
         """These writers need no look at the table until the settings or the state change."""
@@ -210,8 +210,8 @@ class PartitionReplica:
     @property
     def state(self) -> TopicState:
         """The topic's state, unless this replica knows better."""
-        if self.room is None:
-            if self.config.kind is WAITING_ROOM:
+        if self.delay_partition is None:
+            if self.config.kind is DELAY_TOPIC:
                 return OPENING
             if self._closed_until_us and self._reactor.now_us() < self._closed_until_us:
                 return CLOSING
@@ -223,8 +223,8 @@ class PartitionReplica:
         rules = self.config.kind.retention, self.state.retention
         if Retention.NOTHING in rules:
             return 0
-        if Retention.NO_WAITING_RECORD in rules and self.room is not None:
-            return self.room.kept_from()
+        if Retention.NO_WAITING_RECORD in rules and self.delay_partition is not None:
+            return self.delay_partition.kept_from()
         return self.end_offset
 
     def _admit(self, writer: Writer, acks: int = -1) -> int:
@@ -261,7 +261,10 @@ class PartitionReplica:
                 return self._answer_duplicate(duplicate, wanted, on_done if waits else None)
         self._guard.take(len(batch))
         append_time = NO_TIMESTAMP
-        if self.room is not None or self.config.message_timestamp_type == "LogAppendTime":
+        if (
+            self.delay_partition is not None
+            or self.config.message_timestamp_type == "LogAppendTime"
+        ):
             append_time = self._set_time(batch, writer)
             header = parse_header(batch)
         outcome = self._write(batch, header, append_time, wanted, on_done if waits else None)
@@ -269,8 +272,8 @@ class PartitionReplica:
         return None if waits else outcome
 
     def _set_time(self, batch: memoryview, writer: Writer) -> int:
-        if self.room is not None:
-            return self.room.stamp(batch, writer)
+        if self.delay_partition is not None:
+            return self.delay_partition.stamp(batch, writer)
         now_ms = self._reactor.wall_ms()
         set_append_time(batch, now_ms)
         return now_ms
@@ -284,7 +287,10 @@ class PartitionReplica:
         new = batches[bisect_right(numbers, last_sequence) :]
         if offered := (batches if numbers == [0] else new):
             self._guard.take(sum(map(len, offered)))
-            if self.room is not None or self.config.message_timestamp_type == "LogAppendTime":
+            if (
+                self.delay_partition is not None
+                or self.config.message_timestamp_type == "LogAppendTime"
+            ):
                 for batch in offered:
                     self._set_time(batch, Writer.DELIVERY)
         for batch in new:
@@ -505,9 +511,11 @@ class PartitionReplica:
 
     def _offer(self, control: bytes) -> None:
         """Propose a CONTROL entry that the next check would propose again, unless one of its kind
-        is under way. A waiting room may ask for a trim only once."""
+        is under way. A delay topic may ask for a trim only once."""
         pending = self.log.states.controls
-        if self.is_leader and (self.room is not None or not pending.has_kind_of(control)):
+        if self.is_leader and (
+            self.delay_partition is not None or not pending.has_kind_of(control)
+        ):
             with suppress(NotLeader, Overloaded, GroupOffline):
                 self.group_handle.propose(EntryKind.CONTROL, 0, control)
 
@@ -624,13 +632,13 @@ class PartitionReplica:
 
     def retire(self) -> None:
         """The topic was deleted: stop serving and notify watchers."""
-        self._close_room()
+        self._close_delay_topic()
         self._resign()
         self._watchers.wake()
 
-    def _close_room(self) -> None:
-        if self.room is not None:
-            self.room.close()
+    def _close_delay_topic(self) -> None:
+        if self.delay_partition is not None:
+            self.delay_partition.close()
 
     def _resign(self) -> None:
         if self.is_leader:
@@ -776,7 +784,7 @@ class PartitionReplica:
 
     def offline(self, reason: str) -> None:
         """The group is offline: notify watchers later in the pass."""
-        self._close_room()
+        self._close_delay_topic()
         self._resign()
         self._failed(self, reason)
         self._reactor.call_soon(self._watchers.wake)

@@ -1,4 +1,4 @@
-"""`quorate delay`, and how the commands that send find a waiting room."""
+"""`quorate delay`, and how the commands that send find a delay topic."""
 
 from __future__ import annotations
 
@@ -39,9 +39,9 @@ def later(key: bytes | None, after: bytes, value: bytes = b"v") -> Record:
     return Record(key=key, value=value, headers=(("deliver-after", after),))
 
 
-def write(broker, room: str, partition: int, *some: Record) -> None:
+def write(broker, delay_topic: str, partition: int, *some: Record) -> None:
     batch = build_batch([x._replace(offset=n) for n, x in enumerate(some)], base_timestamp=1)
-    broker.run(records.produce(broker.client, TopicPartition(room, partition), bytes(batch)))
+    broker.run(records.produce(broker.client, TopicPartition(delay_topic, partition), bytes(batch)))
 
 
 def as_json(quorate, *words):
@@ -103,12 +103,12 @@ def test_refused_records_are_listed_retried_and_dropped(quorate, broker):
     assert as_json(quorate, "delay", "retry", "t", "--all") == []
 
 
-def test_delayed_records_go_to_the_room_or_nowhere(quorate, broker, sent, tmp_path):
+def test_delayed_records_go_to_the_delay_topic_or_nowhere(quorate, broker, sent, tmp_path):
     lines = tmp_path / "lines"
     lines.write_text('{"value": "x", "headers": [["deliver-after", "0"], ["own", "1"]]}\n')
     produce = ("produce", "t", "--input", "json", "-f", str(lines))
     assert "`quorate delay create t`" in quorate(*produce, "--delay", "1h").err
-    quorate("delay", "create", "t", "--room", "later", "--max-delay", "1d")
+    quorate("delay", "create", "t", "--delay-topic", "later", "--max-delay", "1d")
     assert "longer than delay.max.ms" in quorate(*produce, "--delay", "2d").err
     assert not sent
     assert quorate(*produce, "--delay", "1h").code == 0
@@ -149,7 +149,7 @@ def test_a_queue_with_a_backoff_and_delayed_messages(quorate, broker, sent):
     assert settings() == ("10000", "3")
     assert quorate("queue", "alter", "jobs", "--backoff", "1m", "--backoff-factor", "1.5").code == 0
     assert settings() == ("60000", "3")
-    assert "created the waiting room" in quorate("queue", "send", "jobs", "x", "--delay", "1h").err
+    assert "created the delay topic" in quorate("queue", "send", "jobs", "x", "--delay", "1h").err
     assert sent == [("delay.jobs", [Outgoing(None, b"x", [("deliver-after", b"1h")])])]
     write(broker, "delay.jobs", 0, later(None, b"1h"))
     (row,) = as_json(quorate, "queue", "list")

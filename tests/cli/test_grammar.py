@@ -39,7 +39,7 @@ OTHER_VERBS = {
         backup prune, backup restore, mirror promote""",
     "it prints one value for a script": "container rack",
     "it handles messages, and not the queue": "queue send, queue dead-letters",
-    "it handles records, and not the room": "delay cancel, delay retry, delay drop",
+    "it handles records, and not the delay topic": "delay cancel, delay retry, delay drop",
     "it prints something to keep, and asks no server": """
         storage random-id, monitoring dashboard, monitoring rules""",
 }

@@ -39,12 +39,15 @@ def test_lists_begin_with_the_topics_of_users():
 
 def test_a_hidden_topic_takes_no_cause_away():
     warnings = [
-        HealthWarning(Cause.ROOM, "the target secret of open is gone", ["open", "secret"]),
+        HealthWarning(
+            Cause.DELAY_TOPIC_STUCK, "the target secret of open is gone", ["open", "secret"]
+        ),
         HealthWarning(Cause.MOVE, "open-0 cannot move", ["open"]),
         of_partitions(Cause.WRITES_REFUSED, "writes fail", [("secret", 0), ("open", 1)]),
     ]
     assert dict(told(2, warnings, lambda topic: topic == "open")) == {
-        Cause.ROOM: "broker 2 finds waiting_room_stuck for 1 topic that you may not describe",
+        Cause.DELAY_TOPIC_STUCK: "broker 2 finds waiting_room_stuck for 1 topic that you may not "
+        "describe",
         Cause.MOVE: "open-0 cannot move",
         Cause.WRITES_REFUSED: "writes fail: open-1 and 1 partition that you may not describe",
     }

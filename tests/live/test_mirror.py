@@ -73,14 +73,15 @@ def test_a_mirror_of_the_last_release_goes_on_and_a_group_continues_after_the_pr
                 mirror.kill()
     quorate.succeeds("produce", TOPIC, stdin=b"new\n")
     assert quorate.succeeds(*consume) == "3\n4\nnew\n"
-    # The release made an ordinary topic of the room. With a state, --redeliver repeats nothing.
+    # The release made an ordinary topic of the delay topic. With a state, --redeliver repeats
+    # nothing.
     quorate.succeeds("produce", REMINDED, "--delay", "1ms", stdin=b"new")
     assert quorate.succeeds("consume", REMINDED, "--max-messages", "2") == "arrived\nnew\n"
     assert "waits" in quorate.succeeds("delay", "list", REMINDED)
 
 
 @pytest.mark.guard
-def test_a_room_in_a_source_of_the_last_release_is_redelivered_on_request(tmp_path):
+def test_a_delay_topic_in_a_source_of_the_last_release_is_redelivered_on_request(tmp_path):
     old = Broker(tmp_path / "old", 8, released_code("857b1237", tmp_path / "release"))
     new = Broker(tmp_path / "new", 9)
     source = f"--from {old.address}"

@@ -65,14 +65,16 @@ def ask(broker, *words, code=0):
     return json.loads(done.stdout)
 
 
-def state(broker, topic, room):
+def state(broker, topic, delay_topic):
     """Return the delivered values, and how many records wait."""
-    (described,) = ask(broker, "delay", "describe", room)
+    (described,) = ask(broker, "delay", "describe", delay_topic)
     return broker.quorate("consume", topic, "--until-end").split(), described["waiting"]
 
 
 @pytest.mark.parametrize(("commit", "has_state"), [("857b1237", False), ("0a0a19cc", True)])
-def test_rules_and_a_half_delivered_room_are_restored_and_continued(tmp_path, commit, has_state):
+def test_rules_and_a_half_delivered_delay_topic_are_restored_and_continued(
+    tmp_path, commit, has_state
+):
     source, target = (Broker(tmp_path / name, 9) for name in ("source", "target"))
     old, url = copy.copy(source), tmp_path / "backup"
     old.code = released_code(commit, tmp_path / "former")

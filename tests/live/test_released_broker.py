@@ -49,7 +49,7 @@ def test_commands_take_the_former_ways_or_say_what_is_lacking(tmp_path):
 
 
 @pytest.mark.guard
-def test_a_room_of_857b1237_delivers_what_it_holds_once(tmp_path):
+def test_a_delay_topic_of_857b1237_delivers_what_it_holds_once(tmp_path):
     broker = Broker(tmp_path / "data", 8, released_code("857b1237", tmp_path / "former"))
     format_directory(broker, broker)
     waiting = [str(number) for number in range(9000)]

@@ -275,7 +275,7 @@ def write_share_group(broker: Broker) -> None:
         wait_for(lambda: reading.offset_at(broker, "dlq.jobs", 0, -1), PATIENCE_S, "a dead letter")
 
 
-def write_room(broker: Broker) -> None:
+def write_delay_topic(broker: Broker) -> None:
     """One record is delivered, one is cancelled, and one waits for an hour."""
     create(broker, "reminders")
     broker.quorate("delay", "create", "reminders")
@@ -326,7 +326,7 @@ def write(broker: Broker) -> dict[str, Any]:
         if level >= 7:
             produce(broker, "stamped", batch(4, size=50_000))  # The write-ahead log refers to it.
         if level >= 8:
-            write_room(broker)
+            write_delay_topic(broker)
             write_backup(broker)
         process.kill()
     return notes

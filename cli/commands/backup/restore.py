@@ -90,7 +90,7 @@ COLUMNS = {
 @click.option(
     "--redeliver",
     is_flag=True,
-    help="A waiting room whose progress is not in the backup delivers all its records again.",
+    help="A delay topic whose progress is not in the backup delivers all its records again.",
 )
 @click.option("--dry-run", is_flag=True, help="Only show the plan.")
 @passphrase_option

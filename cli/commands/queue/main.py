@@ -9,7 +9,7 @@ from typing import Any
 
 import click
 
-from cli.commands.delaying import Delay, delay_options, room_for, warn_of_idle_headers
+from cli.commands.delaying import Delay, delay_options, delay_topic_for, warn_of_idle_headers
 from cli.commands.produce import Tally, reader, send_all
 from cli.commands.queue.dead_letters import dead_letters
 from cli.commands.queue.queues import SENT_S, sender
@@ -220,7 +220,7 @@ def send(
     """Send messages: the arguments, or each line of standard input or of a file.
 
     Exits with 0 only if all of them are on the disks of a majority. `quorate produce` has more
-    options, and works as well. --delay and --at create the queue's waiting room if it has none.
+    options, and works as well. --delay and --at create the queue's delay topic if it has none.
     """
     name = name.partition(":")[0]
     run(target, require_queue, name)
@@ -230,7 +230,7 @@ def send(
     lines: Iterable[Outgoing] = given or reader(source, "text", how)
     warn_of_idle_headers(name, headers, target)
     if delay is not None:
-        name, lines = room_for(name, delay, target, creates=True), delay.applied(lines)
+        name, lines = delay_topic_for(name, delay, target, creates=True), delay.applied(lines)
     send_all(sender(name, target), name, -1, common, lines, Tally(), SENT_S, output)
 
 
@@ -244,7 +244,7 @@ def list_queues(names: tuple[str, ...], output: str, target: Target) -> None:
     Of the open ones, workers have locked some now, and some are in backoff after a failed delivery:
     the brokers' admin.listener tells how many, `-` if it does not. Rejected messages are done, too.
     Expired ones were deleted by retention or a trim before they were done. Delayed messages are in
-    the queue's waiting room, and not open yet; the time of the overdue ones among them has passed.
+    the queue's delay topic, and not open yet; the time of the overdue ones among them has passed.
 
     A queue is FULL if a limit keeps its workers from further messages; a note says which.
 
@@ -273,10 +273,10 @@ def list_queues(names: tuple[str, ...], output: str, target: Target) -> None:
 async def _rows(client: Client, names: tuple[str, ...]) -> list[dict[str, Any]]:
     queues, rows = [await find_queue(client, name) for name in names], []
     queues = queues or await all_queues(client, await require_queue(client))
-    rooms = await delays.all_rooms(client, [each.topic for each in queues])
+    delay_topics = await delays.all_delay_topics(client, [each.topic for each in queues])
     for each in queues:
         with doing(f"asking for the progress of group {each.group!r}", COORDINATOR):
-            rows.append(await stats_of(client, each, rooms=rooms))
+            rows.append(await stats_of(client, each, delay_topics=delay_topics))
     return rows
 
 

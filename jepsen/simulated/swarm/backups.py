@@ -83,7 +83,7 @@ class Backups(Copying):
             self._findings.add("false-success", f"a recovery point is not whole: {text}")
 
     async def finish(self, topics: Sequence[str]) -> None:
-        topics = await self._add_rooms(topics)
+        topics = await self._add_delay_topics(topics)
         is_whole = self._random.random() < 0.5
         choice = Choice() if is_whole else Choice(topics=dict.fromkeys([*topics, READ]))
         options = Options(replication_factor=1, passphrase=self._passphrase)
@@ -105,7 +105,7 @@ class Backups(Copying):
                 raise Violation("refused-command", f"`backup {name}` never succeeds")
         if closed := await imports.sources(self._new, [*topics, READ]):
             self._findings.add("false-success", f"the restore has not opened {sorted(closed)}")
-        await self._context.pause(1)  # a room that repeats deliveries does so now
+        await self._context.pause(1)  # a delay topic that repeats deliveries does so now
         for topic in (*topics, READ):
             await self._compare(topic)
         if is_whole:

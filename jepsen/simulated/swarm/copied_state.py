@@ -1,4 +1,4 @@
-"""What a copied cluster has besides records and offsets: users, access rules and waiting rooms.
+"""What a copied cluster has besides records and offsets: users, access rules and delay topics.
 
 The checks ask the brokers, and use nothing of the comparison that is under test.
 """
@@ -10,8 +10,8 @@ from random import Random
 from typing import Final
 
 from jepsen.simulated.swarm.commands import newest_image
+from jepsen.simulated.swarm.delay_topics import waiting_in
 from jepsen.simulated.swarm.findings import Findings
-from jepsen.simulated.swarm.rooms import waiting_in
 from metadata.cluster.access_rules import Operation, ResourceType
 from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
 from partitions import wire
@@ -24,7 +24,7 @@ SETTINGS: Final = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users": "User:ANONYMOUS",
 }
-ROOM, REMINDED = "reminders", "reminded"
+DELAY_TOPIC, REMINDED = "reminders", "reminded"
 _NAMES: Final = ("first", "second", "third")
 _ANY, _LITERAL, _ALLOW, _SHA_256 = 1, 3, 3, 1
 
@@ -79,25 +79,27 @@ async def compare_access(source: Client, target: Client, findings: Findings) -> 
             findings.add("false-success", f"the copy lacks {old - new}, and has {new - old}")
 
 
-async def add_room(cluster: SimCluster) -> None:
-    """Create a room with a delivered record, a cancelled one, and one that waits."""
+async def add_delay_topic(cluster: SimCluster) -> None:
+    """Create a delay topic with a delivered record, a cancelled one, and one that waits."""
     client = cluster.client()
     await client.create_topic(REMINDED, 1, 3)
-    await client.create_topic(ROOM, 1, 3, {DELAY_TARGET: REMINDED})
+    await client.create_topic(DELAY_TOPIC, 1, 3, {DELAY_TARGET: REMINDED})
     records = [Record(value=b"v", headers=(("deliver-after", d),)) for d in (b"0s", b"90d", b"90d")]
     batch = build_batch(records, base_timestamp=client.network.wall_ms())
-    await delays.cancel(client, ROOM, 0, [await client.produce(ROOM, 0, bytes(batch)) + 1])
+    await delays.cancel(
+        client, DELAY_TOPIC, 0, [await client.produce(DELAY_TOPIC, 0, bytes(batch)) + 1]
+    )
     await client.network.sleep(1)
 
 
-def rooms_of(cluster: SimCluster) -> dict[str, str]:
-    """Return the target of each room, by the room's name."""
+def delay_topics_of(cluster: SimCluster) -> dict[str, str]:
+    """Return the target of each delay topic, by its name."""
     image = newest_image(cluster)
     settings = {each.name: image.topic_config(each.name) for each in image.topics.values()}
     return {name: own[DELAY_TARGET] for name, own in settings.items() if DELAY_TARGET in own}
 
 
-async def compare_room(
+async def compare_delay_topic(
     source: SimCluster, target: SimCluster, name: str, findings: Findings
 ) -> None:
     """The copy must be bound to its target, and the same records must wait or be kept in it.

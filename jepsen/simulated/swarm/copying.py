@@ -74,13 +74,13 @@ class Copying:
             await copied_state.change_access(client, self._random)
             await self._context.pause(self._random.uniform(0, 1))
 
-    async def _add_rooms(self, topics: Sequence[str]) -> list[str]:
-        """Return these topics, a new one, and the rooms that deliver into them."""
-        await copied_state.add_room(self._source)
+    async def _add_delay_topics(self, topics: Sequence[str]) -> list[str]:
+        """Return these topics, a new one, and the delay topics that deliver into them."""
+        await copied_state.add_delay_topic(self._source)
         topics = [*topics, copied_state.REMINDED]
         return [
             *topics,
-            *[r for r, t in copied_state.rooms_of(self._source).items() if t in topics],
+            *[r for r, t in copied_state.delay_topics_of(self._source).items() if t in topics],
         ]
 
     async def finish(self, topics: Sequence[str]) -> None:
@@ -106,8 +106,8 @@ class Copying:
         return False
 
     async def _compare(self, name: str) -> None:
-        if name in copied_state.rooms_of(self._source):
-            await copied_state.compare_room(self._source, self._target, name, self._findings)
+        if name in copied_state.delay_topics_of(self._source):
+            await copied_state.compare_delay_topic(self._source, self._target, name, self._findings)
             return
         image = newest_image(self._source)
         topic, configs = image.topic(name), image.topic_config(name)
@@ -160,15 +160,15 @@ class Mirroring(Copying):
         return done.is_finished
 
     async def finish(self, topics: Sequence[str]) -> None:
-        names = [*await self._add_rooms(topics), READ, TAKEN]
+        names = [*await self._add_delay_topics(topics), READ, TAKEN]
         await promoted_side.furnish(self._old, READ, self._random)
         await self._mirror()
         # As the manual says, a stopped topic begins again when its copy is deleted.
         for name in sorted(self._stopped & {*names} - {TAKEN}):
             await self._new.delete_topic(name)
         await self._mirror()
-        rooms = copied_state.rooms_of(self._source).items()
-        stopped = self._stopped.union(*[pair for pair in rooms if self._stopped & {*pair}])
+        delay_topics = copied_state.delay_topics_of(self._source).items()
+        stopped = self._stopped.union(*[pair for pair in delay_topics if self._stopped & {*pair}])
         going = [name for name in names if name not in stopped]
         await copied_state.change_access(self._old, self._random)
         if self._is_in_use:
@@ -207,7 +207,7 @@ class Mirroring(Copying):
         obstacles: list[str] = []
         if not await self._repeat(partial(self._promotion, names, obstacles)):
             raise Violation("refused-command", f"`mirror promote` never succeeds: {obstacles}")
-        await self._context.pause(1)  # a room that repeats deliveries does so now
+        await self._context.pause(1)  # a delay topic that repeats deliveries does so now
         for topic in names:
             await self._compare(topic)
 

@@ -16,8 +16,8 @@ from jepsen.faults.clocks import JUMP_S
 from jepsen.histories.operation import FAIL, INFO, OK
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.draw import FEATURES
+from jepsen.simulated.swarm.delay_topics import SIZE_LIMIT, DelayTopicKeeper, waiting_in
 from jepsen.simulated.swarm.findings import Findings
-from jepsen.simulated.swarm.rooms import SIZE_LIMIT, RoomKeeper, waiting_in
 from metadata.settings.delays import DELAY_TARGET
 from partitions.client import ClientError, delays
 from partitions.errors import ErrorCode
@@ -31,7 +31,7 @@ from partitions.testing.reading import bounds, visible
 from partitions.testing.transactions import TransactionalProducer
 
 SCHEMAS: Final = "_schemas"
-ROOM_CONFIGS: Final = {
+DELAY_TOPIC_CONFIGS: Final = {
     "segment.bytes": "2000",
     "segment.ms": "300",
     "retention.ms": "200",
@@ -61,16 +61,16 @@ class _Sent:
 
 
 class Ledger:
-    """One partition, and perhaps a waiting room before it."""
+    """One partition, and perhaps a delay topic before it."""
 
     def __init__(
         self, context: SimulatedContext, name: str, features: Collection[str], random: Random
     ) -> None:
         self.name, self.features = name, features
         self._context, self._cluster, self._random = context, context.cluster, random
-        self._has_room = "room" in features
-        self._entrance = f"{name}-room" if self._has_room else name
-        self.keeper: RoomKeeper | None = None
+        self._has_delay_topic = "room" in features
+        self._entrance = f"{name}-room" if self._has_delay_topic else name
+        self.keeper: DelayTopicKeeper | None = None
         self._sent: list[_Sent] = []
         self._value_bytes_max = random.choice((20, 300, 2500))
         self._identity, self._sequence = ProducerIdentity(), 0
@@ -88,12 +88,12 @@ class Ledger:
             batch = build_batch([record], base_timestamp=client.network.wall_ms())
             await client.produce(SCHEMAS, 0, bytes(batch))
         await client.create_topic(self.name, 1, replicas, configs)
-        if self._has_room:
+        if self._has_delay_topic:
             await client.create_topic(
-                self._entrance, 1, replicas, ROOM_CONFIGS | {DELAY_TARGET: self.name}
+                self._entrance, 1, replicas, DELAY_TOPIC_CONFIGS | {DELAY_TARGET: self.name}
             )
             limit, random = configs.get(SIZE_LIMIT), Random(self._random.random())
-            self.keeper = RoomKeeper(self._context, self._entrance, self.name, limit, random)
+            self.keeper = DelayTopicKeeper(self._context, self._entrance, self.name, limit, random)
 
     # --- writing
 
@@ -119,7 +119,7 @@ class Ledger:
     def _require_reason(self, error: ClientError, sent: _Sent) -> None:
         reasons = [*_TIMED_OUT] if "transactions" in self.features else []
         reasons += [] if sent.is_valid else _BROKEN_RULE
-        reasons += [ErrorCode.MESSAGE_TOO_LARGE] if self._has_room else []
+        reasons += [ErrorCode.MESSAGE_TOO_LARGE] if self._has_delay_topic else []
         reasons += [ErrorCode.INVALID_TIMESTAMP] if self._has_wrong_clocks else []
         if not error.retriable and error.code not in reasons:
             raise Violation("refused-command", f"{self._entrance}: {error}") from error
@@ -192,13 +192,15 @@ class Ledger:
     async def check(self, findings: Findings) -> None:
         """Compare what a consumer sees with what the producer was told."""
         client = self._cluster.client()
-        excused = await self._check_room(client, self.keeper, findings) if self.keeper else ()
+        excused = (
+            await self._check_delay_topic(client, self.keeper, findings) if self.keeper else ()
+        )
         found = await read_whole(client, self.name)
         start = await self._check_start(client, findings) if "retention" in self.features else 0
         numbers = Counter(_number(record) for record in found)
         for record in found:
             sent, where = self._sent[_number(record)], f"{self.name} at offset {record.offset}"
-            has_moved = not self._has_room and sent.offset not in (-1, record.offset)
+            has_moved = not self._has_delay_topic and sent.offset not in (-1, record.offset)
             if (record.key, record.value) != (sent.record.key, sent.record.value) or has_moved:
                 findings.add("changed-record", where)
             if not sent.is_valid or sent.fate == FAIL:
@@ -256,27 +258,34 @@ class Ledger:
                 detail = f"{self.name}: the time of offset {wanted.offset} leads to {offset}"
                 findings.add("skipped-by-time", detail)
 
-    async def _check_room(
-        self, client: SimClient, keeper: RoomKeeper, findings: Findings
+    async def _check_delay_topic(
+        self, client: SimClient, keeper: DelayTopicKeeper, findings: Findings
     ) -> Collection[int]:
-        """Wait for the deliveries. Returns the offsets in the room that need not have arrived."""
-        room, due_us = self._entrance, self._context.now_us() + SETTLE_US
+        """Wait for the deliveries. Returns the offsets in the delay topic that need not have
+        arrived."""
+        delay_topic, due_us = self._entrance, self._context.now_us() + SETTLE_US
         while True:
-            state = await delays.describe(client, room, 0)
+            state = await delays.describe(client, delay_topic, 0)
             is_far = self._has_wrong_clocks and state.next_due_time > state.leader_time + 2000
             if not state.waiting or is_far:
                 break
             if self._context.now_us() > due_us:
-                raise Violation("unsettled", f"{state.waiting} wait in {room}: {state.problem}")
+                raise Violation(
+                    "unsettled", f"{state.waiting} wait in {delay_topic}: {state.problem}"
+                )
             await self._context.pause(0.2)
-        waiting = await waiting_in(client, room)
+        waiting = await waiting_in(client, delay_topic)
         if state.refused_count:
             await keeper.settle()
         findings.checked["rooms"] += 1
         findings.checked["cancelled or dropped records"] += len(keeper.removed)
         findings.checked["retried records"] += len(keeper.retried - keeper.removed)
-        # The broker's word is not enough: a record that waits can be read from the room.
-        stored = {record.offset for record in await read_whole(client, room)} if waiting else set()
+        # The broker's word is not enough: a record that waits can be read from the delay topic.
+        stored = (
+            {record.offset for record in await read_whole(client, delay_topic)}
+            if waiting
+            else set()
+        )
         return (waiting.keys() & stored) | keeper.doubtful
 
 

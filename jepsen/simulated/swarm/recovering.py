@@ -18,8 +18,8 @@ from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.draw import STORM_S
 from jepsen.simulated.mistakes import until
 from jepsen.simulated.starts import any_call
+from jepsen.simulated.swarm.delay_topics import check_recovered_delay_topics
 from jepsen.simulated.swarm.findings import Findings
-from jepsen.simulated.swarm.rooms import check_recovered_rooms
 from partitions import recover
 from partitions.recover.object_store import NO_BUCKET
 from partitions.testing.broker import SimBroker
@@ -101,7 +101,7 @@ def _recover(
 
     _interrupt(broker, force, random)
     _check(alone, broker, first, findings)
-    check_recovered_rooms(alone, broker, findings)
+    check_recovered_delay_topics(alone, broker, findings)
     if any(copy.group == METADATA_GROUP for copy in first.copies):
         for other in survivors:
             _interrupt(other, partial(follow, other), random)

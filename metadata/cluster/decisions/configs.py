@@ -8,7 +8,12 @@ from functools import partial
 from typing import NamedTuple
 
 from metadata.cluster.decisions.decision import Decision
-from metadata.cluster.decisions.delays import bound_id, check_room, check_room_partitions, is_copy
+from metadata.cluster.decisions.delays import (
+    bound_id,
+    check_delay_topic,
+    check_delay_topic_partitions,
+    is_copy,
+)
 from metadata.cluster.decisions.kinds import check_kind, check_registry, survives_replacement
 from metadata.cluster.decisions.tiering import check_store, tier_topic
 from metadata.cluster.decisions.topics import (
@@ -93,9 +98,9 @@ def alter_configs(
         check_registry(resource.name, changed, present, broker)
         require_consistent(after)
         check_kind(resource.name, present, after, broker)
-        check_room(image, resource.name, after, broker)
+        check_delay_topic(image, resource.name, after, broker)
         count = len(require_topic(image, resource.name).partitions)
-        check_room_partitions(image, after, count, ErrorCode.INVALID_CONFIG)
+        check_delay_topic_partitions(image, after, count, ErrorCode.INVALID_CONFIG)
         records += tier_topic(image, resource.name, present, after, broker)
     elif resource.type is not ResourceType.GROUP:
         check_store(image, resource, changed)

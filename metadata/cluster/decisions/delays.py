@@ -1,7 +1,7 @@
-"""The rules of waiting rooms: topics whose records are delivered to a target when they are due.
+"""The rules of delay topics, whose records are delivered to a target when they are due.
 
-A room stays one until it is deleted, so no change of settings abandons records that wait. The
-broker that takes the request checks the client's rights, and that the topic is empty.
+A delay topic stays one until it is deleted, so no change of settings abandons records that wait.
+The broker that takes the request checks the client's rights, and that the topic is empty.
 """
 
 from __future__ import annotations
@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from metadata.cluster.errors import ErrorCode, MetadataError
-from metadata.cluster.feature_levels import ROOM_STATE, require_level
+from metadata.cluster.feature_levels import DELAY_TOPIC_STATE, require_level
 from metadata.cluster.image import MetadataImage, Topic
 from metadata.settings.delays import DELAY_DEFAULT, DELAY_MAX, DELAY_TARGET, DELAY_TARGET_ID
 from metadata.settings.effective import BrokerLayers, topic_config
-from metadata.settings.kinds import WAITING_ROOM, Writer, kind_of
+from metadata.settings.kinds import DELAY_TOPIC, Writer, kind_of
 from metadata.settings.topics import IMPORT_SOURCE
 
 
@@ -36,18 +36,19 @@ def bound_id(image: MetadataImage, target: str) -> str:
 def is_copy(
     image: MetadataImage, present: Mapping[str, str], changes: Mapping[str, str | None]
 ) -> bool:
-    """Is a room being filled after these changes? Then it is not bound to its target, which need
-    not exist yet. Raises UNSUPPORTED_VERSION if the cluster cannot have copies of rooms."""
+    """Is a delay topic being filled after these changes? Then it is not bound to its target, which
+    need not exist yet. Raises UNSUPPORTED_VERSION if the cluster cannot have copies of delay
+    topics."""
     if present.get(IMPORT_SOURCE) or changes.get(IMPORT_SOURCE):
-        require_level(image, ROOM_STATE, "copies of waiting rooms")
+        require_level(image, DELAY_TOPIC_STATE, "copies of delay topics")
     return bool(changes.get(IMPORT_SOURCE, present.get(IMPORT_SOURCE)))
 
 
-def check_room(
+def check_delay_topic(
     image: MetadataImage, name: str, after: Mapping[str, str], broker: BrokerLayers
 ) -> None:
     """Check the delays and the target in a topic's own settings. Raises INVALID_CONFIG."""
-    if kind_of(name, after) is not WAITING_ROOM:
+    if kind_of(name, after) is not DELAY_TOPIC:
         return
     config = topic_config(after, broker)
     if config.delay_default_ms > config.delay_max_ms:
@@ -56,7 +57,7 @@ def check_room(
     _check_no_circle(image, name, after)
 
 
-def check_room_partitions(
+def check_delay_topic_partitions(
     image: MetadataImage, configs: Mapping[str, str], count: int, code: ErrorCode
 ) -> None:
     """Raise `code` if a topic with these settings cannot have `count` partitions."""
@@ -64,13 +65,13 @@ def check_room_partitions(
     if target is not None and count > len(target.partitions):
         raise MetadataError(
             code,
-            f"a waiting room with {count} partitions needs as many in its target, and "
+            f"a delay topic with {count} partitions needs as many in its target, and "
             f"{target.name} has {len(target.partitions)}: add partitions to {target.name} first",
         )
 
 
 def _check_no_circle(image: MetadataImage, name: str, configs: Mapping[str, str]) -> None:
-    """The other rooms form no circle, so the walk ends."""
+    """The other delay topics form no circle, so the walk ends."""
     path = [name]
     while (target := target_of(image, configs)) is not None:
         path.append(target.name)

@@ -7,7 +7,7 @@ from types import MappingProxyType
 from typing import NamedTuple
 
 from metadata.cluster.decisions.decision import Decision
-from metadata.cluster.decisions.delays import check_room_partitions
+from metadata.cluster.decisions.delays import check_delay_topic_partitions
 from metadata.cluster.decisions.placement import Replicas
 from metadata.cluster.decisions.topics import (
     Capacity,
@@ -60,7 +60,7 @@ def create_partitions(
         )
     check_amount(image, added)
     configs = image.topic_config(topic.name)
-    check_room_partitions(image, configs, request.total, ErrorCode.INVALID_PARTITIONS)
+    check_delay_topic_partitions(image, configs, request.total, ErrorCode.INVALID_PARTITIONS)
     factor = image.wanted_replicas(topic.partitions[0])
     if request.assignments:
         layout = explicit(image, request.assignments, present)

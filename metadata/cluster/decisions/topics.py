@@ -10,8 +10,8 @@ from typing import NamedTuple
 from metadata.cluster.decisions.decision import Decision
 from metadata.cluster.decisions.delays import (
     bound_id,
-    check_room,
-    check_room_partitions,
+    check_delay_topic,
+    check_delay_topic_partitions,
     is_copy,
     target_of,
 )
@@ -22,11 +22,11 @@ from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.feature_levels import (
     COMPACTION,
     DEAD_LETTERS,
+    DELAY_TOPICS,
     IMPORTS,
     KAFKAS_VALUES,
     SCHEMA_CHECKS,
     SHARE_BACKOFF,
-    WAITING_ROOMS,
     WISHES,
     require_level,
 )
@@ -135,13 +135,13 @@ def create_topic(
     configs.pop(DELAY_TARGET_ID, None)
     if configs.get(DELAY_TARGET) and not is_copy(image, {}, configs):
         configs[DELAY_TARGET_ID] = bound_id(image, configs[DELAY_TARGET])
-    check_room(image, request.name, configs, broker)
+    check_delay_topic(image, request.name, configs, broker)
     of_store = tier_topic(image, request.name, None, configs, broker)
     if (target := target_of(image, configs)) is not None:
         defaults = defaults._replace(partitions=len(target.partitions))
     layout = _layout(image, request, defaults, full)
     check_disks(layout, full)
-    check_room_partitions(image, configs, len(layout), ErrorCode.INVALID_CONFIG)
+    check_delay_topic_partitions(image, configs, len(layout), ErrorCode.INVALID_CONFIG)
     if request.name not in INTERNAL_TOPICS:
         check_capacity(image, layout, capacity)
     created = CreatedTopic(topic_id, request.name, len(layout), len(layout[0]), configs)
@@ -408,7 +408,7 @@ def require_readable(
     if any(name.startswith("confluent.") and value is not None for name, value in configs.items()):
         require_level(image, SCHEMA_CHECKS, "checks of the schemas of records")
     if any(name.startswith("delay.") and value is not None for name, value in configs.items()):
-        require_level(image, WAITING_ROOMS, "waiting rooms")
+        require_level(image, DELAY_TOPICS, "delay topics")
     if configs.get(IMPORT_SOURCE) is not None:
         require_level(image, IMPORTS, "topics that are filled from a backup or another cluster")
     require_tiering_level(image, configs)

@@ -18,7 +18,7 @@ from metadata.settings.delays import DELAY_TARGET
 from partitions.api.admin import tiering_as_settings
 from partitions.api.admin.list_config_resources import ResourceKind
 from partitions.api.admin.loggers import Config, alter_loggers, check_this_broker
-from partitions.api.admin.new_rooms import require_rights
+from partitions.api.admin.new_delay_topics import require_rights
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, CancellablePending, R, RequestContext, guarded
 from partitions.api.framework.controller_calls import Items, fail
@@ -182,12 +182,12 @@ def _forward(
 
     for name in sorted(unchecked):
         done = guarded(context, partial(checked, name))
-        services.new_rooms.check(name, not request.validate_only, done)
+        services.new_delay_topics.check(name, not request.validate_only, done)
     return pending
 
 
 def _names_target(item: Mapping[str, Any]) -> bool:
-    """Would this item for the controller make a topic a waiting room?"""
+    """Would this item for the controller make a topic a delay topic?"""
     return item["type"] == ResourceKind.TOPIC and any(
         operation == ConfigOperation.SET.value and name == DELAY_TARGET and (value or "").strip()
         for operation, name, value in item["changes"]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from partitions.api.admin.new_rooms import NewRooms
+from partitions.api.admin.new_delay_topics import NewDelayTopics
 from partitions.api.admin.store_quorum import StoreView
 from partitions.api.framework.controller_calls import ControllerCalls
 from partitions.api.framework.leadership import Leadership
@@ -23,7 +23,7 @@ class AdminServices(BaseServices):
     controller: Controller
     calls: ControllerCalls
     configs: Configs
-    new_rooms: NewRooms
+    new_delay_topics: NewDelayTopics
     log_directory: str
     """An absolute path."""
     store_view: Callable[[], StoreView | None]

@@ -18,7 +18,7 @@ from metadata.quorum.controller_operations import CREATE_PARTITIONS, CREATE_TOPI
 from metadata.settings import ConfigSource
 from metadata.settings.kinds import FILLING, state_of
 from metadata.settings.tiering import RESTORE_FROM
-from partitions.api.admin.new_rooms import require_rights
+from partitions.api.admin.new_delay_topics import require_rights
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.framework.controller_calls import (

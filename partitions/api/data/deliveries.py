@@ -1,10 +1,10 @@
-"""The targets of waiting rooms: what they would refuse, and appending to them.
+"""The targets of delay topics: what they would refuse, and appending to them.
 
     deliver  [topic id, partition, batches]  ->  [error, message, mark]
 
-The room's leader applies the target's rules before it commits a step, so that every repetition of
-the step has the same records. The target's leader only compares the batches' numbers with its last
-sequence. Below feature level 9, a call has one batch.
+The delay topic's leader applies the target's rules before it commits a step, so that every
+repetition of the step has the same records. The target's leader only compares the batches' numbers
+with its last sequence. Below feature level 9, a call has one batch.
 """
 
 from __future__ import annotations
@@ -16,10 +16,10 @@ from typing import Final
 from metadata.cluster.image import MetadataImage, Topic
 from metadata.rpc import Rpc
 from metadata.settings import TopicConfig
-from metadata.settings.kinds import WAITING_ROOM, Writer
+from metadata.settings.kinds import DELAY_TOPIC, Writer
+from partitions.api.data.delay_topic_rules import DelayTopicRules
 from partitions.api.data.recompression import recompressed
 from partitions.api.data.record_checks import NO_KEY, RecordChecks, RecordsRefused
-from partitions.api.data.room_rules import RoomRules
 from partitions.api.data.schema_checks import SchemaChecks
 from partitions.api.framework.leader_calls import (
     APPEND,
@@ -37,7 +37,7 @@ from partitions.records import HEADER_BYTES, parse_header, split_batches, valida
 from partitions.replicas.admission import check_writer
 from partitions.replicas.interface import Replica
 from partitions.replicas.replica import PartitionReplica
-from partitions.storage.states.deliveries import epoch_and_sequence, room_producer_id
+from partitions.storage.states.deliveries import delay_producer_id, epoch_and_sequence
 from raftlog.seams import Reactor
 from raftlog.tasks import Call
 
@@ -65,7 +65,7 @@ class Deliveries:
         reactor: Reactor,
         rpc: Rpc,
         image: Callable[[], MetadataImage],
-        rules: RoomRules,
+        rules: DelayTopicRules,
         leadership: Leadership,
         schemas: SchemaChecks,
     ) -> None:
@@ -87,13 +87,13 @@ class Deliveries:
     def feature_level(self) -> int:
         return self._image().feature_level
 
-    def rules(self, room: PartitionReplica) -> TopicConfig:
-        return self._rules.for_producers(room.config)
+    def rules(self, delay_topic: PartitionReplica) -> TopicConfig:
+        return self._rules.for_producers(delay_topic.config)
 
-    def find(self, room: PartitionReplica) -> Target:
-        name, image = room.config.delay_target_topic, self._image()
-        topic = image.topics.get(bytes.fromhex(room.config.delay_target_id))
-        if not room.config.delay_target_id:
+    def find(self, delay_topic: PartitionReplica) -> Target:
+        name, image = delay_topic.config.delay_target_topic, self._image()
+        topic = image.topics.get(bytes.fromhex(delay_topic.config.delay_target_id))
+        if not delay_topic.config.delay_target_id:
             text = (
                 f"it is a copy without a target: to deliver to {name}, set delay.target.topic again"
             )
@@ -108,8 +108,8 @@ class Deliveries:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID, text)
         config = self._config(topic)
         check_writer(f"its target {name}", config.kind, config.state, Writer.DELIVERY)
-        more = len(topic.partitions) - len(image.topics.get(room.topic_id, topic).partitions)
-        return Target(topic.partitions[room.partition].group, _bytes_max(config), more)
+        more = len(topic.partitions) - len(image.topics.get(delay_topic.topic_id, topic).partitions)
+        return Target(topic.partitions[delay_topic.partition].group, _bytes_max(config), more)
 
     def bytes_max(self, group: int) -> int:
         return _bytes_max(self._config(self._partition(group)[0]))
@@ -133,7 +133,7 @@ class Deliveries:
         topic, _ = self._partition(group)
         config, now_ms = self._config(topic), self._reactor.wall_ms()
         reasons = {}
-        if config.compacts or config.kind is WAITING_ROOM:
+        if config.compacts or config.kind is DELAY_TOPIC:
             found = [(each.offset, _reason(each.body, config, now_ms)) for each in records]
             reasons = {offset: reason for offset, reason in found if reason}
         # A check ends at the first unknown schemas, so it is repeated without their records.
@@ -181,13 +181,13 @@ class Deliveries:
     def send(
         self,
         group: int,
-        room_id: bytes,
+        delay_topic_id: bytes,
         batches: Mapping[int, bytearray],
         time_ms: int,
         done: Callable[[int | KafkaError], None],
     ) -> None:
         topic, partition = self._partition(group)
-        producer_id = room_producer_id(room_id)
+        producer_id = delay_producer_id(delay_topic_id)
         batches = batches or {0: delivery_batch([_EMPTY_BODY], time_ms)}
         for number, batch in batches.items():
             stamp_delivery(batch, time_ms, producer_id, *epoch_and_sequence(number))
@@ -238,7 +238,7 @@ def _reason(body: bytes, config: TopicConfig, now_ms: int) -> str:
     """Why the target refuses a record, its schemas and size aside; empty if it does not."""
     if config.compacts and body.startswith(_NULL_KEY):
         return f"{_RECORD} {NO_KEY}"
-    if config.kind is WAITING_ROOM:
+    if config.kind is DELAY_TOPIC:
         data = bytes(delivery_batch([body], now_ms)[HEADER_BYTES:])
         try:
             check_times(data, 1, now_ms, config.delay_max_ms, _RECORD)

@@ -1,4 +1,4 @@
-"""Notices records with a delay in an ordinary topic that is named like a waiting room.
+"""Notices records with a delay in an ordinary topic that is named like a delay topic.
 
 That happens when a producer has created `delay.X` automatically. Such records never reach X.
 """
@@ -17,7 +17,7 @@ from raftlog.logs import get_logger
 
 log = get_logger()
 
-ROOM_PREFIX: Final = "delay."
+DELAY_PREFIX: Final = "delay."
 TOPICS_MAX: Final = 100
 LOOKS_PER_SECOND: Final = 20
 LOOKED_BYTES: Final = 2 * 1024 * 1024
@@ -32,7 +32,7 @@ class IdleDelays:
         self._second = self._looks = 0
 
     def look(self, replica: Replica, batch: memoryview, now_ms: int) -> None:
-        """Inspect a batch for a topic whose name begins with ROOM_PREFIX."""
+        """Inspect a batch for a topic whose name begins with DELAY_PREFIX."""
         if replica.config.kind is not ORDINARY:
             return
         if now_ms // 1000 != self._second:
@@ -42,14 +42,15 @@ class IdleDelays:
             return
         if self._seen_ms.pop(replica.topic_id, None) is None:
             log.warning(
-                "records have a delay, but their topic is no waiting room", topic=replica.topic
+                "records have a delay, but their topic is not a delay topic", topic=replica.topic
             )
         self._seen_ms[replica.topic_id] = now_ms
         if len(self._seen_ms) > TOPICS_MAX:
             del self._seen_ms[next(iter(self._seen_ms))]
 
     def topics(self, image: MetadataImage, now_ms: int) -> list[str]:
-        """Return the topics that got such records in the last day, and still are no rooms."""
+        """Return the topics that got such records in the last day, and still are not delay
+        topics."""
         names = [
             image.topics[topic_id].name
             for topic_id, seen_ms in self._seen_ms.items()

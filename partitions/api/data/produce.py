@@ -16,7 +16,7 @@ from functools import partial
 
 from metadata.cluster.image import Topic
 from metadata.settings import TopicConfig
-from partitions.api.data.idle_delays import ROOM_PREFIX
+from partitions.api.data.idle_delays import DELAY_PREFIX
 from partitions.api.data.recompression import recompressed
 from partitions.api.data.record_checks import RecordChecks, RecordsRefused
 from partitions.api.data.services import DataServices
@@ -194,7 +194,9 @@ class _Produce(Gather[schema.ProduceResponse]):
             text = "a transactional batch in a request without transactional_id"
             raise KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, text)
         now_ms, sent = self._services.reactor.wall_ms(), records
-        rules = replica.config if replica.room is None else replica.room.rules()
+        rules = (
+            replica.config if replica.delay_partition is None else replica.delay_partition.rules()
+        )
         try:
             records, header = accepted(
                 replica, records, self._checks, now_ms, self._may_recompress, header, rules
@@ -206,7 +208,7 @@ class _Produce(Gather[schema.ProduceResponse]):
         if (self._checks.starts is not None or self._services.schemas.waiting) and not has_waited:
             if self._waits_for_schemas(topic, replica, rules, sent, acks, answer):
                 return
-        if topic.name.startswith(ROOM_PREFIX):
+        if topic.name.startswith(DELAY_PREFIX):
             self._services.idle_delays.look(replica, records, now_ms)
         if self.transactional is not None and header.transactional:
             if acks != ALL:
@@ -493,7 +495,7 @@ def accepted(
     rules: TopicConfig | None = None,
 ) -> tuple[memoryview, BatchHeader]:
     """The batch as the topic stores it. Raises KafkaError if the topic refuses it, or the `rules`
-    of a waiting room do."""
+    of a delay topic do."""
     header, rules = _checked(replica, records, header), rules or replica.config
     if rules is not replica.config and len(records) > rules.max_message_bytes:
         raise KafkaError(

@@ -1,7 +1,7 @@
 """The checks of a produced batch that need its records: their form, keys and timestamps.
 
 Usually the header is trusted, and no record is decoded. They are decoded if the topic is compacted
-or checks schemas, if it is a waiting room, with `log.record.validation=records`, and if the
+or checks schemas, if it is a delay topic, with `log.record.validation=records`, and if the
 header's timestamps are unset or out of the topic's range. The header then gets the true maximum,
 as in Kafka, and a refusal names the records (KIP-467).
 """
@@ -9,7 +9,7 @@ as in Kafka, and a refusal names the records (KIP-467).
 from __future__ import annotations
 
 from metadata.settings import TopicConfig
-from metadata.settings.kinds import WAITING_ROOM
+from metadata.settings.kinds import DELAY_TOPIC
 from partitions.api.data.recompression import EXPANDED_BYTES_MAX
 from partitions.delays.batches import check_times
 from partitions.errors import ErrorCode, KafkaError
@@ -35,7 +35,7 @@ _EXPANDED_RECORD_BYTES = 80
 _TIMESTAMP_MIN = -(2**62)
 """Compaction stores a timestamp as its distance from another one, in 64 bits."""
 NO_KEY = "has no key, and the topic is compacted (cleanup.policy)"
-_NO_KEY_FOR_TARGET = "has no key, and the target of this waiting room is compacted (cleanup.policy)"
+_NO_KEY_FOR_TARGET = "has no key, and the target of this delay topic is compacted (cleanup.policy)"
 
 
 class RecordsRefused(KafkaError):
@@ -95,10 +95,10 @@ class RecordChecks:
         has_schemas = (
             config.confluent_value_schema_validation or config.confluent_key_schema_validation
         )
-        is_room = config.kind is WAITING_ROOM
-        needed = is_required = self._always or config.compacts or has_schemas or is_room
+        is_delay_topic = config.kind is DELAY_TOPIC
+        needed = is_required = self._always or config.compacts or has_schemas or is_delay_topic
         accepted = None
-        if config.message_timestamp_type == "CreateTime" and not is_room:
+        if config.message_timestamp_type == "CreateTime" and not is_delay_topic:
             accepted = range(
                 max(now_ms - config.message_timestamp_before_max_ms, _TIMESTAMP_MIN),
                 min(now_ms + config.message_timestamp_after_max_ms, TIMESTAMP_MAX) + 1,
@@ -117,7 +117,7 @@ class RecordChecks:
                 raise
             return _by_header(batch, header, accepted, now_ms)
         self._check_records(header, found, config, accepted)
-        if is_room:
+        if is_delay_topic:
             check_times(data, header.records_count, now_ms, config.delay_max_ms)
         if has_schemas:
             self.starts = Starts(data, found)
@@ -170,7 +170,7 @@ class RecordChecks:
             }
         keyless = found.keyless if config.compacts else []
         reasons.update(
-            dict.fromkeys(keyless, _NO_KEY_FOR_TARGET if config.kind is WAITING_ROOM else NO_KEY)
+            dict.fromkeys(keyless, _NO_KEY_FOR_TARGET if config.kind is DELAY_TOPIC else NO_KEY)
         )
         if reasons:
             only_keys = len(reasons) == len(keyless)

@@ -80,7 +80,7 @@ class SchemaChecks:
     def __init__(
         self, reactor: Reactor, lookup: Lookup, subject_topics: Callable[[str, str], list[str]]
     ) -> None:
-        """`subject_topics` is that of `RoomRules`."""
+        """`subject_topics` is that of `DelayTopicRules`."""
         self._subject_topics = subject_topics
         self.waiting: dict[Origin, deque[_Waiting]] = {}
         self._reactor = reactor

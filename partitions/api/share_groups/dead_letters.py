@@ -96,7 +96,7 @@ class DeadLetterAccess:
         return Destination(found, source.partition % len(found.partitions), self._demands(topic))
 
     def _demands(self, topic: str) -> Demands:
-        """A waiting room also demands what the topics behind it do. It keeps a letter that is too
+        """A delay topic also demands what the topics behind it do. It keeps a letter that is too
         large for them, but cannot hold one that it could never deliver."""
         image, chain = self._services.image(), [self._configs.of_topic(topic)]
         while (target := target_of(image, image.topic_config(topic))) is not None:

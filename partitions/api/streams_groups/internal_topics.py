@@ -52,9 +52,9 @@ class StreamsTopics:
             ]
             if denied:
                 return f"; the client may not create {', '.join(denied[:SHOWN])}"
-        rooms = [topic.name for topic in topics if DELAY_TARGET in dict(topic.configs)]
-        if rooms:
-            return f"; an internal topic cannot be a waiting room: {', '.join(rooms[:SHOWN])}"
+        delay_topics = [topic.name for topic in topics if DELAY_TARGET in dict(topic.configs)]
+        if delay_topics:
+            return f"; an internal topic cannot be a delay topic: {', '.join(delay_topics[:SHOWN])}"
         now_us = services.reactor.now_us()
         refused = {
             topic.name: self._refused[topic.name][0]

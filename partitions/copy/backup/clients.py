@@ -1,4 +1,4 @@
-"""Looks at the groups and waiting rooms that would use a topic, before a restore brings it."""
+"""Looks at the groups and delay topics that would use a topic, before a restore brings it."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from partitions.client import Client, ClientError, TopicPartition, results
 from partitions.client.groups import descriptions
 from partitions.copy.backup.accidents import some_of
 from partitions.copy.backup.plan import RestorePlan
-from partitions.copy.cluster import marks, rooms, survey
+from partitions.copy.cluster import delay_topics, marks, survey
 from partitions.copy.cluster.groups import positions_of
 from partitions.copy.model import Group, Refused, Topic, pages
 from partitions.errors import ErrorCode
@@ -90,13 +90,15 @@ def _would_read(group: descriptions.Group, name: str, is_renamed: bool, matching
     )
 
 
-def rooms_left_unbound(topics: list[Topic], present: Mapping[str, survey.Entries]) -> list[str]:
-    """Return a sentence for each of the cluster's own waiting rooms whose target is among these
+def delay_topics_left_unbound(
+    topics: list[Topic], present: Mapping[str, survey.Entries]
+) -> list[str]:
+    """Return a sentence for each of the cluster's own delay topics whose target is among these
     topics. It stays bound to the id of the deleted one."""
     names = {topic.name for topic in topics}
     return [
-        rooms.unbound_text(name, target, "its target was deleted, and is a new topic now")
+        delay_topics.unbound_text(name, target, "its target was deleted, and is a new topic now")
         for name, entries in sorted(present.items())
-        if (target := survey.room_target(entries)) in names and name not in names
+        if (target := survey.delay_target(entries)) in names and name not in names
         if not marks.text_in(entries)
     ]

@@ -296,9 +296,10 @@ async def _planned(
             f"{topic.name} is compacted: a value that was replaced before the backup saw it is "
             "not there; the time of a recovery point has no such gaps"
         )
-    # A room's state of a later time counts records as delivered that its target does not get back.
-    rooms = topic.rooms if origin.before else [None] * len(topic.rooms)
-    return replace(topic, partitions=list(spans), rooms=rooms)
+    # A delay topic's state of a later time counts records as delivered that its target does not get
+    # back.
+    delay_states = topic.delay_states if origin.before else [None] * len(topic.delay_states)
+    return replace(topic, partitions=list(spans), delay_states=delay_states)
 
 
 async def _partition(

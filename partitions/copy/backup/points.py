@@ -152,12 +152,12 @@ def _as_copied(
         # If the source can be read, `publish` refuses the point, and the cycle is repeated.
         is_unreadable = surveyed is None or topic is before
         spans.append(None if is_lost and is_unreadable else Span(start, end))
-    known = before.rooms[: len(topic.rooms)] if before else []
-    rooms = [
+    known = before.delay_states[: len(topic.delay_states)] if before else []
+    delay_states = [
         state or (old and replace(old, may_repeat=True))
-        for state, old in zip_longest(topic.rooms, known)
+        for state, old in zip_longest(topic.delay_states, known)
     ]
-    return replace(topic, partitions=spans, rooms=rooms)
+    return replace(topic, partitions=spans, delay_states=delay_states)
 
 
 def _copy_of(at: Position, span: Span) -> Copy:

@@ -26,7 +26,7 @@ from partitions.copy.backup.packed import Packed, batched
 from partitions.copy.backup.plan import Choice, Origin, RestorePlan, copy_in, make_plan
 from partitions.copy.backup.repository import Repository, cover
 from partitions.copy.backup.source import BackupSource, read_segment
-from partitions.copy.cluster import marks, registry_topic, rooms, schemas, settings
+from partitions.copy.cluster import delay_topics, marks, registry_topic, schemas, settings
 from partitions.copy.cluster.survey import Entries
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.comparison import Comparison, Verdict
@@ -65,7 +65,7 @@ class Options:
     without_credentials: bool = False
     bytes_per_second: int | None = None
     redelivers: bool = False
-    """Rooms whose state is not in the backup deliver all their records."""
+    """Delay topics whose state is not in the backup deliver all their records."""
     login: tuple[str, str] | None = field(default=None, repr=False)
     """The user and the password with which the client logs in."""
     matching: clients.Matching | None = None
@@ -121,7 +121,9 @@ class Restore:
             plan.survey = replace(plan.survey, registry=registry.name)
         name = await registry_topic.name_in_target(self._client, plan.survey.registry)
         self._registry_name = name
-        topics = self._with_rooms([self._with_settings(topic) for topic in plan.survey.topics])
+        topics = self._with_delay_topics(
+            [self._with_settings(topic) for topic in plan.survey.topics]
+        )
         own = next((topic for topic in topics if topic.name == plan.survey.registry), None)
         is_taken = own and (own.name != name or (name in present and self._obstacle(own, present)))
         merges = own is None or bool(is_taken) or choice.time_ms is not None
@@ -176,8 +178,8 @@ class Restore:
                 self.target.differs(text)
 
     async def _compare(self) -> None:
-        """Brokers cut the state of a room to its records, so that is not compared."""
-        topics = [replace(topic, rooms=[]) for topic in self._closed]
+        """Brokers cut the state of a delay topic to its records, so that is not compared."""
+        topics = [replace(topic, delay_states=[]) for topic in self._closed]
         for attempt in range(COMPARISONS_MAX):
             await self._client.network.sleep(attempt / 4)
             self.comparison = await self.target.compare(replace(self.plan.survey, topics=topics))
@@ -244,9 +246,9 @@ class Restore:
         closed = [topic for topic in topics if not self.is_opening or texts.get(topic.name) != ""]
         return sorted(closed, key=lambda topic: (topic.name != self._registry_name, topic.name))
 
-    def _with_rooms(self, topics: list[Topic]) -> list[Topic]:
+    def _with_delay_topics(self, topics: list[Topic]) -> list[Topic]:
         options, origins = self._options, self.plan.origins
-        return rooms.for_restore(
+        return delay_topics.for_restore(
             topics,
             {origins[topic.id].topic.name: topic.name for topic in topics},
             is_asked=DELAY_TARGET in {*options.acting, *options.settings},
@@ -274,14 +276,14 @@ class Restore:
         if not self.is_opening:
             groups = await clients.groups_to_restore(self._client, plan, begun, matching)
             plan.survey = replace(plan.survey, groups=groups)
-        for text in clients.rooms_left_unbound(plan.survey.topics, present):
+        for text in clients.delay_topics_left_unbound(plan.survey.topics, present):
             self.target.differs(text)
 
     def _with_settings(self, topic: Topic) -> Topic:
         """With the settings that were asked for, and without a limit that would delete restored
         records at once."""
         given = {} if topic.name == self.plan.survey.registry else dict(self._options.settings)
-        if not topic.room_target:
+        if not topic.delay_target:
             given.pop(DELAY_TARGET, None)
         effective = topic.effective | given
         if "delete" in effective.get("cleanup.policy", "delete"):

@@ -89,7 +89,9 @@ async def verify(
 
 
 def _compared(found: Verified, point: Point, lost: list[tuple[_Copy, Cause]]) -> Verified:
-    survey = replace(point.survey, topics=[replace(t, rooms=[]) for t in point.survey.topics])
+    survey = replace(
+        point.survey, topics=[replace(t, delay_states=[]) for t in point.survey.topics]
+    )
     spans = {
         (partition, copy.generation): [span] for _, partition, copy, span in point.partitions()
     }

@@ -104,7 +104,7 @@ class BackupWriter(Copier):
                 else span
                 for partition, span in topic.spans()
             ]
-            topics.append(replace(topic, partitions=spans, rooms=[]))
+            topics.append(replace(topic, partitions=spans, delay_states=[]))
         source = replace(
             done.survey, topics=topics, omitted=point.survey.omitted, denied=point.survey.denied
         )

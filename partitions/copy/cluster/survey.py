@@ -29,7 +29,7 @@ from partitions.client import (
 from partitions.client import users as credentials
 from partitions.client.configs import ResourceType
 from partitions.client.groups import descriptions, progress
-from partitions.copy.cluster import rooms
+from partitions.copy.cluster import delay_topics
 from partitions.copy.cluster.registry_topic import RegistryFinder
 from partitions.copy.model import (
     JOURNAL,
@@ -102,7 +102,7 @@ async def survey(
 
     listed = _topics_of(before, lambda name: name != registry and is_chosen(name))
     entries = await _topic_settings(client, listed)
-    waiting = {n: listed[n] for n, own in entries.items() if room_target(own)}
+    waiting = {n: listed[n] for n, own in entries.items() if delay_target(own)}
     states = await delays.export_state(client, _partitions_of(waiting))
     taken_ms = client.network.wall_ms()
     watermarks = await _high_watermarks(client, _partitions_of(listed))
@@ -118,7 +118,7 @@ async def survey(
     found = Survey(
         cluster_id=after.cluster_id or "unknown",
         taken_ms=taken_ms,
-        topics=await rooms.with_states(client, topics, states, ids),
+        topics=await delay_topics.with_states(client, topics, states, ids),
         groups=_groups_in(positions, watermarks, topics),
         omitted=denied,
         denied=denied,
@@ -316,7 +316,7 @@ async def _topic_settings(client: Client, topics: Mapping[str, Listed]) -> dict[
     return await client.retrying(lambda: described(client, ResourceType.TOPIC, topics))
 
 
-def room_target(entries: Entries) -> str:
+def delay_target(entries: Entries) -> str:
     """Return the topic into which a topic with these settings delivers, or an empty text."""
     return (entries[DELAY_TARGET].value or "") if DELAY_TARGET in entries else ""
 

@@ -30,7 +30,7 @@ from partitions.client import (
 )
 from partitions.client.configs import ResourceType
 from partitions.copy.batches import fetched_chunk
-from partitions.copy.cluster import marks, rooms, settings, survey
+from partitions.copy.cluster import delay_topics, marks, settings, survey
 from partitions.copy.cluster.groups import GroupWriter, Offsets
 from partitions.copy.cluster.journal import Journal
 from partitions.copy.cluster.marks import CopyMark, RestoreScope
@@ -96,9 +96,9 @@ class ClusterTarget:
         """Those that are being filled, by the source's id."""
         self._ids: dict[str, bytes] = {}
         """The ids that they have here."""
-        self._rooms: set[str] = set()
-        """The source's ids of those that are waiting rooms here."""
-        self._room_states: dict[SourcePartition, bytes] = {}
+        self._delay_topics: set[str] = set()
+        """The source's ids of those that are delay topics here."""
+        self._delay_states: dict[SourcePartition, bytes] = {}
         self._starts: dict[SourcePartition, int] = {}
 
     def differs(self, text: str) -> None:
@@ -112,11 +112,11 @@ class ClusterTarget:
     async def open(self, names: Collection[str]) -> None:
         """End the filling of these topics: producers may write to them."""
         targets = {
-            t.name: t.room_target
+            t.name: t.delay_target
             for t in self._topics.values()
-            if t.id in self._rooms and t.is_bound
+            if t.id in self._delay_topics and t.is_bound
         }
-        for text in await rooms.open_topics(self._client, names, targets):
+        for text in await delay_topics.open_topics(self._client, names, targets):
             self.differs(text)
 
     async def compare(self, source: Survey) -> Comparison:
@@ -171,7 +171,7 @@ class ClusterTarget:
                 refused[topic.id] = cause
         if absent:
             present = await self.existing()
-        self._topics, self._rooms = {}, set()
+        self._topics, self._delay_topics = {}, set()
         for topic in source.topics:
             if topic.id in refused:
                 continue
@@ -251,8 +251,8 @@ class ClusterTarget:
         except ClientError as error:
             if error.retriable or error.unknown:
                 raise
-            if topic.room_target and error.code is ErrorCode.UNSUPPORTED_VERSION:
-                # It becomes a room when the feature level allows that.
+            if topic.delay_target and error.code is ErrorCode.UNSUPPORTED_VERSION:
+                # It becomes a delay topic when the feature level allows that.
                 plain = replace(
                     topic, settings={k: v for k, v in topic.settings.items() if k != DELAY_TARGET}
                 )
@@ -278,7 +278,7 @@ class ClusterTarget:
             self._ids[topic.id] = listed.topic_id
             for partition, _ in topic.spans():
                 positions.pop(partition, None)
-                self._room_states.pop(partition, None)
+                self._delay_states.pop(partition, None)
         if len(listed.partitions) < len(topic.partitions):
             try:
                 await topics.grow(self._client, topic.name, len(topic.partitions))
@@ -294,8 +294,8 @@ class ClusterTarget:
         }
         refusals = self.state.refusals
         await self._change_settings(topic, own, changes)
-        if topic.room_target and (DELAY_TARGET in own or self.state.refusals == refusals):
-            self._rooms.add(topic.id)
+        if topic.delay_target and (DELAY_TARGET in own or self.state.refusals == refusals):
+            self._delay_topics.add(topic.id)
         self._topics[topic.id] = topic
 
     async def _change_settings(
@@ -316,7 +316,7 @@ class ClusterTarget:
         """Others may have changed the target, and a forced recovery may have cost it records."""
         self.state.forget()
         self._groups.forget()
-        self._room_states = {}
+        self._delay_states = {}
         partitions = [p for t in self._topics.values() for p, _ in t.spans() if p in positions]
         for some in pages(partitions, 1000):
             ends = await self._append(dict.fromkeys(some, imports.Piece(0, b"", 0)))
@@ -427,8 +427,9 @@ class ClusterTarget:
         """See `Target`."""
         stopped = {fault.topic for fault in faults if fault.kind is not Kind.UNAVAILABLE}
         self._topics = {id: each for id, each in self._topics.items() if each.name not in stopped}
-        await self._write_rooms(
-            [t for t in source.topics if t.id in self._rooms and t.id in self._topics], positions
+        await self._write_delay_topics(
+            [t for t in source.topics if t.id in self._delay_topics and t.id in self._topics],
+            positions,
         )
         trims = {
             partition: imports.Piece(at.offset, b"", at.offset, span.start)
@@ -444,7 +445,7 @@ class ClusterTarget:
         await self._groups.write(offsets_by_group)
         await self.state.security(source)
 
-    async def _write_rooms(
+    async def _write_delay_topics(
         self, topics: list[Topic], positions: Mapping[SourcePartition, Position]
     ) -> None:
         """If a backup does not say which records are done, all of them count as done."""
@@ -455,17 +456,19 @@ class ClusterTarget:
                 for topic_partition, _ in topic.spans()
                 if topic_partition in positions
             ]:
-                if not topic.rooms and self._restore:
+                if not topic.delay_states and self._restore:
                     states[topic_partition] = delays.all_done(positions[topic_partition].offset)
                 elif (
-                    topic.rooms and (state := topic.rooms[topic_partition.partition]) and state.data
+                    topic.delay_states
+                    and (state := topic.delay_states[topic_partition.partition])
+                    and state.data
                 ):
                     states[topic_partition] = state.data
         new = {
-            self._partition(p): own for p, own in states.items() if self._room_states.get(p) != own
+            self._partition(p): own for p, own in states.items() if self._delay_states.get(p) != own
         }
-        await rooms.write_states(self._client, new)
-        self._room_states = states
+        await delay_topics.write_states(self._client, new)
+        self._delay_states = states
 
     def _offsets(self, group: Group, positions: Mapping[SourcePartition, Position]) -> Offsets:
         """A group is never ahead of the records that are here."""

@@ -14,11 +14,11 @@ from partitions.copy.cluster import marks, survey
 from partitions.copy.cluster.journal import (
     COPIES,
     CURRENT,
+    DELAY_TOPICS,
     DENIED,
     INHERITED,
     OPENED,
     PURGED,
-    ROOMS,
     SELECTIONS,
     STATELESS,
     Journal,
@@ -270,15 +270,17 @@ class MirrorTarget(ClusterTarget):
             self.differs(text)
         await self._settings.follow(topic, own, changes, partial(self._alter, topic))
 
-    async def _write_rooms(
+    async def _write_delay_topics(
         self, topics: list[Topic], positions: Mapping[SourcePartition, Position]
     ) -> None:
-        known = self.journal.section(ROOMS)
-        upgraded = [topic.id for topic in topics if any(topic.rooms) and known.get(topic.id)]
-        stateless = {t.id: [STATELESS] for t in topics if not t.rooms and t.id not in known}
-        await self.journal.record(ROOMS, stateless | dict.fromkeys(upgraded))
-        await super()._write_rooms(topics, positions)
-        await self.journal.record(ROOMS, {topic.id: [] for topic in topics if any(topic.rooms)})
+        known = self.journal.section(DELAY_TOPICS)
+        upgraded = [topic.id for topic in topics if any(topic.delay_states) and known.get(topic.id)]
+        stateless = {t.id: [STATELESS] for t in topics if not t.delay_states and t.id not in known}
+        await self.journal.record(DELAY_TOPICS, stateless | dict.fromkeys(upgraded))
+        await super()._write_delay_topics(topics, positions)
+        await self.journal.record(
+            DELAY_TOPICS, {topic.id: [] for topic in topics if any(topic.delay_states)}
+        )
 
     async def _record_times(self, positions: Mapping[SourcePartition, Position]) -> None:
         known, times = self.journal.section(CURRENT), {}

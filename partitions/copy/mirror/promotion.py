@@ -13,11 +13,11 @@ from partitions.client import (
     results,
 )
 from partitions.client.groups import descriptions
-from partitions.copy.cluster import marks, rooms
+from partitions.copy.cluster import delay_topics, marks
 from partitions.copy.cluster.marks import CopyMark
 from partitions.copy.mirror import tails
 from partitions.copy.mirror.following import Mirror
-from partitions.copy.mirror.opening import Opening, room_obstacles, split_rooms
+from partitions.copy.mirror.opening import Opening, delay_topic_obstacles, split_delay_topics
 from partitions.copy.mirror.status import Partition, State, Status, status, unmatched_patterns
 from partitions.copy.model import DELIVERY_COUNTS, CopyError, Missing, Survey, pages
 
@@ -39,7 +39,7 @@ class Outcome(NamedTuple):
     compared: Mapping[str, Mapping[str, int]] | None = None
     """The counts of the comparison, unless the source could not be asked."""
     is_split: bool = False
-    """Only one of a waiting room and its target was chosen, which no wait cures."""
+    """Only one of a delay topic and its target was chosen, which no wait cures."""
 
     @property
     def is_stopped(self) -> bool:
@@ -58,7 +58,7 @@ class Promotion:
         *,
         redelivers: bool = False,
     ) -> None:
-        """`redelivers`: a room whose state could not be copied delivers all its records."""
+        """`redelivers`: a delay topic whose state could not be copied delivers all its records."""
         self._redelivers = redelivers
         self._survey: Survey | None = None
         self._source = source
@@ -123,7 +123,7 @@ class Promotion:
                 *mirror.target.differences,
                 *_of_queues(now),
                 *_of_dead_letters(now, names, mirrored.keys() - names),
-                *_of_rooms(now),
+                *_of_delay_topics(now),
             ]
             outcome = Outcome(
                 now.partitions,
@@ -140,7 +140,9 @@ class Promotion:
     async def _is_split(self, now: Status) -> bool:
         """If both are wanted, a running mirror may be about to create the one that is missing."""
         assert now.survey is not None
-        split = await split_rooms(self._target, now.survey, {each.topic for each in now.partitions})
+        split = await split_delay_topics(
+            self._target, now.survey, {each.topic for each in now.partitions}
+        )
         return not all(map(self._wanted, [*split, *split.values()]))
 
     async def _without_source(self, names: Collection[str], why: str) -> Outcome:
@@ -171,7 +173,7 @@ class Promotion:
         current = [each for each in now.partitions if each.state is State.CURRENT]
         found += now.comparison.differences
         names = {each.topic for each in now.partitions}
-        found += await room_obstacles(
+        found += await delay_topic_obstacles(
             source, self._target, now.survey, names, redelivers=self._redelivers
         )
         found += await self._of_groups(source, now.survey)
@@ -210,10 +212,10 @@ class Promotion:
         return f"{name}: the record at offset {differing[0]} differs" if differing else None
 
 
-def _of_rooms(now: Status) -> list[str]:
+def _of_delay_topics(now: Status) -> list[str]:
     assert now.survey is not None
     return [
-        rooms.repeats_text(topic.name, topic.room_target)
+        delay_topics.repeats_text(topic.name, topic.delay_target)
         for topic in now.survey.topics
         if topic.may_repeat
     ]

@@ -1,4 +1,4 @@
-"""The records that wait in a partition of a waiting room, in the order of their due times.
+"""The records that wait in a partition of a delay topic, in the order of their due times.
 
 Every replica derives its index from its own log, up to the last stable offset and without aborted
 transactions. The newest records are in memory (`recent`). The others are in *runs*: files

@@ -1,4 +1,4 @@
-"""What a waiting room asks its index.
+"""What a delay topic asks its index.
 
 No read waits for the disk. It raises WouldBlock instead: call its `wait`, and then read again. A
 read returns None while the index is being loaded or repaired; `on_change` is called after that.

@@ -1,4 +1,4 @@
-"""Reads the records of a waiting room's log that consumers with `read_committed` would see."""
+"""Reads the records of a delay topic's log that consumers with `read_committed` would see."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ class LogReader:
                         self.offset = entries[-1][1] + 1
                         break
             except (KafkaError, IndexError) as error:
-                text = "malformed records in a waiting room cannot be delivered"
+                text = "malformed records in a delay topic cannot be delivered"
                 logger.error(text, path=self._log.path, batch=header.base_offset, reason=str(error))
             self._batches.popleft()
             self._current, self.offset = None, header.next_offset

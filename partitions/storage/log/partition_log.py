@@ -113,7 +113,7 @@ class PartitionLog:
         self.files = files
         self.sync = SyncState(files, path)
         self.index_bytes: Callable[[], int] | None = None
-        """A waiting room tells the size of its index. Then its notes count for sizes as well."""
+        """A delay topic tells the size of its index. Then its notes count for sizes as well."""
         self._rolled_ms = 0
         """Time of the last `roll_after`."""
         self._adopt(loaded, 0)
@@ -244,13 +244,13 @@ class PartitionLog:
     @property
     @only_reads
     def size_bytes(self) -> int:
-        """Bytes of all batches on this disk, and of a waiting room's notes and index."""
+        """Bytes of all batches on this disk, and of a delay topic's notes and index."""
         size = self._sealed_bytes + self._segments[-1].size + self.compacted.size_bytes
         return size if self.index_bytes is None else size + sum(self._delay_index_bytes().values())
 
     @only_reads
     def _delay_index_bytes(self) -> dict[BatchFile, int]:
-        """Return what a waiting room stores beside each segment. The index counts for the last."""
+        """Return what a delay topic stores beside each segment. The index counts for the last."""
         if self.index_bytes is None:
             return {}
         sizes: dict[BatchFile, int] = {each: each.side_size for each in self._segments}

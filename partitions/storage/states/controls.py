@@ -3,7 +3,7 @@
 A trim moves the log start up to an offset: retention and DeleteRecords propose them. A clock entry
 has the leader's time (see `expiry`); it needs feature level 5. Three more kinds change the
 remote tier (`partitions.storage.remote.tier`), and need feature level 7. A note has the
-state of a waiting room (`partitions.delays.notes`), and needs level 8.
+state of a delay topic (`partitions.delays.notes`), and needs level 8.
 """
 
 from __future__ import annotations

@@ -1,25 +1,26 @@
-"""The last sequences by which a target's log knows how far each waiting room has delivered.
+"""The last sequences by which a target's log knows how far each delay topic has delivered.
 
-A room gives rising numbers to the batches that it delivers. A batch's producer id stands for the
-room, and its epoch and sequence are the number. So the table of producers has the last sequence
-together with the batch, and keeps it through truncations, retention, compaction and snapshots.
-These producers never expire, and clients cannot use their ids.
+A delay topic gives rising numbers to the batches that it delivers. A batch's producer id stands for
+the delay topic, and its epoch and sequence are the number. So the table of producers has the last
+sequence together with the batch, and keeps it through truncations, retention, compaction and
+snapshots. These producers never expire, and clients cannot use their ids.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
-ROOM_ID_BITS: Final = 56
-ROOM_ID_PREFIX: Final = 0x7D
+DELAY_ID_BITS: Final = 56
+DELAY_ID_PREFIX: Final = 0x7D
 """The first byte of these producer ids. The controller counts from 0."""
 _SEQUENCE_BITS: Final = 31
 
 
-def room_producer_id(topic_id: bytes) -> int:
-    """The producer id of a room. A partition only gets records from one of its partitions."""
-    folded = int.from_bytes(topic_id) % ((1 << ROOM_ID_BITS) - 5)
-    return ROOM_ID_PREFIX << ROOM_ID_BITS | folded
+def delay_producer_id(topic_id: bytes) -> int:
+    """The producer id of a delay topic. A partition only gets records from one of its
+    partitions."""
+    folded = int.from_bytes(topic_id) % ((1 << DELAY_ID_BITS) - 5)
+    return DELAY_ID_PREFIX << DELAY_ID_BITS | folded
 
 
 def epoch_and_sequence(step: int) -> tuple[int, int]:

@@ -12,7 +12,7 @@ batches in the log: the table always covers the log up to its end (also after re
 and snapshots), and trims do not change it.
 
 The table is limited by `producers_max`, and by inactivity (see `expiry`). Producers are dropped
-only at entries, never by a replica's own clock. Those that stand for waiting rooms never expire
+only at entries, never by a replica's own clock. Those that stand for delay topics never expire
 (see `deliveries`).
 """
 
@@ -24,7 +24,7 @@ from typing import NamedTuple
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import BatchHeader
 from partitions.storage.errors import InvalidProducerEpoch, OutOfOrderSequence
-from partitions.storage.states.deliveries import ROOM_ID_BITS, ROOM_ID_PREFIX, step_of
+from partitions.storage.states.deliveries import DELAY_ID_BITS, DELAY_ID_PREFIX, step_of
 from raftlog.only_reads import only_reads
 from raftlog.thresholds import threshold
 
@@ -134,7 +134,7 @@ class ProducerTable:
 
     @only_reads
     def delivered(self, producer_id: int) -> int:
-        """The last step of the waiting room with this producer id; 0 if there is none."""
+        """The last step of the delay topic with this producer id; 0 if there is none."""
         state = self._states.get(producer_id)
         if state is None or not state.batches:
             return 0
@@ -142,8 +142,8 @@ class ProducerTable:
 
     @only_reads
     def may_expire(self) -> bool:
-        """Is there any producer but waiting rooms?"""
-        return any(not _is_room(producer) for producer in self._states)
+        """Is there any producer but delay topics?"""
+        return any(not _is_delay_topic(producer) for producer in self._states)
 
     # --- before the append
 
@@ -153,7 +153,7 @@ class ProducerTable:
 
         Raises InvalidProducerEpoch, OutOfOrderSequence.
         """
-        if header.producer_id >> ROOM_ID_BITS == ROOM_ID_PREFIX:
+        if header.producer_id >> DELAY_ID_BITS == DELAY_ID_PREFIX:
             raise _reserved(header.producer_id)
         state = self._states.get(header.producer_id)
         epoch, base = header.producer_epoch, header.base_sequence
@@ -186,7 +186,7 @@ class ProducerTable:
         Raises InvalidProducerEpoch or TRANSACTION_COORDINATOR_FENCED for a marker that was delayed
         and does not belong to the producer's present transaction.
         """
-        if end.producer_id >> ROOM_ID_BITS == ROOM_ID_PREFIX:
+        if end.producer_id >> DELAY_ID_BITS == DELAY_ID_PREFIX:
             raise _reserved(end.producer_id)
         state = self._states.get(end.producer_id)
         if state is None:
@@ -253,10 +253,10 @@ class ProducerTable:
 
     def _drop_silent(self) -> list[tuple[int, ProducerState]]:
         """The table is full: drop the least recently active quarter, by offset; those with an open
-        transaction last, but for waiting rooms."""
+        transaction last, but for delay topics."""
         order = sorted(
             self._states.items(),
-            key=lambda item: (_is_room(item[0]), item[1].in_transaction, item[1].offset),
+            key=lambda item: (_is_delay_topic(item[0]), item[1].in_transaction, item[1].offset),
         )
         gone = order[: max(1, self._max // 4)]
         for producer, _ in gone:
@@ -269,7 +269,7 @@ class ProducerTable:
         self._states = {
             producer: state
             for producer, state in self._states.items()
-            if state.offset >= offset or state.in_transaction or _is_room(producer)
+            if state.offset >= offset or state.in_transaction or _is_delay_topic(producer)
         }
 
     # --- truncation
@@ -318,12 +318,12 @@ class ProducerTable:
         self._lost = offset
 
 
-def _is_room(producer_id: int) -> bool:
-    return producer_id >> ROOM_ID_BITS == ROOM_ID_PREFIX
+def _is_delay_topic(producer_id: int) -> bool:
+    return producer_id >> DELAY_ID_BITS == DELAY_ID_PREFIX
 
 
 def _reserved(producer_id: int) -> KafkaError:
-    text = f"producer id {producer_id} is reserved for the deliveries of waiting rooms"
+    text = f"producer id {producer_id} is reserved for the deliveries of delay topics"
     return KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING, text)
 
 

@@ -1,4 +1,4 @@
-"""Waiting rooms: finds and creates them, and tells what waits in them."""
+"""Delay topics: finds and creates them, and tells what waits in them."""
 
 from __future__ import annotations
 
@@ -15,15 +15,15 @@ from partitions.tools.admin.connecting import doing
 from partitions.tools.admin.topic_partitions import why_unlisted
 from partitions.tools.errors import AlreadyExists, Failed, NotFound
 
-ROOM_PREFIX: Final = "delay."
-"""With the target's name, the usual name of its room."""
+DELAY_PREFIX: Final = "delay."
+"""With the target's name, the usual name of its delay topic."""
 TOPICS_PER_REQUEST: Final = 500
 LEADERS: Final = "the leaders of its partitions"
-"""What a response about a room takes."""
+"""What a response about a delay topic takes."""
 _SIZE_LIMIT: Final = "max.message.bytes"
 
 
-class Room(NamedTuple):
+class DelayTopic(NamedTuple):
     """A topic whose records are delivered to its target when they are due."""
 
     name: str
@@ -38,10 +38,11 @@ class Room(NamedTuple):
 
 
 class Waiting(NamedTuple):
-    """A record in a room. Records sort in the order of their times."""
+    """A record in a delay topic. Records sort in the order of their times."""
 
     due_ms: int
     room: str
+    """This is the delay topic. The field is printed as JSON, so it keeps its released name."""
     partition: int
     offset: int
     key: bytes | None
@@ -49,9 +50,9 @@ class Waiting(NamedTuple):
     headers: list[tuple[bytes, bytes | None]]
 
 
-async def all_rooms(client: Client, likely: Iterable[str] = ()) -> list[Room]:
-    """The rooms whose settings the user may read. Of the `likely` topics and their usual rooms,
-    the leaders are asked too, which only takes the right to describe them."""
+async def all_delay_topics(client: Client, likely: Iterable[str] = ()) -> list[DelayTopic]:
+    """The delay topics whose settings the user may read. Of the `likely` topics and their usual
+    delay topics, the leaders are asked too, which only takes the right to describe them."""
     listed = {x.name: x for x in (await client.metadata()).topics if x.name and x.partitions}
     names = sorted(name for name in listed if not name.startswith("__"))
     keys = [DELAY_TARGET, DELAY_TARGET_ID, DELAY_MAX]
@@ -60,14 +61,14 @@ async def all_rooms(client: Client, likely: Iterable[str] = ()) -> list[Room]:
         some = names[at : at + TOPICS_PER_REQUEST]
         said = await configs.describe(client, ResourceType.TOPIC, some, keys, accept=ALL_ERRORS)
         settings |= {name: {k: v.value or "" for k, v in own.items()} for name, own in said.items()}
-    for name in [prefix + each for each in likely for prefix in ("", ROOM_PREFIX)]:
+    for name in [prefix + each for each in likely for prefix in ("", DELAY_PREFIX)]:
         if name in listed and not settings.get(name):
             settings[name] = {DELAY_TARGET: await _target_of(client, name)}
     found = []
     for name, own in sorted(settings.items()):
         if own.get(DELAY_TARGET):
             target, bound = listed.get(own[DELAY_TARGET]), own.get(DELAY_TARGET_ID)
-            room = Room(
+            delay_topic = DelayTopic(
                 name=name,
                 partitions=len(listed[name].partitions),
                 target=own[DELAY_TARGET],
@@ -75,12 +76,12 @@ async def all_rooms(client: Client, likely: Iterable[str] = ()) -> list[Room]:
                 is_orphan=bool(target and bound and bound != target.topic_id.hex()),
                 max_ms=int(own[DELAY_MAX]) if own.get(DELAY_MAX) else None,
             )
-            found.append(room)
+            found.append(delay_topic)
     return found
 
 
 async def _target_of(client: Client, name: str) -> str:
-    """Empty if the topic is no room."""
+    """Empty if the topic is not a delay topic."""
     try:
         return (await delays.describe(client, name, 0)).target
     except ClientError as error:
@@ -89,28 +90,28 @@ async def _target_of(client: Client, name: str) -> str:
         raise
 
 
-def belonging_to(rooms: Sequence[Room], name: str) -> list[Room]:
-    """The topic itself if it is a room, or else the rooms that deliver to it, the usual one
-    first."""
-    own = [each for each in rooms if each.name == name]
-    before = [each for each in rooms if each.target == name]
-    return own or sorted(before, key=lambda x: (x.is_orphan, x.name != ROOM_PREFIX + name))
+def belonging_to(delay_topics: Sequence[DelayTopic], name: str) -> list[DelayTopic]:
+    """The topic itself if it is a delay topic, or else the delay topics that deliver to it, the
+    usual one first."""
+    own = [each for each in delay_topics if each.name == name]
+    before = [each for each in delay_topics if each.target == name]
+    return own or sorted(before, key=lambda x: (x.is_orphan, x.name != DELAY_PREFIX + name))
 
 
-async def rooms_of(client: Client, name: str) -> list[Room]:
+async def delay_topics_of(client: Client, name: str) -> list[DelayTopic]:
     """See `belonging_to`. Fails if there are none, and no such topic either."""
-    found = belonging_to(await all_rooms(client, [name]), name)
+    found = belonging_to(await all_delay_topics(client, [name]), name)
     if not found:
         await _described(client, name)
     return found
 
 
-async def required_rooms(client: Client, name: str) -> list[Room]:
+async def required_delay_topics(client: Client, name: str) -> list[DelayTopic]:
     """The same, and at least one."""
-    if found := await rooms_of(client, name):
+    if found := await delay_topics_of(client, name):
         return found
     raise NotFound(
-        f"topic {name} is no waiting room, and has none that you may see",
+        f"topic {name} is not a delay topic, and has none that you may see",
         f"{hint('quorate delay create', name)} creates one",
     )
 
@@ -124,8 +125,9 @@ async def _described(client: Client, name: str) -> wire.metadata.MetadataRespons
 
 async def create(
     client: Client, target: str, name: str, settings: dict[str, str], if_not_exists: bool
-) -> tuple[Room, bool]:
-    """A room with the partitions, replicas and size limit of its target; and whether it is new."""
+) -> tuple[DelayTopic, bool]:
+    """A delay topic with the partitions, replicas and size limit of its target; and whether it is
+    new."""
     parts = (await _described(client, target)).partitions
     of_target = await configs.describe(
         client, ResourceType.TOPIC, [target], [_SIZE_LIMIT], accept=ALL_ERRORS
@@ -133,21 +135,24 @@ async def create(
     copied = {key: each.value for key, each in of_target.get(target, {}).items() if each.value}
     own = {**copied, "cleanup.policy": "delete", DELAY_TARGET: target, **settings}
     replicas = min(len(each.replica_nodes) for each in parts)
-    with doing(f"creating the waiting room {name!r}"):
+    with doing(f"creating the delay topic {name!r}"):
         made = await topics.create_all(client, [name], len(parts), replicas, own, idempotent=True)
         if (error := made[name]) is None:
-            return Room(name, len(parts), target, len(parts)), True
+            return DelayTopic(name, len(parts), target, len(parts)), True
         if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
             raise error
-    there = [x for x in await all_rooms(client, [name]) if (x.name, x.target) == (name, target)]
+    there = [
+        x for x in await all_delay_topics(client, [name]) if (x.name, x.target) == (name, target)
+    ]
     if not there:
         raise AlreadyExists(
-            f"there is a topic {name} already, which is no waiting room of {target}",
-            f"{hint('quorate delay create', target, options='--room NAME')} takes another name",
+            f"there is a topic {name} already, which is not a delay topic of {target}",
+            f"{hint('quorate delay create', target, options='--delay-topic NAME')} takes another "
+            "name",
         )
     require_bound(there[0])
     if not if_not_exists:
-        raise AlreadyExists(f"{target} has the waiting room {name} already")
+        raise AlreadyExists(f"{target} has the delay topic {name} already")
     return there[0], False
 
 
@@ -158,23 +163,24 @@ async def checks_schemas(client: Client, topic: str) -> bool:
     return any(each.value == "true" for each in said.get(topic, {}).values())
 
 
-def require_bound(room: Room) -> None:
-    """Fails if the room would never deliver to the topic that has its target's name."""
-    if room.is_orphan:
-        setting = f"{DELAY_TARGET}={room.target}"
+def require_bound(delay_topic: DelayTopic) -> None:
+    """Fails if the delay topic would never deliver to the topic that has its target's name."""
+    if delay_topic.is_orphan:
+        setting = f"{DELAY_TARGET}={delay_topic.target}"
         raise Failed(
-            f"the waiting room {room.name} belongs to a topic {room.target} that was deleted",
-            f"{hint('quorate config set --topic', room.name, setting)} gives its records to the "
-            f"new one, and {hint('quorate topic delete', room.name)} drops them",
+            f"the delay topic {delay_topic.name} belongs to a topic {delay_topic.target} that was "
+            "deleted",
+            f"{hint('quorate config set --topic', delay_topic.name, setting)} gives its records to "
+            f"the new one, and {hint('quorate topic delete', delay_topic.name)} drops them",
         )
 
 
-async def states(client: Client, room: Room) -> list[dict[str, Any]]:
+async def states(client: Client, delay_topic: DelayTopic) -> list[dict[str, Any]]:
     """A row for each partition."""
-    asked = {n: delays.describe(client, room.name, n) for n in range(room.partitions)}
+    asked = {n: delays.describe(client, delay_topic.name, n) for n in range(delay_topic.partitions)}
     return [
         {
-            "room": room.name,
+            "room": delay_topic.name,
             "partition": number,
             "waiting": said.waiting,
             "overdue": said.overdue,
@@ -202,7 +208,7 @@ def totals(rows: Sequence[dict[str, Any]]) -> dict[str, Any]:
 
 async def scan(
     client: Client,
-    room: str,
+    delay_topic: str,
     partition: int,
     take: Callable[[list[Waiting]], bool],
     page_records: int = delays.PAGE_RECORDS,
@@ -211,10 +217,10 @@ async def scan(
     as it returns True."""
     after = (-1, -1)
     while True:
-        page = await delays.describe(client, room, partition, page_records, after)
+        page = await delays.describe(client, delay_topic, partition, page_records, after)
         records = [
             Waiting(
-                *(each.due_time, room, partition, each.offset, each.key, each.value),
+                *(each.due_time, delay_topic, partition, each.offset, each.key, each.value),
                 [(header.key, header.value) for header in each.headers],
             )
             for each in page.records
@@ -227,7 +233,8 @@ async def scan(
 async def next_due(
     client: Client, partitions: Iterable[tuple[str, int]], limit: int, key: bytes | None = None
 ) -> list[Waiting]:
-    """The first `limit` records of these partitions of rooms; with `key`, of those that have it."""
+    """The first `limit` records of these partitions of delay topics; with `key`, of those that have
+    it."""
     found: list[Waiting] = []
 
     def take(page: list[Waiting]) -> bool:
@@ -236,11 +243,15 @@ async def next_due(
         return not (page and len(found) == limit and page[-1][:4] >= found[-1][:4])
 
     size = min(limit, delays.PAGE_RECORDS) if key is None else delays.PAGE_RECORDS
-    for room, partition in partitions:
-        await scan(client, room, partition, take, size)
+    for delay_topic, partition in partitions:
+        await scan(client, delay_topic, partition, take, size)
     return found
 
 
-def partitions_in(rooms: Iterable[Room]) -> list[tuple[str, int]]:
+def partitions_in(delay_topics: Iterable[DelayTopic]) -> list[tuple[str, int]]:
     """All their partitions."""
-    return [(room.name, number) for room in rooms for number in range(room.partitions)]
+    return [
+        (delay_topic.name, number)
+        for delay_topic in delay_topics
+        for number in range(delay_topic.partitions)
+    ]

@@ -1,4 +1,4 @@
-"""The records that waiting rooms keep because their targets have refused them."""
+"""The records that delay topics keep because their targets have refused them."""
 
 from __future__ import annotations
 
@@ -27,25 +27,27 @@ class Kept(NamedTuple):
 async def listed(
     client: Client, partitions: Iterable[tuple[str, int]], limit: int, *, with_contents: bool = True
 ) -> list[Kept]:
-    """Return the first `limit` records of these partitions of rooms."""
+    """Return the first `limit` records of these partitions of delay topics."""
     found: list[Kept] = []
-    for room, partition in partitions:
-        for each in await _kept_in(client, room, partition, limit - len(found), with_contents):
+    for delay_topic, partition in partitions:
+        for each in await _kept_in(
+            client, delay_topic, partition, limit - len(found), with_contents
+        ):
             headers = [(header.key, header.value) for header in each.headers]
             record = Waiting(
-                each.due_time, room, partition, each.offset, each.key, each.value, headers
+                each.due_time, delay_topic, partition, each.offset, each.key, each.value, headers
             )
             found.append(Kept(record, each.reason, each.stored_at))
     return found
 
 
 async def _kept_in(
-    client: Client, room: str, partition: int, limit: int, with_contents: bool
+    client: Client, delay_topic: str, partition: int, limit: int, with_contents: bool
 ) -> list[wire.list_refused.KeptRecord]:
     """A leader of release 857b1237 only names its latest refusals, without their contents."""
     try:
         return await delays.refused(
-            client, room, partition, with_contents=with_contents, limit=limit
+            client, delay_topic, partition, with_contents=with_contents, limit=limit
         )
     except ClientError as error:
         if error.code is not ErrorCode.UNSUPPORTED_VERSION:
@@ -54,37 +56,37 @@ async def _kept_in(
         wire.list_refused.KeptRecord(
             offset=each.offset, due_time=each.due_time, reason=each.reason, stored_at=each.offset
         )
-        for each in (await delays.describe(client, room, partition)).refused[:limit]
+        for each in (await delays.describe(client, delay_topic, partition)).refused[:limit]
     ]
 
 
-async def offsets_in(client: Client, room: str, partition: int) -> list[int]:
+async def offsets_in(client: Client, delay_topic: str, partition: int) -> list[int]:
     """Return the offsets of all kept records, in the order in which they were due."""
-    found = await delays.refused(client, room, partition)
+    found = await delays.refused(client, delay_topic, partition)
     return [each.offset for each in sorted(found, key=lambda each: each.due_time)]
 
 
 async def retry(
-    client: Client, room: str, partition: int, offsets: Sequence[int]
+    client: Client, delay_topic: str, partition: int, offsets: Sequence[int]
 ) -> list[dict[str, Any]]:
     """Give records to the target again, and return a row for each."""
-    obstacles = await delays.retry(client, room, partition, offsets)
+    obstacles = await delays.retry(client, delay_topic, partition, offsets)
     outcomes = {offset: STAYS if obstacle else DELIVERED for offset, obstacle in obstacles.items()}
-    rows = rows_of(room, partition, offsets, outcomes)
+    rows = rows_of(delay_topic, partition, offsets, outcomes)
     return [row | {"reason": obstacles.get(row["offset"]) or None} for row in rows]
 
 
 async def drop(
-    client: Client, room: str, partition: int, offsets: Sequence[int]
+    client: Client, delay_topic: str, partition: int, offsets: Sequence[int]
 ) -> list[dict[str, Any]]:
     """Give records up, and return a row for each."""
-    dropped = await delays.drop(client, room, partition, offsets)
-    return rows_of(room, partition, offsets, dict.fromkeys(dropped, DROPPED))
+    dropped = await delays.drop(client, delay_topic, partition, offsets)
+    return rows_of(delay_topic, partition, offsets, dict.fromkeys(dropped, DROPPED))
 
 
 def rows_of(
-    room: str, partition: int, offsets: Sequence[int], outcomes: dict[int, str]
+    delay_topic: str, partition: int, offsets: Sequence[int], outcomes: dict[int, str]
 ) -> list[dict[str, Any]]:
     """Return a row for each offset. One without an outcome is not kept."""
-    place = {"room": room, "partition": partition, "reason": None}
+    place = {"room": delay_topic, "partition": partition, "reason": None}
     return [place | {"offset": at, "outcome": outcomes.get(at, NOT_KEPT)} for at in offsets]

@@ -1,4 +1,4 @@
-"""Whose schemas a record has: a waiting room uses its target's, a dead letter its origin's."""
+"""Whose schemas a record has: a delay topic uses its target's, a dead letter its origin's."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ from partitions.errors import ErrorCode
 
 
 async def final_topic(client: Client, topic: str) -> str:
-    """Return the topic in which the records of this one arrive: itself, unless it is a room."""
+    """Return the topic in which the records of this one arrive: itself, unless it is a delay
+    topic."""
     passed = {topic}
     while (target := await _target_of(client, topic)) and target not in passed:
         passed.add(topic := target)
@@ -25,9 +26,10 @@ async def _target_of(client: Client, topic: str) -> str:
     except ClientError as error:
         if error.code != ErrorCode.UNSUPPORTED_VERSION:
             raise
-        return ""  # A broker without settings has no waiting rooms.
+        return ""  # A broker without settings has no delay topics.
     if entry := found.get(topic, {}).get(DELAY_TARGET):
         return entry.value or ""
-    with suppress(ClientError):  # A room's leader also tells those who may not read its settings.
+    # A delay topic's leader also tells those who may not read its settings.
+    with suppress(ClientError):
         return (await delays.describe(client, topic, 0)).target
     return ""

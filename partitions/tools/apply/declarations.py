@@ -25,7 +25,7 @@ class DeclaredSettings:
 
 @dataclass(frozen=True)
 class DeclaredTopic(DeclaredSettings):
-    """-1 leaves a number to the cluster. A topic with a `target` is a waiting room."""
+    """-1 leaves a number to the cluster. A topic with a `target` is a delay topic."""
 
     partitions: int = -1
     replication_factor: int = -1
@@ -44,7 +44,7 @@ class DeclaredSchema(NamedTuple):
 
 
 class Declarations(NamedTuple):
-    """Each room comes after its target, and each schema after those that it refers to."""
+    """Each delay topic comes after its target, and each schema after those that it refers to."""
 
     groups: list[DeclaredSettings]
     topics: list[DeclaredTopic]

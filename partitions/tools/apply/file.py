@@ -12,7 +12,7 @@ from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
-from metadata.cluster.decisions.delays import check_room
+from metadata.cluster.decisions.delays import check_delay_topic
 from metadata.cluster.decisions.kinds import check_kind
 from metadata.cluster.decisions.topics import (
     NO_LAYERS,
@@ -80,8 +80,8 @@ def read_declarations(path: Path) -> Declarations:
         replace(x, defaults=queues.OF_DEAD_LETTERS) if x.name in letters else x for x in topics
     ]
     sizes = {each.name: _size_limit(each) for each in topics}
-    rooms = [_room(*each) for each in root.entries("rooms")]
-    topics += [replace(x, config={**sizes.get(x.target, {}), **x.config}) for x in rooms]
+    delay_topics = [_delay_topic(*each) for each in root.entries("rooms")]
+    topics += [replace(x, config={**sizes.get(x.target, {}), **x.config}) for x in delay_topics]
     _check_names(topics, root)
     schemas = {name: _schema(name, table, path.parent) for name, table in root.entries("schemas")}
     found = Declarations(
@@ -203,7 +203,7 @@ class _Table:
     def config(self) -> dict[str, str]:
         table = self.dotted("config")
         if DELAY_TARGET in table.values:
-            table.refuse(DELAY_TARGET, "declare a waiting room as [rooms.NAME], with `target`")
+            table.refuse(DELAY_TARGET, "declare a delay topic as [rooms.NAME], with `target`")
         return table.options({key: key for key in table.values}, topic_definition)
 
 
@@ -218,11 +218,11 @@ def _topic(name: str, table: _Table) -> DeclaredTopic:
 
 
 def _size_limit(topic: DeclaredTopic) -> dict[str, str]:
-    """A topic's dead letters and rooms take records of the same size."""
+    """A topic's dead letters and delay topics take records of the same size."""
     return {key: value for key, value in topic.config.items() if key == "max.message.bytes"}
 
 
-def _room(name: str, table: _Table) -> DeclaredTopic:
+def _delay_topic(name: str, table: _Table) -> DeclaredTopic:
     config = table.config()
     for key, setting in _DELAYS.items():
         if key in table.values and setting in config:
@@ -231,10 +231,11 @@ def _room(name: str, table: _Table) -> DeclaredTopic:
     target = table.required("target")
     if is_internal(target):
         table.refuse("target", f"{target} is an internal topic")
-    with table.checking("config"):  # Brokers cannot validate a room before its target exists.
+    # Brokers cannot validate a delay topic before its target exists.
+    with table.checking("config"):
         own = config | {DELAY_TARGET: "target"}
         check_kind(name, None, own, NO_LAYERS)
-        check_room(MetadataImage(), name, own, NO_LAYERS)
+        check_delay_topic(MetadataImage(), name, own, NO_LAYERS)
     return DeclaredTopic(table.location, name, config, target=target)
 
 

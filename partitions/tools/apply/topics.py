@@ -1,4 +1,4 @@
-"""Compares declared groups, topics and rooms with a cluster, which validates each step."""
+"""Compares declared groups, topics and delay topics with a cluster, which validates each step."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from metadata.cluster.feature_levels import WAITING_ROOMS
+from metadata.cluster.feature_levels import DELAY_TOPICS
 from metadata.settings.delays import DELAY_TARGET
 from metadata.settings.errors import InvalidConfig
 from metadata.settings.table import group_definition, topic_definition
@@ -45,9 +45,12 @@ class TopicComparison:
         """The partitions that each topic has after the steps so far; -1 is the default."""
         self._own = self._settings(GROUP, declared.groups)
         self._own |= self._settings(TOPIC, [x for x in declared.topics if x.name in self._present])
-        has_rooms = any(each.target for each in declared.topics)
-        self._levels = complete(levels(client)) if has_rooms else None
-        self._rooms = {x.name: x for x in (complete(delays.all_rooms(client)) if has_rooms else ())}
+        has_delay_topics = any(each.target for each in declared.topics)
+        self._levels = complete(levels(client)) if has_delay_topics else None
+        self._delay_topics = {
+            x.name: x
+            for x in (complete(delays.all_delay_topics(client)) if has_delay_topics else ())
+        }
 
     def steps(self) -> Iterator[Step]:
         """Groups come first, so that no worker of a queue begins with the default settings."""
@@ -56,7 +59,7 @@ class TopicComparison:
                 yield from self._altering(Owner(GROUP, group.name), group)
         for topic in self._declared.topics:
             with at(topic.location):
-                count = self._room_partitions(topic) if topic.target else topic.partitions
+                count = self._delay_topic_partitions(topic) if topic.target else topic.partitions
                 self._counts[topic.name] = max(count, self._counts.get(topic.name, -1))
                 if topic.name in self._present:
                     yield from self._resizing(topic, count)
@@ -75,29 +78,31 @@ class TopicComparison:
                 found[Owner(kind, name)] = {row["name"]: row["value"] or "" for row in own}
         return found
 
-    def _room_partitions(self, room: DeclaredTopic) -> int:
-        """A room grows with its target, so that a key stays in one partition."""
-        self._require_rooms()
-        if room.target not in self._counts:
-            raise complete(why_unlisted(self._client, room.target))
-        if room.name in self._present:
-            found = self._rooms.get(room.name)
-            if found is None or found.target != room.target:
-                raise AlreadyExists(f"the topic exists, and is no waiting room of {room.target}")
+    def _delay_topic_partitions(self, delay_topic: DeclaredTopic) -> int:
+        """A delay topic grows with its target, so that a key stays in one partition."""
+        self._require_delay_topics()
+        if delay_topic.target not in self._counts:
+            raise complete(why_unlisted(self._client, delay_topic.target))
+        if delay_topic.name in self._present:
+            found = self._delay_topics.get(delay_topic.name)
+            if found is None or found.target != delay_topic.target:
+                raise AlreadyExists(
+                    f"the topic exists, and is not a delay topic of {delay_topic.target}"
+                )
             delays.require_bound(found)
-        return self._counts[room.target]
+        return self._counts[delay_topic.target]
 
-    def _require_rooms(self) -> None:
-        """A cluster cannot validate a room whose target is still to come, so it is asked for its
-        feature level."""
+    def _require_delay_topics(self) -> None:
+        """A cluster cannot validate a delay topic whose target is still to come, so it is asked for
+        its feature level."""
         if self._levels is None:
             raise Failed(
-                "this cluster has no waiting rooms: they need brokers of quorate at feature level "
-                f"{WAITING_ROOMS}, and Apache Kafka has none"
+                "this cluster has no delay topics: they need brokers of quorate at feature level "
+                f"{DELAY_TOPICS}, and Apache Kafka has none"
             )
-        if self._levels.present < WAITING_ROOMS:
+        if self._levels.present < DELAY_TOPICS:
             raise Failed(
-                f"waiting rooms need feature level {WAITING_ROOMS}, and the cluster has "
+                f"delay topics need feature level {DELAY_TOPICS}, and the cluster has "
                 f"{self._levels.present}",
                 "upgrade all brokers, and run `quorate cluster upgrade`",
             )
@@ -121,15 +126,20 @@ class TopicComparison:
         if not topic.target:
             return Step(topic.location, rows, create_and_warn)
         rows[0] = Difference("room", name, "create", "target", None, topic.target)
-        return Step(topic.location, rows, partial(self._create_room, topic, count, config))
+        return Step(topic.location, rows, partial(self._create_delay_topic, topic, count, config))
 
-    def _create_room(self, room: DeclaredTopic, count: int, config: dict[str, str]) -> None:
-        create = partial(delays.create, self._client, room.target, room.name, config, True)
-        self._shows(room.target, count)  # The room copies the target as this broker shows it.
+    def _create_delay_topic(
+        self, delay_topic: DeclaredTopic, count: int, config: dict[str, str]
+    ) -> None:
+        create = partial(
+            delays.create, self._client, delay_topic.target, delay_topic.name, config, True
+        )
+        # The delay topic copies the target as this broker shows it.
+        self._shows(delay_topic.target, count)
         try:
             complete(create())
         except AlreadyExists:
-            if not self._shows(room.name, 1):
+            if not self._shows(delay_topic.name, 1):
                 raise
             complete(create())
 
@@ -160,7 +170,7 @@ class TopicComparison:
         name, present = topic.name, self._present[topic.name]
         row = Difference("topic", name, "grow", "partitions", str(len(present)), str(count))
         if count > len(present):
-            # A room is refused for as long as its target has fewer partitions.
+            # A delay topic is refused for as long as its target has fewer partitions.
             must_wait = topic.target and len(self._present.get(topic.target, ())) < count
             if must_wait or self._grow(name, count, validate_only=True):
                 yield Step(topic.location, [row], partial(self._grow, name, count))

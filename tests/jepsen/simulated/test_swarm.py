@@ -22,10 +22,10 @@ from jepsen.simulated import draw as tables
 from jepsen.simulated.draw import Draw, draw
 from jepsen.simulated.faults import FAULTS
 from jepsen.simulated.schedule import Step
+from jepsen.simulated.swarm.delay_topics import waiting_in
 from jepsen.simulated.swarm.findings import CHECKED, Findings
 from jepsen.simulated.swarm.healing import Healing
-from jepsen.simulated.swarm.ledgers import ROOM_CONFIGS
-from jepsen.simulated.swarm.rooms import waiting_in
+from jepsen.simulated.swarm.ledgers import DELAY_TOPIC_CONFIGS
 from jepsen.simulated.swarm.watches import check_rest
 from jepsen.simulated.sweep import sweep, sweep_for
 from jepsen.workers import Awaited
@@ -56,7 +56,7 @@ def plan_of(seed, given=None):
 
 def test_every_setting_of_topics_is_drawn_or_has_a_reason():
     drawn = {name for feature in tables.FEATURES.values() for name in feature.configs}
-    drawn |= {*ROOM_CONFIGS, DELAY_TARGET, IMPORT_SOURCE, *operator.LOSSY_CHOICES}
+    drawn |= {*DELAY_TOPIC_CONFIGS, DELAY_TARGET, IMPORT_SOURCE, *operator.LOSSY_CHOICES}
     settings = {name.replace("_", ".") for name in TopicConfig.__annotations__} - {"kind", "state"}
     assert settings - drawn == {name for names in NOT_DRAWN.values() for name in names.split()}
 
@@ -183,7 +183,7 @@ def test_recoveries_salvage_and_follow_and_indexes_are_repaired():
 
 @pytest.mark.sim
 @pytest.mark.guard
-def test_rooms_are_cancelled_in_retried_and_recovered():
+def test_delay_topics_are_cancelled_in_retried_and_recovered():
     given = Draw(
         ledgers=(("room", "validation"), ("room",)),
         activities=("recovery",),

@@ -222,8 +222,8 @@ class Hasty(Table):
             del self.records[key]
 
 
-class Room:
-    """A waiting room and its target. Each operation takes 20 ms of its clock."""
+class DelayTopic:
+    """A delay topic and its target. Each operation takes 20 ms of its clock."""
 
     line_ns = 10_000_000
     """So the history's time passes as fast."""

@@ -39,6 +39,7 @@ from tests.jepsen.workloads.services import (
     Careless,
     Changes,
     Deaf,
+    DelayTopic,
     Discarding,
     Group,
     Hasty,
@@ -50,7 +51,6 @@ from tests.jepsen.workloads.services import (
     Partial,
     Repeating,
     Reusing,
-    Room,
     Subjects,
     Table,
     Topics,
@@ -58,7 +58,7 @@ from tests.jepsen.workloads.services import (
     Unlocked,
 )
 
-State = Memory | Logs | Group | Changes | Topics | Table | Jobs | Room | Subjects | Messages
+State = Memory | Logs | Group | Changes | Topics | Table | Jobs | DelayTopic | Subjects | Messages
 
 STATES: dict[str, Callable[[], State]] = {
     "queue": Logs,
@@ -69,7 +69,7 @@ STATES: dict[str, Callable[[], State]] = {
     "admin": Topics,
     "table": Table,
     "share": Jobs,
-    "delay": Room,
+    "delay": DelayTopic,
     "schemas": Subjects,
     "total-queue": Messages,
 }

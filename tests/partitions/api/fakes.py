@@ -142,7 +142,7 @@ class FakeReplica:
         """Where the logs of the others end, by node."""
         self.max_message_bytes = 100_000
         self.config = topic_config({}, BrokerLayers())
-        self.room = None
+        self.delay_partition = None
         self.log_start_offset = 0
         self.tiered_end_offset = 0
         self.local_from = 0

@@ -109,7 +109,7 @@ ALWAYS_REFUSED = {
     **dict.fromkeys((17, 36), ErrorCode.ILLEGAL_SASL_STATE),  # the listener has no SASL
     **dict.fromkeys(DELEGATION_TOKENS, ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED),
     **dict.fromkeys(SHARE_GROUP_STATES, ErrorCode.CLUSTER_AUTHORIZATION_FAILED),
-    **dict.fromkeys((21009, 21010), ErrorCode.INVALID_TOPIC_EXCEPTION),  # it is no waiting room
+    **dict.fromkeys((21009, 21010), ErrorCode.INVALID_TOPIC_EXCEPTION),  # it is not a delay topic
     **dict.fromkeys(range(21030, 21035), ErrorCode.INVALID_TOPIC_EXCEPTION),
     93: ErrorCode.UNSUPPORTED_VERSION,
     94: ErrorCode.CONTROLLER_ID_NOT_REGISTERED,

@@ -46,7 +46,7 @@ class Logs(Modelled):
         return files
 
 
-class Room:
+class IndexRig:
     def __init__(self, seed=0, limits=SMALL):
         self.random = Random(seed)
         self.reactor = VirtualReactor(seed)

@@ -52,5 +52,5 @@ def test_the_done_records_are_those_that_any_step_has_covered(seed):
     ],
 )
 def test_other_bytes_are_refused(data):
-    with pytest.raises(ValueError, match="waiting room"):
+    with pytest.raises(ValueError, match="delay topic"):
         decode_progress(data)

@@ -11,15 +11,15 @@ from metadata.settings.kinds import FILLING, KINDS, STATES, Copy, Writer
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.admission import check_writer
 
-ROOM, FILLED = {"delay.target.topic": "other"}, {"import.source": "anything"}
+DELAY_TOPIC, FILLED = {"delay.target.topic": "other"}, {"import.source": "anything"}
 RESTORED = {"remote.log.restore.from": "c/" + "0" * 32}
 ADMITTED = [
     ("t", {}, "PRODUCER DELIVERY MARKER"),
     ("t", {"import.source": ""}, "PRODUCER DELIVERY MARKER"),
     ("t", FILLED, "COPIER MARKER"),
     ("t", RESTORED, "PRODUCER DELIVERY MARKER"),
-    ("t", ROOM, "PRODUCER DELIVERY MARKER"),
-    ("t", ROOM | FILLED, "COPIER MARKER"),
+    ("t", DELAY_TOPIC, "PRODUCER DELIVERY MARKER"),
+    ("t", DELAY_TOPIC | FILLED, "COPIER MARKER"),
     ("__consumer_offsets", {}, "COORDINATOR MARKER"),
 ]
 
@@ -47,8 +47,8 @@ def test_the_rows_are_complete():
 
 @pytest.mark.parametrize(
     "name, own",
-    [("t", ROOM | RESTORED), ("t", FILLED | RESTORED)]
-    + [("__consumer_offsets", own) for own in (ROOM, FILLED, RESTORED)],
+    [("t", DELAY_TOPIC | RESTORED), ("t", FILLED | RESTORED)]
+    + [("__consumer_offsets", own) for own in (DELAY_TOPIC, FILLED, RESTORED)],
 )
 def test_what_cannot_be_combined(name, own):
     with pytest.raises(MetadataError, match="cannot be"):

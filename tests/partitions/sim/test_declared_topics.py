@@ -50,7 +50,7 @@ async def create(client, targets, validate_only=False):
 
 
 @pytest.mark.parametrize("validate_only", [False, True])
-def test_rooms_and_targets_are_made_in_one_request(cluster, client, validate_only):
+def test_delay_topics_and_targets_are_made_in_one_request(cluster, client, validate_only):
     good = {"outer": "inner", "inner": "t", "t": "", "_schemas": ""}
     bad = {"a": "b", "b": "a", "c": "d", "d": "missing", "e": "_schemas"}
     assert cluster.run(create(client, bad | good, validate_only)) == list(bad)
@@ -79,7 +79,9 @@ def test_commands_of_earlier_releases_recognize_their_copies(cluster, client):
     assert found["copy"]["import.source"].config_source == ConfigSource.DYNAMIC_TOPIC
 
 
-def test_a_delay_in_an_ordinary_topic_that_is_named_like_a_room_is_a_warning(cluster, client):
+def test_a_delay_in_an_ordinary_topic_that_is_named_like_a_delay_topic_is_a_warning(
+    cluster, client
+):
     def warned():
         found = cluster.brokers[1].broker.warnings()
         return [each.text.split()[0] for each in found if each.cause is Cause.IDLE_DELAY]

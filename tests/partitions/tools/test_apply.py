@@ -96,7 +96,7 @@ def test_it_changes_only_what_the_file_names(apply, broker, quorate):
         ("[rooms.a]\ntarget = 'a'", "rooms: they form a circle"),
         ("[rooms.a]\ntarget = 'gone'", "rooms.a: no such topic"),
         ("[rooms.a]\ntarget = '__consumer_offsets'", "rooms.a.target: __consumer_offsets is an"),
-        ("[rooms.t]\ntarget = 'first'", "rooms.t: the topic exists, and is no waiting room"),
+        ("[rooms.t]\ntarget = 'first'", "rooms.t: the topic exists, and is not a delay topic"),
         ("[rooms.a]\ntarget = 'first'\nconfig.cleanup.policy = 'compact'", "cannot be compacted"),
         ("[rooms.a]\ntarget = 'first'\ndefault_delay = '2h'\nmax_delay = '1h'", "above delay.max"),
         ("[schemas.a]\nfile = 'gone.avsc'", "schemas.a.file: "),
@@ -194,7 +194,7 @@ def test_a_topic_that_another_file_has_just_created_is_completed(apply, broker, 
 @pytest.mark.parametrize(
     ("found", "said"), [(None, "Apache Kafka has none"), (Levels(7, 10), "need feature level 8")]
 )
-def test_a_cluster_without_rooms_is_not_changed(apply, broker, monkeypatch, found, said):
+def test_a_cluster_without_delay_topics_is_not_changed(apply, broker, monkeypatch, found, said):
     async def levels(client):
         return found
 
@@ -213,7 +213,7 @@ def test_a_change_that_does_not_show_is_no_success(apply, monkeypatch):
     assert result.code == ExitCode.TIMED_OUT and "topics.t still differs" in result.err
 
 
-def test_a_room_follows_the_size_limit_of_its_target(apply):
+def test_a_delay_topic_follows_the_size_limit_of_its_target(apply):
     changes(apply(FILE))
     larger = changes(apply(FILE.replace("= 2", "= 2\nconfig.max.message.bytes = 5000000")))
     assert [(x[0], x[3]) for x in larger] == [("orders", "5000000"), ("delay.orders", "5000000")]

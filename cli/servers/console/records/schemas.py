@@ -70,7 +70,7 @@ async def by_schema(
 
 
 async def final_topic(visit: Visit, topic: str) -> str:
-    """Return the topic whose schemas apply, which for a waiting room is its target."""
+    """Return the topic whose schemas apply, which for a delay topic is its target."""
     return await visit.shared(
         ("final topic", topic), partial(subjects.final_topic, visit.client, topic)
     )

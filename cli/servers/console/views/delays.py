@@ -1,4 +1,4 @@
-"""The records that wait in a room, or for a topic, and those that the target has refused."""
+"""The records that wait in a delay topic, or for a topic, and those that the target has refused."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ from partitions.tools.admin import delays, refused_records
 from partitions.tools.registry_client.serdes import HEADERS
 from partitions.tools.words import counted
 
-ROOMS_S: Final = 5.0
-"""How long the list of rooms is kept: it takes the settings of all topics."""
+DELAY_TOPICS_S: Final = 5.0
+"""How long the list of delay topics is kept: it takes the settings of all topics."""
 LISTED: Final = 200
 """The next records, of which the page shows some."""
 REFUSED_LISTED: Final = 50
@@ -28,38 +28,44 @@ SHOWN_BYTES: Final = 1024
 routes = Routes()
 
 
-async def all_rooms(visit: Visit) -> list[delays.Room]:
+async def all_delay_topics(visit: Visit) -> list[delays.DelayTopic]:
     """Those whose settings the user may read."""
-    return await visit.shared(("rooms",), partial(delays.all_rooms, visit.client), ROOMS_S)
+    return await visit.shared(
+        ("rooms",), partial(delays.all_delay_topics, visit.client), DELAY_TOPICS_S
+    )
 
 
 @routes.page("/topics/{topic}/delayed", "topic_delayed.html")
 async def delayed(visit: Visit, topic: str) -> Data:
-    """The rooms of a topic, with the records that are due next."""
+    """The delay topics of a topic, with the records that are due next."""
     parts = await partitions_of(visit, topic)
-    rooms, keeping = [], []
-    found = delays.belonging_to(await all_rooms(visit), topic)
-    for room in found:
-        rows = await visit.shared(("delays", room), partial(delays.states, visit.client, room))
-        rooms.append({"room": room.name, "target": room.target} | delays.totals(rows))
-        keeping += [(room.name, row["partition"]) for row in rows if row["refused"]]
+    delay_topics, keeping = [], []
+    found = delays.belonging_to(await all_delay_topics(visit), topic)
+    for delay_topic in found:
+        rows = await visit.shared(
+            ("delays", delay_topic), partial(delays.states, visit.client, delay_topic)
+        )
+        delay_topics.append(
+            {"room": delay_topic.name, "target": delay_topic.target} | delays.totals(rows)
+        )
+        keeping += [(delay_topic.name, row["partition"]) for row in rows if row["refused"]]
     records, may_read = await visit.shared(("waiting", *found), partial(_next, visit, found))
     refused = await visit.shared(("refused", *keeping), partial(_kept, visit, keeping, may_read))
     return {
         "topic": topic,
         "summary": summary(parts),
-        "rooms": rooms,
-        "totals": delays.totals(rooms),
+        "rooms": delay_topics,
+        "totals": delays.totals(delay_topics),
         "records": visit.paged(records),
         "may_read": may_read,
         "refused": refused,
     }
 
 
-async def _next(visit: Visit, rooms: list[delays.Room]) -> tuple[list[Data], bool]:
+async def _next(visit: Visit, delay_topics: list[delays.DelayTopic]) -> tuple[list[Data], bool]:
     """The records, and whether the user may read them."""
     try:
-        found = await delays.next_due(visit.client, delays.partitions_in(rooms), LISTED)
+        found = await delays.next_due(visit.client, delays.partitions_in(delay_topics), LISTED)
     except ClientError as error:
         if error.code is not ErrorCode.TOPIC_AUTHORIZATION_FAILED:
             raise
@@ -102,8 +108,8 @@ async def _shown(visit: Visit, record: delays.Waiting, field: str) -> Data | Non
 @routes.action("/topics/{topic}/delayed/cancel", confirm="offset")
 async def cancel(visit: Visit, topic: str) -> Done:
     """Cancel one record; `topic` is the page to return to."""
-    room, partition, offset = await _named_record(visit)
-    if not await cancel_offsets(visit.client, room, partition, [offset]):
+    delay_topic, partition, offset = await _named_record(visit)
+    if not await cancel_offsets(visit.client, delay_topic, partition, [offset]):
         raise Refused(f"It is too late: the record at offset {offset} does not wait any more.", 409)
     return Done("The record is cancelled, and never arrives.", url("/topics/{}/delayed", topic))
 
@@ -111,17 +117,21 @@ async def cancel(visit: Visit, topic: str) -> Done:
 @routes.action("/topics/{topic}/delayed/retry")
 async def retry(visit: Visit, topic: str) -> Done:
     """Give one refused record to the target again."""
-    room, partition, offset = await _named_record(visit)
-    return _retried(await refused_records.retry(visit.client, room, partition, [offset]), topic)
+    delay_topic, partition, offset = await _named_record(visit)
+    return _retried(
+        await refused_records.retry(visit.client, delay_topic, partition, [offset]), topic
+    )
 
 
 @routes.action("/topics/{topic}/delayed/retry-all")
 async def retry_all(visit: Visit, topic: str) -> Done:
-    """Give all refused records of the topic's rooms to the target again."""
+    """Give all refused records of the topic's delay topics to the target again."""
     rows = []
-    for room, partition in delays.partitions_in(await delays.required_rooms(visit.client, topic)):
-        offsets = await refused_records.offsets_in(visit.client, room, partition)
-        rows += await refused_records.retry(visit.client, room, partition, offsets)
+    for delay_topic, partition in delays.partitions_in(
+        await delays.required_delay_topics(visit.client, topic)
+    ):
+        offsets = await refused_records.offsets_in(visit.client, delay_topic, partition)
+        rows += await refused_records.retry(visit.client, delay_topic, partition, offsets)
     return _retried(rows, topic)
 
 
@@ -129,7 +139,7 @@ def _retried(rows: Sequence[Data], topic: str) -> Done:
     delivered = sum(row["outcome"] == refused_records.DELIVERED for row in rows)
     said = f"Delivered {delivered} of {counted(len(rows), 'record')}."
     if reasons := [row["reason"] for row in rows if row["reason"]]:
-        raise Refused(f"{said} The room keeps {len(reasons)}: {reasons[0]}.", 409)
+        raise Refused(f"{said} The delay topic keeps {len(reasons)}: {reasons[0]}.", 409)
     if not delivered:
         raise Refused("No such record is kept: it was retried or dropped before.", 409)
     return Done(said, url("/topics/{}/delayed", topic))
@@ -138,17 +148,17 @@ def _retried(rows: Sequence[Data], topic: str) -> Done:
 @routes.action("/topics/{topic}/delayed/drop", confirm="offset")
 async def drop(visit: Visit, topic: str) -> Done:
     """Give one refused record up."""
-    room, partition, offset = await _named_record(visit)
-    (row,) = await refused_records.drop(visit.client, room, partition, [offset])
+    delay_topic, partition, offset = await _named_record(visit)
+    (row,) = await refused_records.drop(visit.client, delay_topic, partition, [offset])
     if row["outcome"] != refused_records.DROPPED:
         raise Refused(f"The record at offset {offset} is not kept any more.", 409)
     return Done("The record is dropped, and never arrives.", url("/topics/{}/delayed", topic))
 
 
 async def _named_record(visit: Visit) -> tuple[str, int, int]:
-    """Return the room, the partition and the offset in the form."""
-    room, offset = visit.text("room"), visit.number("offset", -1)
-    partition = visit.number("partition", -1, high=len(await partitions_of(visit, room)) - 1)
+    """Return the delay topic, the partition and the offset in the form."""
+    delay_topic, offset = visit.text("room"), visit.number("offset", -1)
+    partition = visit.number("partition", -1, high=len(await partitions_of(visit, delay_topic)) - 1)
     if min(partition, offset) < 0:
         raise Refused("A record is named by its partition and its offset.", 400)
-    return room, partition, offset
+    return delay_topic, partition, offset

@@ -13,7 +13,7 @@ from cli.servers.console.records.scan import Span
 from cli.servers.console.records.schemas import headers_of
 from cli.servers.console.routes import Data, Done, Refused, Routes, url
 from cli.servers.console.views import forms, records
-from cli.servers.console.views.delays import all_rooms
+from cli.servers.console.views.delays import all_delay_topics
 from cli.servers.console.views.groups import share_counts
 from cli.servers.console.visit import Visit
 from metadata.input.text import printable
@@ -65,7 +65,7 @@ async def _stats(visit: Visit, queue: Queue, counted_bytes: int) -> Data:
         partial(
             stats,
             *(visit.client, queue),
-            rooms=await all_rooms(visit),
+            delay_topics=await all_delay_topics(visit),
             with_locks=False,
             counted_bytes=counted_bytes,
         ),

@@ -47,7 +47,8 @@ async def send(visit: Visit, topic: str) -> Done:
     count = len(await partitions_of(visit, topic))
     headers = tuple((name, text.encode()) for name, text in forms.pairs(visit, "headers"))
     partitioner = forms.choice(visit, "partitioner", (AUTO, *sending.PARTITIONERS))
-    model = await final_topic(visit.client, topic)  # A room's records must be like its target's.
+    # A delay topic's records must be like its target's.
+    model = await final_topic(visit.client, topic)
     search = await _look(visit, model if model in await visit.topics() else topic)
     spans = {n: Span(search.firsts[n], end) for n, end in search.ends.items() if n < count}
     recent = await search.scan(spans, Wanted(Filter(), backward=True)).step(RECENT, RECENT_S, {})

@@ -1,4 +1,4 @@
-"""Our own requests about a partition of a waiting room, which its leader answers."""
+"""Our own requests about a partition of a delay topic, which its leader answers."""
 
 from __future__ import annotations
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from metadata.settings.kinds import Writer
-from partitions.api.admin.delays.request import RoomRequest, check_count
+from partitions.api.admin.delays.request import DelayRequest, check_count
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
 from partitions.delays.notes import REASON_CHARACTERS_MAX, Refusal
@@ -24,8 +24,8 @@ def describe_state(
 ) -> Answer[describing.DescribeRoomStateResponse]:
     """Tell the committed progress, and a page of the cancellations that it has not passed."""
     services.access.require(context, Operation.READ, topic_resource(request.topic))
-    asked = RoomRequest(services, context, request.topic, request.partition)
-    body, waiting = describing.DescribeRoomStateResponse(), asked.room.waiting
+    asked = DelayRequest(services, context, request.topic, request.partition)
+    body, waiting = describing.DescribeRoomStateResponse(), asked.delay_partition.waiting
 
     async def work() -> None:
         await asked.state.committed()
@@ -47,13 +47,13 @@ def describe_state(
 def import_state(
     services: AdminServices, context: RequestContext, request: importing.ImportRoomStateRequest
 ) -> Answer[importing.ImportRoomStateResponse]:
-    """Merge a page of another room's state, and answer when that is committed."""
+    """Merge a page of another delay topic's state, and answer when that is committed."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     services.access.require(context, Operation.WRITE, topic_resource(request.topic))
     _check_page(request)
-    asked = RoomRequest(services, context, request.topic, request.partition)
-    asked.require_new_formats("copies of waiting rooms")
-    replica, state = asked.room.replica, asked.state
+    asked = DelayRequest(services, context, request.topic, request.partition)
+    asked.require_new_formats("copies of delay topics")
+    replica, state = asked.delay_partition.replica, asked.state
     check_writer(replica.topic, replica.config.kind, replica.state, Writer.COPIER)
     done = NO_PROGRESS
     for step in request.progress:

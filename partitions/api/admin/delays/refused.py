@@ -1,9 +1,9 @@
-"""ListRefused, RetryRefused and DropRefused: the records that a room keeps."""
+"""ListRefused, RetryRefused and DropRefused: the records that a delay topic keeps."""
 
 from __future__ import annotations
 
 from metadata.settings.kinds import Writer
-from partitions.api.admin.delays.request import RECORDS_MAX, RoomRequest, check_count
+from partitions.api.admin.delays.request import RECORDS_MAX, DelayRequest, check_count
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
 from partitions.delays.index import Waiting
@@ -22,14 +22,16 @@ def list_refused(
     """List a page of the kept records."""
     operation = Operation.READ if request.with_contents else Operation.DESCRIBE
     services.access.require(context, operation, topic_resource(request.topic))
-    asked = RoomRequest(services, context, request.topic, request.partition)
+    asked = DelayRequest(services, context, request.topic, request.partition)
     body = listing.ListRefusedResponse()
 
     async def work() -> None:
         rows = asked.state.kept.listed(request.after_offset, RECORDS_MAX)
         found: dict[int, Waiting | None] = {}
         if request.with_contents:
-            found = await read_kept(services.reactor, asked.state, asked.room.index, rows)
+            found = await read_kept(
+                services.reactor, asked.state, asked.delay_partition.index, rows
+            )
             del rows[len(found) :]
         await asked.state.committed()
         body.records = [_shown(row, found.get(row.offset)) for row in rows]
@@ -56,9 +58,9 @@ def retry_refused(
     """Answer when each record has arrived, or was refused again."""
     services.access.require(context, Operation.WRITE, topic_resource(request.topic))
     check_count("offsets", request.offsets)
-    asked = RoomRequest(services, context, request.topic, request.partition)
+    asked = DelayRequest(services, context, request.topic, request.partition)
     asked.require_new_formats("retries of refused records")
-    replica, body = asked.room.replica, retrying.RetryRefusedResponse()
+    replica, body = asked.delay_partition.replica, retrying.RetryRefusedResponse()
     check_writer(replica.topic, replica.config.kind, replica.state, Writer.PRODUCER)
 
     async def work() -> None:
@@ -86,7 +88,7 @@ def drop_refused(
     """Answer when it is committed that the records never arrive."""
     services.access.require(context, Operation.DELETE, topic_resource(request.topic))
     check_count("offsets", request.offsets)
-    asked = RoomRequest(services, context, request.topic, request.partition)
+    asked = DelayRequest(services, context, request.topic, request.partition)
     body, offsets = dropping.DropRefusedResponse(), set(request.offsets)
 
     async def work() -> None:

@@ -1,4 +1,5 @@
-"""A request to a room's leader, which may wait for the disk, for a commit or for a delivery."""
+"""A request to a delay topic's leader, which may wait for the disk, for a commit or for a
+delivery."""
 
 from __future__ import annotations
 
@@ -6,11 +7,11 @@ from collections.abc import Callable, Coroutine, Sized
 from typing import Any, Final, Protocol, TypeVar
 
 from metadata.cluster.errors import MetadataError
-from metadata.cluster.feature_levels import ROOM_STATE, require_level
+from metadata.cluster.feature_levels import DELAY_TOPIC_STATE, require_level
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.framework.gather import Gather
-from partitions.delays.room import Room
+from partitions.delays.replicas import DelayPartition
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.offline import read_error, storage_error
 from raftlog import tasks
@@ -40,20 +41,20 @@ def check_count(field: str, items: Sized, limit: int = RECORDS_MAX) -> None:
         raise KafkaError(ErrorCode.INVALID_REQUEST, text)
 
 
-class RoomRequest:
+class DelayRequest:
     """One request. It ends with the leadership in which it has begun."""
 
     def __init__(
         self, services: AdminServices, context: RequestContext, topic: str, partition: int
     ) -> None:
         replica = services.leadership.leading_replica(services.image().topic(topic), partition)
-        if not isinstance(replica.room, Room):
+        if not isinstance(replica.delay_partition, DelayPartition):
             if replica.config.delay_target_topic:
                 raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"{topic} is being opened")
-            text = f"{topic} is not a waiting room: it has no delay.target.topic"
+            text = f"{topic} is not a delay topic: it has no delay.target.topic"
             raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, text)
-        self.room = replica.room
-        self.delivery = replica.room.leading()
+        self.delay_partition = replica.delay_partition
+        self.delivery = replica.delay_partition.leading()
         self.state = self.delivery.state
         self._services = services
         self._context = context
@@ -62,7 +63,7 @@ class RoomRequest:
     def require_new_formats(self, what: str) -> None:
         """Raise UNSUPPORTED_VERSION below feature level 9; `what` needs it, in plural."""
         try:
-            require_level(self._services.image(), ROOM_STATE, what)
+            require_level(self._services.image(), DELAY_TOPIC_STATE, what)
         except MetadataError as error:
             raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, error.message) from None
 
@@ -71,7 +72,7 @@ class RoomRequest:
 
         def ended(error: Exception | None) -> None:
             if isinstance(error, CorruptLog):
-                replica = self.room.replica
+                replica = self.delay_partition.replica
                 replica.group_handle.take_offline(str(error))
                 error = storage_error(replica.topic, replica.partition)
             elif isinstance(error, ReadFailed):
@@ -125,6 +126,6 @@ class RoomRequest:
 
     def audit(self, count: int) -> None:
         """Note in the audit log that so many records were changed."""
-        replica = self.room.replica
+        replica = self.delay_partition.replica
         subject = f"topic:{replica.topic} partition:{replica.partition} records:{count}"
         self._services.access.audit.changed(self._context, [(subject, ErrorCode.NONE.name)])

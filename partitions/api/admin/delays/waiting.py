@@ -6,12 +6,12 @@ from functools import partial
 from heapq import nlargest
 from typing import Final, TypeVar
 
-from partitions.api.admin.delays.request import RECORDS_MAX, RoomRequest, check_count
+from partitions.api.admin.delays.request import RECORDS_MAX, DelayRequest, check_count
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
 from partitions.delays.index import Waiting
 from partitions.delays.progress import Key
-from partitions.delays.room import Room
+from partitions.delays.replicas import DelayPartition
 from partitions.delays.waiting import Page
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, topic_resource
@@ -29,14 +29,16 @@ def describe(
     """Tell the state of a partition that is led here."""
     operation = Operation.READ if request.max_records > 0 else Operation.DESCRIBE
     services.access.require(context, operation, topic_resource(request.topic))
-    asked = RoomRequest(services, context, request.topic, request.partition)
-    room = asked.room
-    body = describe_delays.DescribeDelaysResponse(target=room.replica.config.delay_target_topic)
+    asked = DelayRequest(services, context, request.topic, request.partition)
+    delay_partition = asked.delay_partition
+    body = describe_delays.DescribeDelaysResponse(
+        target=delay_partition.replica.config.delay_target_topic
+    )
 
     async def work() -> None:
-        body.waiting, body.overdue = _loaded(await asked.read(room.count))
+        body.waiting, body.overdue = _loaded(await asked.read(delay_partition.count))
         body.leader_time = services.reactor.wall_ms()
-        body.problem = asked.delivery.problem or _open_transaction(room)
+        body.problem = asked.delivery.problem or _open_transaction(delay_partition)
         rows = asked.state.kept.rows
         body.refused_count = len(rows)
         body.refused = [
@@ -57,9 +59,9 @@ def describe(
     return asked.answer(body, work())
 
 
-async def _next_page(asked: RoomRequest, after: Key | None, count: int) -> Page:
+async def _next_page(asked: DelayRequest, after: Key | None, count: int) -> Page:
     """Go past the pages whose records are all cancelled."""
-    listed = asked.room.waiting.listed
+    listed = asked.delay_partition.waiting.listed
     page = _loaded(await asked.read(partial(listed, after, count, PAGE_BYTES)))
     while not page.records and page.last is not None:
         await asked.pause()
@@ -68,9 +70,9 @@ async def _next_page(asked: RoomRequest, after: Key | None, count: int) -> Page:
     return page if len(records) == len(page.records) else Page(records, records[-1][:2])
 
 
-def _open_transaction(room: Room) -> str | None:
+def _open_transaction(delay_partition: DelayPartition) -> str | None:
     """It is no fault, so health does not report it."""
-    stable, end = room.replica.last_stable_offset, room.replica.high_watermark
+    stable, end = delay_partition.replica.last_stable_offset, delay_partition.replica.high_watermark
     if stable >= end:
         return None
     return f"a transaction is open: until it ends, offsets {stable} to {end - 1} are not delivered"
@@ -104,8 +106,12 @@ def cancel(
     decided whether that step arrives or is withdrawn."""
     services.access.require(context, Operation.DELETE, topic_resource(request.topic))
     check_count("offsets", request.offsets)
-    asked = RoomRequest(services, context, request.topic, request.partition)
-    room, state, body = asked.room, asked.state, cancel_delayed.CancelDelayedResponse()
+    asked = DelayRequest(services, context, request.topic, request.partition)
+    delay_partition, state, body = (
+        asked.delay_partition,
+        asked.state,
+        cancel_delayed.CancelDelayedResponse(),
+    )
     offsets, cancelled = sorted(set(request.offsets)), set[int]()
     waiting: dict[int, int] = {}
 
@@ -114,15 +120,17 @@ def cancel(
         for offset, due_ms in list(waiting.items()):
             if state.was_cancelled(offset):
                 cancelled.add(offset)
-            if offset in cancelled or room.waiting.is_done(due_ms, offset):
+            if offset in cancelled or delay_partition.waiting.is_done(due_ms, offset):
                 del waiting[offset]
         return waiting
 
     async def work() -> None:
         for number, offset in enumerate(offsets):
-            if number and not room.waiting.has_read(offset):
+            if number and not delay_partition.waiting.has_read(offset):
                 await asked.pause()
-            if (due_ms := await asked.read(partial(room.waiting.due_ms, offset))) is not None:
+            if (
+                due_ms := await asked.read(partial(delay_partition.waiting.due_ms, offset))
+            ) is not None:
                 waiting[offset] = due_ms
             elif state.was_cancelled(offset):
                 cancelled.add(offset)

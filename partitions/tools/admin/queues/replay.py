@@ -117,7 +117,7 @@ class Replay:
         """Letters that arrive meanwhile are left for the next replay."""
         if (target := await final_topic(self._client, self._topic)) != self._topic:
             raise Failed(
-                f"{self._topic} is a waiting room: its letters go to {target} by themselves"
+                f"{self._topic} is a delay topic: its letters go to {target} by themselves"
             )
         await self._origins.look_up(self._queue)
         if not self._dry_run:

@@ -24,13 +24,13 @@ async def stats(
     client: Client,
     queue: Queue,
     *,
-    rooms: Sequence[delays.Room] = (),
+    delay_topics: Sequence[delays.DelayTopic] = (),
     with_locks: bool = True,
     counted_bytes: int | None = None,
 ) -> dict[str, Any]:
     """Done messages were accepted or have a dead letter, and expired ones were deleted before that.
-    `rooms`: those of the cluster. `with_locks`: ask the admin ports for the messages that are
-    locked or in backoff, which blocks. `counted_bytes`: how much is read to count messages, in
+    `delay_topics`: those of the cluster. `with_locks`: ask the admin ports for the messages that
+    are locked or in backoff, which blocks. `counted_bytes`: how much is read to count messages, in
     place of the usual."""
     partitions = await offsets(client, queue)
     said = await backlogs(client, queue.group, partitions)
@@ -52,8 +52,14 @@ async def stats(
     counts = {partition: each for partition, each in counts.items() if partition in partitions}
     locked = [each[LOCKED] for each in counts.values() if LOCKED in each]
     pausing = [each[BACKOFF] for each in counts.values() if BACKOFF in each]
-    own = [room for room in rooms if room.target == queue.topic and not room.is_orphan]
-    delayed = delays.totals([row for room in own for row in await delays.states(client, room)])
+    own = [
+        delay_topic
+        for delay_topic in delay_topics
+        if delay_topic.target == queue.topic and not delay_topic.is_orphan
+    ]
+    delayed = delays.totals(
+        [row for delay_topic in own for row in await delays.states(client, delay_topic)]
+    )
     return {
         "queue": queue.name,
         "open": left,

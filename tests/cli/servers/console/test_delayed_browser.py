@@ -12,7 +12,7 @@ from tests.browser import ENTER
 from tests.cli.servers.console.test_browser import client_of
 
 pytestmark = [pytest.mark.soak, pytest.mark.live]
-ROOM, VALIDATION = "delay.mails", "confluent.value.schema.validation"
+DELAY_TOPIC, VALIDATION = "delay.mails", "confluent.value.schema.validation"
 
 
 def alter(client, topic, settings):
@@ -22,14 +22,14 @@ def alter(client, topic, settings):
 def refuse_three_of_four(client):
     """The records wait for a deleted target, and its successor validates schemas."""
     run(topics.create(client, "former", 1, 3))
-    run(delays.create(client, "former", ROOM, {}, False))
+    run(delays.create(client, "former", DELAY_TOPIC, {}, False))
     run(topics.delete(client, "former"))
     run(topics.create(client, "mails", 1, 3, {VALIDATION: "true"}))
     for number, delay in enumerate([b"0s", b"0s", b"0s", b"1h"]):
         record = Record(value=b"<b>mail %d</b>" % number, headers=(("deliver-after", delay),))
         batch = bytes(build_batch([record], base_timestamp=1))
-        run(records.produce(client, TopicPartition(ROOM, 0), batch))
-    alter(client, ROOM, {"delay.target.topic": "mails"})
+        run(records.produce(client, TopicPartition(DELAY_TOPIC, 0), batch))
+    alter(client, DELAY_TOPIC, {"delay.target.topic": "mails"})
 
 
 def test_records_are_cancelled_retried_and_dropped(dev, browser):
@@ -38,10 +38,10 @@ def test_records_are_cancelled_retried_and_dropped(dev, browser):
         browser.open(f"{dev.url}/topics/mails/delayed")
         browser.wait_for("<b>mail 2</b>", "#refused")
         for offset, outcome in (3, "is cancelled"), (0, "is dropped"):
-            browser.click(f'[data-key="{ROOM} 0 {offset}"] button.risky')
+            browser.click(f'[data-key="{DELAY_TOPIC} 0 {offset}"] button.risky')
             browser.type("dialog[open] [name=confirm]", f"{offset}{ENTER}")
             browser.wait_for(outcome)
-        browser.click(f'[data-key="{ROOM} 0 1"] [data-opens]')
+        browser.click(f'[data-key="{DELAY_TOPIC} 0 1"] [data-opens]')
         browser.click("dialog[open] button.primary")
         browser.wait_for(VALIDATION, "dialog[open] .refusal")
         alter(client, "mails", {VALIDATION: None})

@@ -123,7 +123,7 @@ async def test_subjects_their_differences_and_changes(console, registry):
     assert registry.requests[-1][2] == {"schema": "{\n}", "references": references}
 
 
-async def test_a_room_has_the_schema_of_its_target(console, registry):
+async def test_a_delay_topic_has_the_schema_of_its_target(console, registry):
     await shown(console, registry, TEA)
     await topics.create(console.client, "later", 1, 1, {"delay.target.topic": "t"})
     order = {"item": "tea", "to": {"zip": 5}}

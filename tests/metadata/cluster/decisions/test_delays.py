@@ -1,4 +1,4 @@
-"""The controller's rules for waiting rooms."""
+"""The controller's rules for delay topics."""
 
 from __future__ import annotations
 
@@ -43,12 +43,12 @@ def cluster(level=8):
     return created(created(image, "t", partitions=2), "__consumer_offsets", partitions=2)
 
 
-def with_room():
+def with_delay_topic():
     return created(cluster(), "r", {DELAY_TARGET: "t"})
 
 
-def test_a_room_is_bound_to_an_id_until_its_target_is_named_again() -> None:
-    image = with_room()
+def test_a_delay_topic_is_bound_to_an_id_until_its_target_is_named_again() -> None:
+    image = with_delay_topic()
     first = image.topic("t").topic_id.hex()
     assert len(image.topic("r").partitions) == 2
     image = created(after(image, delete_topic(image, "t").records), "t", partitions=2)
@@ -62,8 +62,8 @@ def test_a_room_is_bound_to_an_id_until_its_target_is_named_again() -> None:
 @pytest.mark.parametrize(
     ("topic", "configs", "words"),
     [
-        ("r", {DELAY_TARGET: None}, "stays a waiting room"),
-        ("r", {DELAY_TARGET: " "}, "stays a waiting room"),
+        ("r", {DELAY_TARGET: None}, "stays a delay topic"),
+        ("r", {DELAY_TARGET: " "}, "stays a delay topic"),
         ("r", {DELAY_TARGET: "r"}, "circle: r -> r"),
         ("t", {DELAY_TARGET: "r"}, "circle: t -> r -> t"),
         ("r", {DELAY_TARGET: "missing"}, "there is no topic missing"),
@@ -76,18 +76,18 @@ def test_a_room_is_bound_to_an_id_until_its_target_is_named_again() -> None:
 )
 def test_a_change_is_refused(topic, configs, words) -> None:
     with pytest.raises(MetadataError, match=words):
-        altered(with_room(), topic, configs)
+        altered(with_delay_topic(), topic, configs)
 
 
-def test_a_new_room_is_refused() -> None:
+def test_a_new_delay_topic_is_refused() -> None:
     with pytest.raises(MetadataError, match="need feature level 8"):
         created(cluster(7), "r", {DELAY_TARGET: "t"})
     with pytest.raises(MetadataError, match="need feature level 9"):
         created(cluster(), "r", {DELAY_TARGET: "t", "import.source": "a backup"})
 
 
-def test_a_room_never_has_more_partitions_than_its_target() -> None:
-    image = created(with_room(), "narrow")
+def test_a_delay_topic_never_has_more_partitions_than_its_target() -> None:
+    image = created(with_delay_topic(), "narrow")
     with pytest.raises(MetadataError, match="add partitions to t first"):
         created(image, "wide", {DELAY_TARGET: "t"}, 3)
     with pytest.raises(MetadataError, match="add partitions to t first"):
@@ -96,16 +96,16 @@ def test_a_room_never_has_more_partitions_than_its_target() -> None:
         altered(image, "r", {DELAY_TARGET: "narrow"})
 
 
-def test_the_brokers_default_does_not_compact_a_room() -> None:
+def test_the_brokers_default_does_not_compact_a_delay_topic() -> None:
     layers = BrokerLayers(dynamic_default={"log.cleanup.policy": "compact"})
-    assert not topic_config(with_room().topic_config("r"), layers).compacts
+    assert not topic_config(with_delay_topic().topic_config("r"), layers).compacts
     with pytest.raises(MetadataError, match="cannot be compacted"):
         altered(created(cluster(), "x"), "x", {DELAY_TARGET: "t"}, broker=layers)
 
 
 @pytest.mark.parametrize("name", ["_schemas", "__transaction_state"])
 def test_a_topic_of_state_is_no_target_and_keeps_its_compaction(name) -> None:
-    image = created(with_room(), name, {"cleanup.policy": "compact"})
+    image = created(with_delay_topic(), name, {"cleanup.policy": "compact"})
     with pytest.raises(MetadataError, match="cannot be a target"):
         altered(image, "r", {DELAY_TARGET: name})
     with pytest.raises(MetadataError, match=r"cleanup\.policy"):

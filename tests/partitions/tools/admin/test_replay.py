@@ -209,14 +209,14 @@ def test_a_new_topic_of_letters_inherits_no_marks(shop):
     assert shop.replay() == ({"orders": 3}, [])
 
 
-def test_a_bad_delay_does_not_stall_letters_that_go_to_a_room(shop):
+def test_a_bad_delay_does_not_stall_letters_that_go_to_a_delay_topic(shop):
     shop.set("payroll", {"cleanup.policy": "compact"})
     shop.set(DEAD, {"delay.target.topic": "payroll"})
     shop.reject("orders", *[Record(headers=(("deliver-after", x),)) for x in (b"soon", b"9y")])
     shop.run(shop.client.network.sleep(8))
     name = "__dlq.errors.header.deliver-after"
     assert [dict(each.headers)[name] for each in shop.read("payroll")] == [b"soon", b"9y"]
-    assert "waiting room" in shop.quorate("queue", "dead-letters", "orders", "--replay").err
+    assert "delay topic" in shop.quorate("queue", "dead-letters", "orders", "--replay").err
 
 
 @pytest.mark.parametrize("forgets_intent", [False, True])

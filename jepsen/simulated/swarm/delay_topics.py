@@ -1,4 +1,4 @@
-"""What happens to a ledger's waiting room besides its producer's records."""
+"""What happens to a ledger's delay topic besides its producer's records."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Final
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.swarm.findings import Findings
 from partitions.client import ClientError, configs, delays
-from partitions.delays.room import Room
+from partitions.delays.replicas import DelayPartition
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import Record, build_batch, iter_records, parse_header, split_batches
 from partitions.replicas.replica import PartitionReplica
@@ -25,13 +25,13 @@ _LOW_LIMIT: Final = "85"
 _RECOVERED_KEY: Final = b"after the recovery"
 
 
-class RoomKeeper:
+class DelayTopicKeeper:
     """Cancels records, makes the target refuse others for a while, and retries or drops those."""
 
     def __init__(
         self,
         context: SimulatedContext,
-        room: str,
+        delay_topic: str,
         target: str,
         size_limit: str | None,
         random: Random,
@@ -42,7 +42,7 @@ class RoomKeeper:
         """For these, that was asked for, so they need not arrive."""
         self.retried: set[int] = set()
         self._context, self._random = context, random
-        self._room, self._target, self._size_limit = room, target, size_limit
+        self._delay_topic, self._target, self._size_limit = delay_topic, target, size_limit
         self._client = context.cluster.client()
         self._client.patience_us = 4 * US
 
@@ -55,7 +55,7 @@ class RoomKeeper:
                 await random.choice((self._cancel, self._refuse_for_a_while, self._decide))()
             except ClientError as error:
                 if not error.retriable and error.code is not ErrorCode.UNSUPPORTED_VERSION:
-                    raise Violation("refused-command", f"{self._room}: {error}") from error
+                    raise Violation("refused-command", f"{self._delay_topic}: {error}") from error
         await self.settle()
 
     async def settle(self) -> None:
@@ -71,7 +71,7 @@ class RoomKeeper:
             except ClientError as error:
                 obstacle = str(error)
                 await self._context.pause(0.2)
-        raise Violation("unsettled", f"{self._room} goes on keeping records: {obstacle}")
+        raise Violation("unsettled", f"{self._delay_topic} goes on keeping records: {obstacle}")
 
     async def _set_limit(self, limit: str | None) -> None:
         await configs.alter(
@@ -84,66 +84,73 @@ class RoomKeeper:
         await self._set_limit(self._size_limit)
 
     async def _cancel(self) -> None:
-        listed = (await delays.describe(self._client, self._room, 0, 3)).records
+        listed = (await delays.describe(self._client, self._delay_topic, 0, 3)).records
         offsets = [each.offset for each in listed if self._random.random() < 0.6]
         self.doubtful.update(offsets)
-        self.removed.update(await delays.cancel(self._client, self._room, 0, offsets))
+        self.removed.update(await delays.cancel(self._client, self._delay_topic, 0, offsets))
 
     async def _kept(self) -> list[int]:
-        return [each.offset for each in await delays.refused(self._client, self._room, 0)]
+        return [each.offset for each in await delays.refused(self._client, self._delay_topic, 0)]
 
     async def _retry(self, offsets: list[int]) -> dict[int, str]:
         self.retried.update(offsets)
-        return await delays.retry(self._client, self._room, 0, offsets)
+        return await delays.retry(self._client, self._delay_topic, 0, offsets)
 
     async def _decide(self) -> None:
         offsets = [offset for offset in await self._kept() if self._random.random() < 0.6]
         self.doubtful.update(offsets[:1])
-        self.removed.update(await delays.drop(self._client, self._room, 0, offsets[:1]))
+        self.removed.update(await delays.drop(self._client, self._delay_topic, 0, offsets[:1]))
         await self._retry(offsets)
 
 
-async def waiting_in(client: SimClient, room: str) -> dict[int, int]:
+async def waiting_in(client: SimClient, delay_topic: str) -> dict[int, int]:
     """Return the due times of all waiting records by offset. A page may have as few as one."""
     found: dict[int, int] = {}
     after = -1, -1
     while True:
-        page = await delays.describe(client, room, 0, delays.PAGE_RECORDS, after)
+        page = await delays.describe(client, delay_topic, 0, delays.PAGE_RECORDS, after)
         found |= {each.offset: each.due_time for each in page.records}
         if page.after_offset < 0:
             return found
         after = page.after_due_time, page.after_offset
 
 
-def check_recovered_rooms(cluster: SimCluster, broker: SimBroker, findings: Findings) -> None:
-    """A record that a room takes after a forced recovery must not vanish, although the target may
-    have steps that the room has lost. Rooms whose target was not recovered too are left out."""
+def check_recovered_delay_topics(
+    cluster: SimCluster, broker: SimBroker, findings: Findings
+) -> None:
+    """A record that a delay topic takes after a forced recovery must not vanish, although the
+    target may have steps that the delay topic has lost. Delay topics whose target was not recovered
+    too are left out."""
     manager, reactor = broker.broker.manager, cluster.reactor
-    reactor.run_until(lambda: bool(broker.broker.rooms.led()), limit_us=reactor.now_us() + US)
-    for room in broker.broker.rooms.led():
+    reactor.run_until(
+        lambda: bool(broker.broker.delay_partitions.led()), limit_us=reactor.now_us() + US
+    )
+    for partition in broker.broker.delay_partitions.led():
         with suppress(KafkaError):
             target = manager.replicas.get(
-                broker.broker.services.deliveries.find(room.replica).group
+                broker.broker.services.deliveries.find(partition.replica).group
             )
             if target is not None and target.is_leader:
-                _check_new_record(cluster, room, target, findings)
+                _check_new_record(cluster, partition, target, findings)
 
 
 def _check_new_record(
-    cluster: SimCluster, room: Room, target: PartitionReplica, findings: Findings
+    cluster: SimCluster, partition: DelayPartition, target: PartitionReplica, findings: Findings
 ) -> None:
-    reactor, offset, position = cluster.reactor, room.replica.end_offset, target.end_offset
+    reactor, offset, position = cluster.reactor, partition.replica.end_offset, target.end_offset
     record = Record(key=_RECOVERED_KEY, headers=(("deliver-after", b"0s"),))
     batch = memoryview(build_batch([record], base_timestamp=reactor.wall_ms()))
-    room.replica.append(batch, parse_header(batch), acks=0, on_done=lambda outcome: None)
+    partition.replica.append(batch, parse_header(batch), acks=0, on_done=lambda outcome: None)
     due_ms, limit_us = parse_header(batch).max_timestamp, reactor.now_us() + 2 * US
-    if not reactor.run_until(lambda: room.waiting.is_done(due_ms, offset), limit_us=limit_us):
+    if not reactor.run_until(lambda: partition.waiting.is_done(due_ms, offset), limit_us=limit_us):
         return  # It still waits, as it does behind a transaction whose coordinator was lost.
     findings.checked["recovered rooms"] += 1
-    kept, keys = room.leading().state.kept, []
+    kept, keys = partition.leading().state.kept, []
     while data := target.read(position, 2**20, at_least_one=True):
         for header, each in split_batches(data):
             keys += [found.key for found in iter_records(each)]
             position = header.next_offset
     if _RECOVERED_KEY not in keys and offset not in kept.rows | kept.undecided:
-        findings.add("lost-write", f"{room.replica.topic} drops a record after a forced recovery")
+        findings.add(
+            "lost-write", f"{partition.replica.topic} drops a record after a forced recovery"
+        )

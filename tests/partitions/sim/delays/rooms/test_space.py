@@ -1,4 +1,4 @@
-"""What holds the retention of a room back, and what counts for its size."""
+"""What holds the retention of a delay topic back, and what counts for its size."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 from partitions.delays.index import limits
-from tests.partitions.sim.test_waiting_rooms import Scene, after
+from tests.partitions.sim.test_delay_topics import Scene, after
 
 pytestmark = pytest.mark.sim
 
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.sim
 def test_a_cancelled_record_does_not_hold_retention_back(monkeypatch, run_offsets):
     monkeypatch.setattr(limits, "RUN_OFFSETS", run_offsets)
     monkeypatch.setattr(limits, "PAGE_RECORDS", 2)
-    scene = Scene(room={"retention.ms": "1000"})
+    scene = Scene(delay_topic={"retention.ms": "1000"})
     scene.send(*[after(f"{days}d", b"") for days in Random(1).sample(range(1, 11), 10)])
     for offsets, start, waiting in [((0, 1, 2, 4), 3, 6), ((3, 9), 5, 4), ((5, 6, 7, 8), 10, 0)]:
         scene.cancel(*offsets)
@@ -27,7 +27,7 @@ def test_a_cancelled_record_does_not_hold_retention_back(monkeypatch, run_offset
 
 
 def test_notes_count_for_size_and_retention():
-    scene = Scene(room={"retention.bytes": "6000", "segment.bytes": "2000"})
+    scene = Scene(delay_topic={"retention.bytes": "6000", "segment.bytes": "2000"})
     for _ in range(60):
         scene.cancel(scene.send(after("1d", b"")))
     scene.wait(3)

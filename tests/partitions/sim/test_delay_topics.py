@@ -1,4 +1,4 @@
-"""Waiting rooms on simulated brokers: never early, and exactly once."""
+"""Delay topics on simulated brokers: never early, and exactly once."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ import pytest
 from partitions.api.data.deliveries import Deliveries
 from partitions.client import NO_RETRY, ClientError, configs, delays
 from partitions.delays.delivery import STEP_RECORDS_MAX, Delivery
-from partitions.delays.room import Rooms
+from partitions.delays.replicas import DelayPartitions
 from partitions.errors import ErrorCode
 from partitions.records import Codec, Record, build_batch
 from partitions.registry.records import SchemaValue, schema
 from partitions.security import AllowAll, Operation, topic_resource
 from partitions.storage.states import producers
-from partitions.storage.states.deliveries import room_producer_id
+from partitions.storage.states.deliveries import delay_producer_id
 from partitions.testing import SimCluster
 from partitions.testing.consumer import visible
 from partitions.testing.logs import quiet_logs
@@ -24,7 +24,7 @@ from tests.partitions.registry.kit import mirror
 
 pytestmark = pytest.mark.sim
 SECOND_US = 1_000_000
-ROOM = {"delay.target.topic": "t"}
+DELAY_TOPIC = {"delay.target.topic": "t"}
 QUICK = {"log.retention.check.interval.ms": "1000", "log.cleaner.backoff.ms": "1000"}
 
 
@@ -39,16 +39,16 @@ def after(delay: str, value: bytes, key: bytes | None = b"k") -> Record:
 
 
 class Scene:
-    """A cluster with the room `r` and its target `t`."""
+    """A cluster with the delay topic `r` and its target `t`."""
 
-    def __init__(self, seed=1, target=None, room=None, settings=None) -> None:
+    def __init__(self, seed=1, target=None, delay_topic=None, settings=None) -> None:
         self.cluster = SimCluster(seed, settings=QUICK | (settings or {}))
         self.cluster.start()
         self.client = self.cluster.client()
         self.run = self.cluster.run
         self.run(self.cluster.all_alive())
         self.run(self.client.create_topic("t", 1, 3, target or {}))
-        self.run(self.client.create_topic("r", 1, 3, ROOM | (room or {})))
+        self.run(self.client.create_topic("r", 1, 3, DELAY_TOPIC | (delay_topic or {})))
 
     def batch(self, *records: Record, **options) -> bytes:
         return bytes(build_batch(records, base_timestamp=self.client.network.wall_ms(), **options))
@@ -99,7 +99,7 @@ class Scene:
 
 
 def test_records_arrive_in_the_order_of_their_times_unless_cancelled() -> None:
-    scene = Scene(room={"delay.default.ms": "3000"})
+    scene = Scene(delay_topic={"delay.default.ms": "3000"})
     scene.send(after("4s", b"d"), after("1s", b"a"), Record(value=b"c"), after("2s", b"gone"))
     scene.alter("r", {"delay.default.ms": "0"})
     assert scene.cancel(3, 9) == [3]
@@ -122,11 +122,11 @@ def test_records_arrive_in_the_order_of_their_times_unless_cancelled() -> None:
 
 
 def test_unreadable_times_and_reserved_producer_ids_are_refused() -> None:
-    scene = Scene(room={"delay.max.ms": "60000"})
+    scene = Scene(delay_topic={"delay.max.ms": "60000"})
     for delay, words in [("soon", "soon"), ("2m", "delay.max.ms")]:
         with pytest.raises(ClientError, match=f"record 1 of the batch.*{words}"):
             scene.send(after("1s", b"a"), after(delay, b"b"), codec=Codec.ZSTD)
-    forged = room_producer_id(scene.leading("r").topic_id)
+    forged = delay_producer_id(scene.leading("r").topic_id)
     scene.client.retry = NO_RETRY
     with pytest.raises(ClientError, match="reserved"):
         scene.send(Record(), topic="t", producer_id=forged, producer_epoch=9, base_sequence=0)
@@ -184,9 +184,9 @@ def test_a_record_behind_an_open_transaction_is_counted_listed_and_cancelled() -
     assert (scene.values(), scene.state().waiting) == ([b"a", b"b"], 0)
 
 
-def test_a_leader_takes_no_records_before_it_has_opened_the_room(monkeypatch) -> None:
+def test_a_leader_takes_no_records_before_it_has_opened_the_delay_topic(monkeypatch) -> None:
     """After a restart it may lead before its metadata is up to date, and could not stamp them."""
-    monkeypatch.setattr(Rooms, "open", lambda self, replica: None)
+    monkeypatch.setattr(DelayPartitions, "open", lambda self, replica: None)
     scene = Scene()
     replica = scene.leading("r")
     with pytest.raises(ClientError):
@@ -214,7 +214,7 @@ def test_refused_records_are_named_and_hold_up_no_other() -> None:
 
 
 def test_records_outlast_retention_and_a_target_that_was_deleted() -> None:
-    scene = Scene(room={"retention.ms": "1000"})
+    scene = Scene(delay_topic={"retention.ms": "1000"})
     scene.send(after("0s", b"first"))
     scene.wait(1)
     scene.run(scene.client.delete_topic("t"))
@@ -225,7 +225,7 @@ def test_records_outlast_retention_and_a_target_that_was_deleted() -> None:
     assert (state.overdue, scene.values(), scene.leading("r").log_start_offset) == (1, [], 1)
     assert "was deleted" in state.problem
     assert any(state.problem in w.text for w in scene.cluster.leader("r", 0).broker.warnings())
-    scene.alter("r", ROOM)
+    scene.alter("r", DELAY_TOPIC)
     scene.until(lambda: scene.leading("r").log_start_offset == 2)
     scene.restart()
     scene.send(after("0s", b"third"))
@@ -233,7 +233,7 @@ def test_records_outlast_retention_and_a_target_that_was_deleted() -> None:
     assert scene.values() == [b"second", b"third"]
 
 
-def test_only_an_empty_topic_becomes_a_room_also_as_the_target_of_one() -> None:
+def test_only_an_empty_topic_becomes_a_delay_topic_also_as_the_target_of_one() -> None:
     scene = Scene()
     scene.run(scene.client.create_topic("last", 1, 3))
     scene.send(Record(value=b"old"), topic="t")
@@ -249,7 +249,8 @@ def test_only_an_empty_topic_becomes_a_room_also_as_the_target_of_one() -> None:
 
 
 def through_a_crash(monkeypatch, moment: str, topic: str, seed: int = 1) -> list[bytes]:
-    """A leader crashes just after the room's leader has reached a method, or a little later."""
+    """A leader crashes just after the delay topic's leader has reached a method, or a little
+    later."""
     scene = Scene(seed)
     owner = Deliveries if moment in ("send", "_serve") else Delivery
     reached, original = [], getattr(owner, moment)
@@ -312,16 +313,16 @@ def test_a_late_call_adds_nothing_after_expiry_retention_and_restarts(monkeypatc
     scene.wait(3)
     scene.restart()
     scene.wait(5)
-    _, room_id, (number,), _ = calls[-1]
+    _, delay_topic_id, (number,), _ = calls[-1]
     tables = [each.log.producers for each in scene.cluster.replicas("t", 0).values()]
-    assert [each.delivered(room_producer_id(room_id)) for each in tables] == [number] * 3
+    assert [each.delivered(delay_producer_id(delay_topic_id)) for each in tables] == [number] * 3
     answers: list[int] = []
     send(behind.broker.services.deliveries, *calls[-1], answers.append)
     scene.until(lambda: bool(answers))
     assert (answers, scene.leading("t").end_offset) == ([number], 2)
 
 
-def test_a_topic_that_is_no_room_says_so() -> None:
+def test_a_topic_that_is_not_a_delay_topic_says_so() -> None:
     scene = Scene()
     with pytest.raises(ClientError) as caught:
         scene.run(delays.describe(scene.client, "t", 0))
@@ -351,7 +352,9 @@ def test_a_burst_arrives_once_past_a_deposed_leader_and_a_wiped_one() -> None:
         scene.run(scene.client.reassign(topic, 0, [deposed.node]))
     scene.until(lambda: all(scene.cluster.leader(topic, 0) is deposed for topic in "rt"))
     assert scene.state().waiting == 1
-    assert scene.leading("t").log.producers.delivered(room_producer_id(scene.leading("r").topic_id))
+    assert scene.leading("t").log.producers.delivered(
+        delay_producer_id(scene.leading("r").topic_id)
+    )
     scene.wait(15)
     assert scene.values() == [*values, b"last"]
 
@@ -373,11 +376,11 @@ def test_health_says_why_a_target_takes_no_records() -> None:
 def test_a_topic_takes_no_records_between_the_check_and_the_change() -> None:
     scene = Scene()
     answers: list[object] = []
-    scene.cluster.leader("t", 0).broker.services.for_admin.new_rooms.check(
+    scene.cluster.leader("t", 0).broker.services.for_admin.new_delay_topics.check(
         "t", True, answers.append
     )
     scene.client.retry, usual = NO_RETRY, scene.client.retry
-    with pytest.raises(ClientError, match="becoming a waiting room"):
+    with pytest.raises(ClientError, match="becoming a delay topic"):
         scene.send(Record(), topic="t")
     scene.client.retry = usual
     assert (answers, scene.send(Record(), topic="t")) == ([None], 0)
@@ -389,14 +392,14 @@ def test_naming_a_target_needs_rights_on_both_topics(monkeypatch, operation, top
     denied = (operation, topic_resource(topic))
     monkeypatch.setattr(AllowAll, "authorize", lambda self, who, *asked: asked != denied)
     with pytest.raises(ClientError) as creating:
-        scene.run(scene.client.create_topic("x", 1, 3, ROOM))
+        scene.run(scene.client.create_topic("x", 1, 3, DELAY_TOPIC))
     scene.run(scene.client.create_topic("x", 1, 3))
     with pytest.raises(ClientError) as altering:
         scene.alter("x", {"delay.target.topic": " t "})
     assert {creating.value.code, altering.value.code} == {ErrorCode.TOPIC_AUTHORIZATION_FAILED}
 
 
-def test_an_ordinary_topic_with_a_former_rooms_name_stays_one_at_a_start() -> None:
+def test_an_ordinary_topic_with_a_former_delay_topics_name_stays_one_at_a_start() -> None:
     scene = Scene()
     manager = scene.cluster.brokers[1].broker.manager
     outdated = scene.leading("r").config
@@ -404,8 +407,8 @@ def test_an_ordinary_topic_with_a_former_rooms_name_stays_one_at_a_start() -> No
     scene.run(scene.client.create_topic("r", 1, 3))
     scene.wait(1)
     scene.cluster.brokers[1].crash()
-    with pytest.MonkeyPatch.context() as patch:  # as if its snapshot still had the room
+    with pytest.MonkeyPatch.context() as patch:  # as if its snapshot still had the delay topic
         patch.setattr(type(manager), "_config", lambda *args: outdated)
         scene.cluster.brokers[1].start()
     scene.wait(5)
-    assert scene.cluster.replicas("r", 0)[1].room is None
+    assert scene.cluster.replicas("r", 0)[1].delay_partition is None

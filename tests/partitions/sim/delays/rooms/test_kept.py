@@ -7,11 +7,11 @@ from random import Random
 import pytest
 
 from partitions.client import ClientError, delays
-from partitions.delays import notes, room, state
+from partitions.delays import notes, replicas, state
 from partitions.delays.delivery import Delivery
 from partitions.delays.kept import FirstKept
 from partitions.records import Record
-from tests.partitions.sim.test_waiting_rooms import Scene, after
+from tests.partitions.sim.test_delay_topics import Scene, after
 
 pytestmark = pytest.mark.sim
 SMALL, USUAL = {"max.message.bytes": "500"}, {"max.message.bytes": None}
@@ -19,7 +19,7 @@ LARGE = [Random(seed).randbytes(900) for seed in range(3)]
 
 
 def refusing(**options):
-    """The room keeps the offsets 0 to 2, and has delivered offset 3."""
+    """The delay topic keeps the offsets 0 to 2, and has delivered offset 3."""
     scene = Scene(**options)
     scene.send(*[after("1s", value) for value in [*LARGE, b"small"]])
     scene.alter("t", SMALL)
@@ -41,7 +41,7 @@ def drop(scene, *offsets):
 
 
 def test_they_outlast_retention_without_holding_it_back():
-    scene = refusing(room={"retention.ms": "1000"})
+    scene = refusing(delay_topic={"retention.ms": "1000"})
     scene.until(lambda: scene.leading("r").log.files_start > 3)
     scene.wait(60)  # A checkpoint takes the trimmed segment off the disk.
     end = scene.leading("r").end_offset
@@ -61,7 +61,7 @@ def test_they_outlast_retention_without_holding_it_back():
 
 def test_mutant_retention_that_ignores_them_loses_them(monkeypatch):
     monkeypatch.setattr(FirstKept, "offset", lambda self, committed, start, limit: limit)
-    scene = refusing(room={"retention.ms": "1000"})
+    scene = refusing(delay_topic={"retention.ms": "1000"})
     scene.wait(3)
     assert kept(scene) == {}
 
@@ -80,7 +80,7 @@ def test_a_retry_delivers_once_through_a_crash(monkeypatch, moment):
 
 
 def test_limits_stop_producers_first_and_lose_nothing(monkeypatch):
-    monkeypatch.setattr(room, "KEPT_MAX", 1)
+    monkeypatch.setattr(replicas, "KEPT_MAX", 1)
     monkeypatch.setattr(state, "ROWS_MAX", 2)
     scene = Scene()
     scene.send(*[after(f"{seconds}s", value) for seconds, value in enumerate(LARGE, 1)])

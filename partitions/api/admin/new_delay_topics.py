@@ -3,7 +3,7 @@
     close_if_empty  [topic id, partitions, closes]  ->  [error, message]
 
 Only the leaders know whether a topic is empty. One that says so refuses producers for a moment, in
-which it learns that the topic is a waiting room. If that takes longer, or the leader changes, a
+which it learns that the topic is a delay topic. If that takes longer, or the leader changes, a
 record may come in between. It waits like any other, counted from its own timestamp.
 """
 
@@ -13,11 +13,11 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 from metadata.cluster.errors import MetadataError
-from metadata.cluster.feature_levels import WAITING_ROOMS, require_level
+from metadata.cluster.feature_levels import DELAY_TOPICS, require_level
 from metadata.cluster.image import Topic
 from metadata.rpc import Rpc
 from metadata.settings.delays import DELAY_TARGET
-from metadata.settings.kinds import FILLING, WAITING_ROOM, kind_of
+from metadata.settings.kinds import DELAY_TOPIC, FILLING, kind_of
 from partitions.api.framework.context import RequestContext
 from partitions.api.framework.leader_calls import (
     LeaderOperation,
@@ -50,7 +50,7 @@ def require_rights(
         services.access.require(context, Operation.WRITE, topic_resource(target))
 
 
-class NewRooms:
+class NewDelayTopics:
     """One per broker."""
 
     def __init__(self, *, services: BaseServices, leadership: Leadership, rpc: Rpc) -> None:
@@ -66,17 +66,18 @@ class NewRooms:
         )
 
     def check(self, name: str, closes: bool, done: Callable[[KafkaError | None], None]) -> None:
-        """Call `done` once: with None if the topic is a room already, being filled, or empty."""
+        """Call `done` once: with None if the topic is a delay topic already, being filled, or
+        empty."""
         image = self._services.image()
         own = image.topic_config(name)
-        if kind_of(name, own) is WAITING_ROOM or FILLING.is_selected_by(own):
+        if kind_of(name, own) is DELAY_TOPIC or FILLING.is_selected_by(own):
             done(None)
             return
         topic = image.topic(name)
         try:
             if not image.feature_level:
                 raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, "this broker has no metadata yet")
-            require_level(image, WAITING_ROOMS, "waiting rooms")
+            require_level(image, DELAY_TOPICS, "delay topics")
             if topic is None:
                 text = f"there is no topic {name[:249]!r}"
                 raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, text)
@@ -109,11 +110,11 @@ class NewRooms:
             led = [self._leadership.leading_replica(topic, number) for number in numbers]
         except KafkaError as error:
             raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, error.message) from error
-        plain = [each for each in led if each.config.kind is not WAITING_ROOM]
+        plain = [each for each in led if each.config.kind is not DELAY_TOPIC]
         for replica in plain:
             if replica.end_offset > replica.log_start_offset:
                 text = (
-                    f"{DELAY_TARGET}: only an empty topic can become a waiting room, and "
+                    f"{DELAY_TARGET}: only an empty topic can become a delay topic, and "
                     f"{replica.topic}-{replica.partition} has records"
                 )
                 raise KafkaError(ErrorCode.INVALID_CONFIG, text)

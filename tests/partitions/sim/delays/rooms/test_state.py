@@ -1,4 +1,4 @@
-"""The state of a room, as backups and mirrors carry it to a copy."""
+"""The state of a delay topic, as backups and mirrors carry it to a copy."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import pytest
 
 from partitions.api.admin.delays import copies
 from partitions.client import ClientError, TopicPartition, delays, imports, results
-from tests.partitions.sim.test_waiting_rooms import Scene, after
+from tests.partitions.sim.test_delay_topics import Scene, after
 
 pytestmark = pytest.mark.sim
 ORIGINAL, COPY = TopicPartition("r", 0), TopicPartition("copy", 0)

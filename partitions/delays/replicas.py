@@ -1,4 +1,4 @@
-"""The replicas of waiting rooms on this broker.
+"""The replicas of delay topics on this broker.
 
 Each keeps its index up to date, and holds retention back. The one that leads also delivers.
 """
@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
 
-from metadata.cluster.feature_levels import ROOM_STATE
+from metadata.cluster.feature_levels import DELAY_TOPIC_STATE
 from metadata.settings import TopicConfig
 from metadata.settings.kinds import FILLING, Writer
 from partitions.delays.batches import stamp_times
@@ -27,9 +27,13 @@ from raftlog.errors import CorruptLog, ReadFailed, WouldBlock
 from raftlog.seams import Reactor
 from raftlog.tasks import Task
 
+_TASK_NAME = "waiting rooms"
+"""This is the value of a metric's label, so it keeps its released spelling."""
 
-class Room:
-    """One replica's part. Implements `partitions.replicas.interface.WaitingRoom`."""
+
+class DelayPartition:
+    """What one replica of a delay topic knows and does. Implements
+    `partitions.replicas.interface.DelayHooks`."""
 
     def __init__(
         self,
@@ -52,7 +56,7 @@ class Room:
         self._first_waiting = 0
         self._first_kept = FirstKept()
         self._backlog = Backlog()
-        self._task = PeriodicTask(reactor, "waiting rooms", self._follow)
+        self._task = PeriodicTask(reactor, _TASK_NAME, self._follow)
         self._is_closed = False
         self.index = indexes.open(
             log=replica.log,
@@ -127,7 +131,7 @@ class Room:
     def lacks_partitions(self) -> bool:
         """Has the target more partitions, so that producers spread keys differently there?"""
         with suppress(KafkaError):
-            return self._targets.find(self.replica).partitions_without_room > 0
+            return self._targets.find(self.replica).extra_partitions > 0
         return False
 
     def backlog(self) -> Backlog:
@@ -178,7 +182,9 @@ class Room:
                 f"{replica.topic}-{replica.partition} keeps {count} records that its target has "
                 f"refused, and takes new ones below {KEPT_MAX}: `quorate delay retry` or `drop`",
             )
-        past_is_served = writer is Writer.DELIVERY and self._targets.feature_level() >= ROOM_STATE
+        past_is_served = (
+            writer is Writer.DELIVERY and self._targets.feature_level() >= DELAY_TOPIC_STATE
+        )
         stamp_times(batch, now_ms, replica.config.delay_default_ms, past_is_served)
         return now_ms
 
@@ -201,7 +207,7 @@ class Room:
         self._on_close()
 
 
-class Rooms:
+class DelayPartitions:
     """One per broker."""
 
     def __init__(self, *, reactor: Reactor, indexes: Indexes, targets: Targets) -> None:
@@ -209,36 +215,56 @@ class Rooms:
         self._reactor = reactor
         self._indexes = indexes
         self._targets = targets
-        self._rooms: dict[PartitionReplica, Room] = {}
+        self._delay_partitions: dict[PartitionReplica, DelayPartition] = {}
 
     def open(self, replica: PartitionReplica) -> None:
-        """This running replica belongs to a waiting room."""
-        if replica not in self._rooms:
-            replica.room = self._rooms[replica] = Room(
+        """This running replica belongs to a delay topic."""
+        if replica not in self._delay_partitions:
+            replica.delay_partition = self._delay_partitions[replica] = DelayPartition(
                 reactor=self._reactor,
                 replica=replica,
                 indexes=self._indexes,
                 targets=self._targets,
                 totals=self.totals,
-                on_close=partial(self._rooms.pop, replica, None),
+                on_close=partial(self._delay_partitions.pop, replica, None),
             )
-        self._rooms[replica].wake_delivery()
+        self._delay_partitions[replica].wake_delivery()
 
-    def led(self) -> list[Room]:
+    def led(self) -> list[DelayPartition]:
         """The partitions that this broker delivers."""
-        return [room for room in self._rooms.values() if room.delivery is not None]
+        return [
+            delay_partition
+            for delay_partition in self._delay_partitions.values()
+            if delay_partition.delivery is not None
+        ]
 
     def problems(self) -> Iterator[tuple[str, str, str]]:
         """The topics whose records are not delivered, with their targets and the reasons."""
-        for room in self.led():
-            if problem := room.leading().problem:
-                yield room.replica.topic, room.replica.config.delay_target_topic, problem
+        for delay_partition in self.led():
+            if problem := delay_partition.leading().problem:
+                yield (
+                    delay_partition.replica.topic,
+                    delay_partition.replica.config.delay_target_topic,
+                    problem,
+                )
 
     def keeping(self) -> set[str]:
-        """Return the names of the rooms that keep refused records."""
-        return {room.replica.topic for room in self.led() if room.kept_count()}
+        """Return the names of the delay topics that keep refused records."""
+        return {
+            delay_partition.replica.topic
+            for delay_partition in self.led()
+            if delay_partition.kept_count()
+        }
 
     def lacking_partitions(self) -> set[str]:
-        """Return the names of the rooms that have fewer partitions than their targets."""
-        first = [room for room in self.led() if room.replica.partition == 0]
-        return {room.replica.topic for room in first if room.lacks_partitions()}
+        """Return the names of the delay topics that have fewer partitions than their targets."""
+        first = [
+            delay_partition
+            for delay_partition in self.led()
+            if delay_partition.replica.partition == 0
+        ]
+        return {
+            delay_partition.replica.topic
+            for delay_partition in first
+            if delay_partition.lacks_partitions()
+        }

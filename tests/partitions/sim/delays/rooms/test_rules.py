@@ -1,4 +1,4 @@
-"""A room refuses at once what its target would refuse."""
+"""A delay topic refuses at once what its target would refuse."""
 
 from __future__ import annotations
 
@@ -8,14 +8,14 @@ from partitions.client import ClientError, topics
 from partitions.records import Codec, Record
 from partitions.registry.records import SchemaValue, schema
 from tests.partitions.registry.kit import mirror
-from tests.partitions.sim.test_waiting_rooms import Scene, after
+from tests.partitions.sim.test_delay_topics import Scene, after
 
 pytestmark = pytest.mark.sim
 CHECKS = {"confluent.value.schema.validation": "true"}
 
 
 @pytest.mark.parametrize("entrance", ["r", "outer"])
-def test_sizes_and_keys_are_checked_through_any_number_of_rooms(entrance):
+def test_sizes_and_keys_are_checked_through_any_number_of_delay_topics(entrance):
     scene = Scene(target={"cleanup.policy": "compact", "max.message.bytes": "1000"})
     scene.run(scene.client.create_topic("outer", 1, 3, {"delay.target.topic": "r"}))
     with pytest.raises(ClientError, match="no key, and the target"):
@@ -29,7 +29,7 @@ def test_sizes_and_keys_are_checked_through_any_number_of_rooms(entrance):
 
 @pytest.mark.parametrize(("target", "own"), [(CHECKS, {}), (CHECKS, CHECKS), ({}, CHECKS)])
 def test_schemas_are_those_of_the_target(target, own):
-    scene = Scene(target=target, room=own)
+    scene = Scene(target=target, delay_topic=own)
     scene.run(scene.client.create_topic("_schemas", 1, 3, {"cleanup.policy": "compact"}))
     scene.run(mirror(scene.cluster, schema("t-value", 1, SchemaValue(id=1, schema='"bytes"'))))
     scene.run(mirror(scene.cluster, schema("r-value", 1, SchemaValue(id=2, schema='"string"'))))

@@ -16,7 +16,7 @@ from partitions.delays import delivery, notes
 from partitions.delays.delivery import Delivery
 from partitions.delays.index import limits
 from partitions.records import Codec, Record, split_batches
-from tests.partitions.sim.test_waiting_rooms import ROOM, Scene, after
+from tests.partitions.sim.test_delay_topics import DELAY_TOPIC, Scene, after
 
 pytestmark = pytest.mark.sim
 
@@ -57,9 +57,9 @@ def test_a_step_takes_all_batches_that_fit_whole(monkeypatch):
 def test_the_rest_of_a_step_arrives_once_after_a_trim_and_a_new_leader(monkeypatch):
     scene, send = Scene(), Deliveries.send
 
-    def only_two(self, group, room_id, batches, time_ms, done):
+    def only_two(self, group, delay_topic_id, batches, time_ms, done):
         first = dict(list(batches.items())[:2])
-        send(self, group, room_id, first, time_ms, (lambda mark: None) if first else done)
+        send(self, group, delay_topic_id, first, time_ms, (lambda mark: None) if first else done)
 
     due_ms = scene.client.network.wall_ms() + 1000
     with monkeypatch.context() as patch:
@@ -85,7 +85,7 @@ def test_a_step_that_the_target_turns_away_is_withdrawn():
     follower = next(each for each in scene.cluster.running() if each not in leaders)
     follower.crash()
     scene.wait(42)
-    assert scene.leading("r").room.leading().state.step.plan is None
+    assert scene.leading("r").delay_partition.leading().state.step.plan is None
     assert [each.offset for each in scene.state().records] == [1, 2]
     assert scene.cancel(1) == [1]
     follower.start()
@@ -111,7 +111,7 @@ def test_a_new_record_is_no_repetition_of_a_step_that_the_log_has_lost(monkeypat
 
 
 def test_a_time_that_was_served_leaves_the_next_pause_on():
-    scene = Scene(room={"delay.default.ms": "3000"})
+    scene = Scene(delay_topic={"delay.default.ms": "3000"})
     scene.run(scene.client.create_topic("outer", 1, 3, {"delay.target.topic": "r"}))
     now_ms = scene.client.network.wall_ms()
     scene.send(at(now_ms + 500, b"served"), topic="outer")
@@ -124,7 +124,7 @@ def test_a_time_that_was_served_leaves_the_next_pause_on():
 
 def test_a_dead_letter_pauses_although_its_time_has_passed():
     scene = Scene()
-    settings = ROOM | {"delay.default.ms": "3000", dead_letters.ENABLED: "true"}
+    settings = DELAY_TOPIC | {"delay.default.ms": "3000", dead_letters.ENABLED: "true"}
     scene.run(scene.client.create_topic("dlq.t", 1, 3, settings))
     scene.wait(1)
     topics, errors = scene.cluster.brokers[1].broker.services.dead_letters._topics, []
@@ -136,10 +136,10 @@ def test_a_dead_letter_pauses_although_its_time_has_passed():
     assert scene.values() == [b"letter"]
 
 
-def test_what_a_room_holds_at_level_8_arrives_once_at_level_9(monkeypatch):
+def test_what_a_delay_topic_holds_at_level_8_arrives_once_at_level_9(monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(controller, "LEVEL_MAX", 8)
-        scene = Scene(room={"delay.default.ms": "9000"})
+        scene = Scene(delay_topic={"delay.default.ms": "9000"})
     now_ms = scene.client.network.wall_ms()
     scene.send(at(now_ms - 1, b"at once"), after("8s", b"gone"), after("8s", b"gone too"))
     scene.send(at(now_ms + 1000, b"a"), Record(value=b"last"))

@@ -1,0 +1,155 @@
+"""Copies what delay topics know besides their records, and decides where the copies deliver.
+
+A delay topic that is being filled delivers nothing. It is bound to its target when it is opened,
+and an open delay topic that is not bound holds its records until somebody sets its target again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+
+from msgspec.structs import replace
+
+from metadata.input.text import hint
+from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
+from partitions.client import Client, ClientError, TopicPartition, configs, delays, imports
+from partitions.copy.model import DelayState, Topic, Unavailable, pages
+from partitions.errors import ErrorCode
+
+Exported = Mapping[TopicPartition, bytes | ClientError]
+
+
+async def with_states(
+    client: Client, topics: list[Topic], before: Exported, ids: Collection[str]
+) -> list[Topic]:
+    """Give delay topics the states that they had `before` the ends of the topics were read. `ids`
+    are those of all topics in the cluster."""
+    known = {partition: data for partition, data in before.items() if isinstance(data, bytes)}
+    busy = set()
+    for some in pages(known):
+        said = await client.gather(
+            {partition: delays.describe(client, *partition) for partition in some}
+        )
+        busy |= {p for p, own in said.items() if isinstance(own, ClientError) or own.overdue}
+    after = await delays.export_state(client, list(known))
+    states = {p: DelayState(data, p in busy or after[p] != data) for p, data in known.items()}
+
+    def delay_topic(topic: Topic) -> Topic:
+        partitions = [TopicPartition(topic.name, number) for number in range(len(topic.partitions))]
+        is_too_old = all(
+            isinstance(error := before[partition], ClientError)
+            and error.code is ErrorCode.UNSUPPORTED_VERSION
+            for partition in partitions
+        )
+        # A delay topic on a standby is not bound yet, but is meant to be.
+        is_bound = imports.SOURCE in topic.settings or topic.effective.get(DELAY_TARGET_ID) in ids
+        return replace(
+            topic,
+            delay_states=[] if is_too_old else [states.get(p) for p in partitions],
+            is_bound=is_bound,
+        )
+
+    return [delay_topic(topic) if topic.delay_target else topic for topic in topics]
+
+
+async def write_states(client: Client, states: Mapping[TopicPartition, bytes]) -> None:
+    """Tell delay topics that are being filled which of their records are done. Raises
+    Unavailable."""
+    for topic_partition, error in (await delays.import_state(client, states)).items():
+        if error is not None:
+            raise Unavailable(
+                f"{topic_partition.topic}-{topic_partition.partition} "
+                f"does not take its state: {error}"
+            )
+
+
+async def open_topics(
+    client: Client, names: Iterable[str], targets: Mapping[str, str]
+) -> list[str]:
+    """Open topics, and bind the delay topics among them to these targets. One request does both for
+    a delay topic, so no interruption leaves it unbound. Returns a sentence for each that cannot be
+    bound."""
+    names, unbound = list(names), []
+    for name in filter(targets.__contains__, names):
+        change = {imports.SOURCE: None, DELAY_TARGET: targets[name]}
+        try:
+            await configs.alter(client, configs.ResourceType.TOPIC, {name: change})
+        except ClientError as error:
+            if error.retriable or error.unknown:
+                raise
+            unbound.append(unbound_text(name, targets[name], error.reason))
+    await imports.open_topics(client, names)
+    return unbound
+
+
+def unbound_text(delay_topic: str, target: str, why: str) -> str:
+    """Return the sentence for a delay topic that is opened without delivering."""
+    cure = hint("quorate topic alter", delay_topic, options=f"--config {DELAY_TARGET}={target}")
+    return (
+        f"{delay_topic} holds its records and delivers none, because {why}; to deliver them: {cure}"
+    )
+
+
+def stateless_text(delay_topic: str, *, redelivers: bool) -> str:
+    """Return the sentence for a delay topic whose copy does not say which records are done."""
+    effect = (
+        "all its records are delivered, so some may arrive twice or though they were cancelled"
+        if redelivers
+        else "it delivers only new records; --redeliver delivers all the old ones too"
+    )
+    return f"the copy of {delay_topic} does not say which records were delivered: {effect}"
+
+
+def repeats_text(delay_topic: str, target: str) -> str:
+    """Return the sentence for a delay topic whose state is older than the copy of its target."""
+    return f"the last records that {delay_topic} has delivered may arrive twice in {target}"
+
+
+def for_restore(
+    topics: list[Topic],
+    new_names: Mapping[str, str],
+    *,
+    is_asked: bool,
+    keeps_target: bool,
+    redelivers: bool,
+    is_cut: bool,
+    differs: Callable[[str], None],
+) -> list[Topic]:
+    """Point each delay topic at the copy of its target. `new_names` has all restored topics by
+    their old names. Into other topics, delay topics only deliver if that `is_asked` for. With
+    `keeps_target`, the user has named the target. `is_cut` means that the records end between two
+    recovery points."""
+
+    def restored(delay_topic: Topic) -> Topic:
+        target = delay_topic.delay_target
+        is_brought = delay_topic.is_bound and target in new_names
+        target = target if keeps_target else new_names.get(target, target)
+        if not is_brought and not is_asked:
+            why = (
+                "this restore does not bring its target"
+                if delay_topic.is_bound
+                else "it had lost its target before the backup"
+            )
+            differs(unbound_text(delay_topic.name, target, why))
+        states = delay_topic.delay_states + [None] * (
+            len(delay_topic.partitions) - len(delay_topic.delay_states)
+        )
+        has_records = any(span and span.start < span.end for span in delay_topic.partitions)
+        if has_records and (not delay_topic.delay_states or None in delay_topic.delay_states):
+            differs(
+                stateless_text(
+                    delay_topic.name, redelivers=redelivers or bool(delay_topic.delay_states)
+                )
+            )
+        elif has_records and (is_cut or delay_topic.may_repeat or (is_asked and not is_brought)):
+            differs(repeats_text(delay_topic.name, target))
+        return replace(
+            delay_topic,
+            settings=delay_topic.settings | {DELAY_TARGET: target},
+            delay_states=[each or DelayState(b"") for each in states]
+            if delay_topic.delay_states or redelivers
+            else [],
+            is_bound=is_brought or is_asked,
+        )
+
+    return [restored(topic) if topic.delay_target else topic for topic in topics]
