@@ -10,7 +10,7 @@ from cli.terminal.output import note
 from partitions.records import Record
 from partitions.registry.formats import InvalidData
 from partitions.tools.admin.connecting import run
-from partitions.tools.admin.queues.letters import topic_of
+from partitions.tools.admin.queues.dead_letters import topic_of
 from partitions.tools.admin.subjects import final_topic
 from partitions.tools.errors import Failed
 from partitions.tools.registry_client.client import RegistryClient

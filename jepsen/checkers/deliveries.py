@@ -69,10 +69,10 @@ class Delivery:
 class Record:
     """What is known of one offset."""
 
-    __slots__ = ("accepted", "deliveries", "has_letter", "sent", "values")
+    __slots__ = ("accepted", "deliveries", "has_dead_letter", "sent", "values")
 
     def __init__(self) -> None:
-        self.sent = self.accepted = self.has_letter = False
+        self.sent = self.accepted = self.has_dead_letter = False
         """Was the send acknowledged? Was it accepted, perhaps? Is there a dead letter?"""
         self.values: dict[Any, int] = {}
         """There should be one. With each, the first line that had it."""
@@ -87,7 +87,7 @@ class Log:
         self.records: defaultdict[int, Record] = defaultdict(Record)
         self.sends: dict[Any, tuple[int, str]] = {}
         """Begin and outcome of the send of each value."""
-        self.letters: dict[int, int] = {}
+        self.dead_letters: dict[int, int] = {}
         """When the dead letter of an offset was first read."""
         self.unheld: list[tuple[int, int]] = []
         """Offset and end of acknowledgements that succeeded without a delivery."""
@@ -103,7 +103,7 @@ class Log:
         return [
             offset
             for offset, each in self.records.items()
-            if each.sent and not each.accepted and not each.has_letter
+            if each.sent and not each.accepted and not each.has_dead_letter
         ]
 
     def is_drained(self) -> bool:
@@ -141,7 +141,7 @@ class Deliveries:
         """The operation of a line."""
         return mentioned(self.lines[position])
 
-    def has_all_letters(self) -> bool:
+    def has_all_dead_letters(self) -> bool:
         """Have all dead letters been read?"""
         return max(self.idle_reads.values(), default=0) >= IDLE_READS
 
@@ -165,8 +165,8 @@ class Deliveries:
             if end.value:
                 self.idle_reads.clear()
             for key, offset in end.value:
-                self._log(key).records[offset].has_letter = True
-                self._log(key).letters.setdefault(offset, ended)
+                self._log(key).records[offset].has_dead_letter = True
+                self._log(key).dead_letters.setdefault(offset, ended)
 
     def _send(self, begun: int, ended: int, invoke: Op, end: Op) -> None:
         log = self._log(invoke.value[0][1])

@@ -83,7 +83,7 @@ class _Group:
             for offset, record in log.records.items():
                 for name, sentence in self._of_record(log, offset, record):
                     yield name, f"offset {offset} of key {log.key} {sentence}"
-            if self._deliveries.has_all_letters():
+            if self._deliveries.has_all_dead_letters():
                 for offset in log.missing():
                     if log.is_drained() or self._has_failed(log.records[offset]):
                         yield "lost-write", self._lost(log, offset)
@@ -92,7 +92,7 @@ class _Group:
         """Compare the records with the sends, each of which makes one attempt."""
         offsets: dict[Any, int] = {}
         for offset, record in log.records.items():
-            seen = log.letters.get(offset, inf)
+            seen = log.dead_letters.get(offset, inf)
             if record.deliveries:
                 seen = min(seen, record.deliveries[0].ended)
             for value, position in record.values.items():
@@ -143,12 +143,12 @@ class _Group:
         if len(record.values) > 1:
             held = (f"{x!r} in {self._deliveries.named(at)}" for x, at in record.values.items())
             yield "inconsistent-offsets", f"holds {', and '.join(held)}"
-        if record.has_letter:
-            letter = f"has a dead letter in {self._deliveries.named(log.letters[offset])}"
+        if record.has_dead_letter:
+            dead_letter = f"has a dead letter in {self._deliveries.named(log.dead_letters[offset])}"
             if any(each.kind == ACCEPT for each in record.deliveries):
-                yield "unexpected", f"was accepted, but {letter}"
+                yield "unexpected", f"was accepted, but {dead_letter}"
             if not record.deliveries and len(log.unknown) < self._limit:
-                yield "unexpected", f"{letter}, but was never delivered"
+                yield "unexpected", f"{dead_letter}, but was never delivered"
         several = len(record.deliveries) > 1
         for each in record.deliveries:
             if not 0 < each.count <= self._limit:

@@ -16,9 +16,9 @@ from partitions.records import Record, build_batch, iter_records, split_batches
 
 FIRST_MEMBER: Final = "first"
 """The group exists once it has had a member. Reading needs no heartbeats."""
-LETTERS: Final = "dlq.jepsen"
+DEAD_LETTER_TOPIC: Final = "dlq.jepsen"
 """The topic of dead letters. Brokers create it, with one partition."""
-LETTERS_KEY: Final = -1
+DEAD_LETTERS_KEY: Final = -1
 HEADERS: Final = "__dlq.errors."
 """The prefix of the headers that say which record has failed."""
 WAIT_MS: Final = 100
@@ -47,31 +47,36 @@ class ShareClient:
     which creates the group. No request is repeated."""
 
     def __init__(
-        self, group: Group, member: str, *, compacted: bool = False, letters: str = LETTERS
+        self,
+        group: Group,
+        member: str,
+        *,
+        compacted: bool = False,
+        dead_letter_topic: str = DEAD_LETTER_TOPIC,
     ) -> None:
         """`member`: an id that no other client has. `compacted`: is the topic? Then batches also
         get records that compaction removes, and no offset without a record may be acquired."""
         self._compacted = compacted
         self._group = group
-        self._places = {**group.partitions, LETTERS_KEY: (letters, 0)}
+        self._places = {**group.partitions, DEAD_LETTERS_KEY: (dead_letter_topic, 0)}
         self._settings = {
             "share.auto.offset.reset": "earliest",
-            "errors.deadletterqueue.topic.name": letters,
+            "errors.deadletterqueue.topic.name": dead_letter_topic,
         }
         self._member = member
         self._leaders: dict[int, _Leader] = {}
         """A connection for each key that was used."""
-        self._letters = 0
+        self._dead_letters = 0
         """The offset of the next dead letter."""
 
     async def invoke(self, f: str, value: Any) -> Any:
         if f == "subscribe":
             return await self._subscribe(value)
-        key = LETTERS_KEY if f == "letters" else value[0][1] if f == "send" else value["key"]
+        key = DEAD_LETTERS_KEY if f == "letters" else value[0][1] if f == "send" else value["key"]
         leader = await self._leader(key)
         try:
             if f == "letters":
-                return await self._read_letters(leader)
+                return await self._read_dead_letters(leader)
             if f == "send":
                 return await leader.send(value)
             if f == "poll":
@@ -95,13 +100,15 @@ class ShareClient:
             raise Failed(name_of(error)) from error
         return keys
 
-    async def _read_letters(self, leader: _Leader) -> list[list[int]]:
+    async def _read_dead_letters(self, leader: _Leader) -> list[list[int]]:
         """Keys and offsets of the records whose dead letters this client has not read yet."""
         keys = {place: key for key, place in self._places.items()}
-        letters, self._letters = await leader.read(self._letters)
+        dead_letters, self._dead_letters = await leader.read(self._dead_letters)
         found = []
-        for letter in letters:
-            headers = {name.removeprefix(HEADERS): value or b"" for name, value in letter.headers}
+        for dead_letter in dead_letters:
+            headers = {
+                name.removeprefix(HEADERS): value or b"" for name, value in dead_letter.headers
+            }
             place = headers["topic"].decode(), int(headers["partition"])
             found.append([keys[place], int(headers["offset"])])
         return found

@@ -109,7 +109,7 @@ def leave_large_records_out_of_dead_letters(patch: Patch) -> None:
 
     def narrow(self: DeadLetterAccess, topic: str) -> Any:
         found = demands(self, topic)
-        return found._replace(letter_bytes_max=found.bytes_max)
+        return found._replace(dead_letter_bytes_max=found.bytes_max)
 
     patch.setattr(DeadLetterAccess, "_demands", narrow)
 

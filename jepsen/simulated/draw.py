@@ -80,7 +80,7 @@ ACTIVITIES: Final = {
 """Both tables have the feature level that each needs."""
 HISTORIES: Final = {"restore": 1, "clone": 1, "staging": levels.TIERED_STORAGE}
 """These activities have a cluster and random numbers of their own, so they change no other draw."""
-LETTER_TOPICS: Final[Mapping[str, dict[str, str]]] = {
+DEAD_LETTER_TOPICS: Final[Mapping[str, dict[str, str]]] = {
     "plain": {},
     "compacted": {"cleanup.policy": "compact", "segment.bytes": "2000"},
     "small": {"max.message.bytes": "800"},
@@ -128,8 +128,8 @@ class Draw(NamedTuple):
     wal_part_bytes: int = 64 * KIB
     has_little_memory: bool = False
     """Producers wait for the disk after UNSYNCED_BYTES."""
-    letter_topic: str = ""
-    """With one of LETTER_TOPICS, a queue with a backoff and dead letters runs."""
+    dead_letter_topic: str = ""
+    """With one of DEAD_LETTER_TOPICS, a queue with a backoff and dead letters runs."""
     has_late_retry: bool = False
     """A producer retries at a replica that has truncated its batch."""
 
@@ -175,7 +175,7 @@ def draw(seed: int) -> Draw:
         tiny_share=random.choice((0, 0.2, 0.4, 0.8)),
         wal_part_bytes=random.choice((64, 64, 256, 1024)) * KIB,
         has_little_memory=random.choice((False, False, True)),
-        letter_topic=random.choice(list(LETTER_TOPICS))
+        dead_letter_topic=random.choice(list(DEAD_LETTER_TOPICS))
         if some({"queue": levels.SHARE_BACKOFF}, 0.4)
         else "",
         has_late_retry=Random(f"late retry/{seed}").random() < 0.4,

@@ -11,7 +11,7 @@ from jepsen.clients.client import AsyncClient
 from jepsen.clients.delays import DELAY_TOPIC, TARGET, DelayClient
 from jepsen.clients.groups import GroupClient, static_name
 from jepsen.clients.members import Group
-from jepsen.clients.share_groups import LETTERS, ShareClient
+from jepsen.clients.share_groups import DEAD_LETTER_TOPIC, ShareClient
 from jepsen.clients.tables import TableClient
 from jepsen.clients.topics import TopicsClient
 from jepsen.hosts.process_tree import State
@@ -227,7 +227,7 @@ def select_node(cluster: SimCluster, whom: str, random: Random) -> int | None:
         learners = [cluster.brokers[learner.node] for each in led for learner in each.learners]
         broker = random.choice(learners) if learners else None
     elif whom == "letters":
-        broker = cluster.leader(LETTERS, 0)
+        broker = cluster.leader(DEAD_LETTER_TOPIC, 0)
     elif whom in ("room", "target"):
         broker = cluster.leader(
             DELAY_TOPIC if whom == "room" else TARGET, random.choice(delay.KEYS)

@@ -71,7 +71,11 @@ class KafkaClients:
             partitions = {key: kafka.place(key, self.name) for key in KEYS}
             group = Group(f"{self.name}-{kind}", network, addresses, partitions)
             if kind == "share":
-                return Blocking(ShareClient(group, secrets.token_hex(8), letters=self._letters))
+                return Blocking(
+                    ShareClient(
+                        group, secrets.token_hex(8), dead_letter_topic=self._dead_letter_topic
+                    )
+                )
             return Blocking(GroupClient(group, instance))
         if kind == "admin":
             return Blocking(TopicsClient(network, addresses[0], self.replicas, f"{self.name}-"))
@@ -93,7 +97,7 @@ class KafkaClients:
         )
 
     @property
-    def _letters(self) -> str:
+    def _dead_letter_topic(self) -> str:
         return f"dlq.{self.name}"
 
     def connect(self, brokers: Sequence[tuple[str, int]], timeout_s: float) -> protocol.Client:
@@ -132,7 +136,7 @@ class KafkaClients:
         return left
 
     def _is_own(self, name: str) -> bool:
-        return name in (self.name, self._letters) or name.startswith(f"{self.name}-")
+        return name in (self.name, self._dead_letter_topic) or name.startswith(f"{self.name}-")
 
 
 def _bootstrap(brokers: Sequence[tuple[str, int]]) -> str:

@@ -34,7 +34,8 @@ LATE: Final = 0.05
 """The probability that kept records are acknowledged after all. Some locks have ended by then."""
 READS_PER_POLL: Final = 10
 """While dead letters are missing, their keys are polled again after so many empty reads: a new
-leader only loads its share partition, and writes the letters that it owes, when it is polled."""
+leader only loads its share partition, and writes the dead letters that it owes, when it is
+polled."""
 
 _RecordId = tuple[int, int]
 """Key and offset."""

@@ -63,10 +63,10 @@ def group_inconsistency(own: Mapping[str, str], layers: BrokerLayers) -> str:
             timeout: Any = group_value(sessions, own, layers)
             if interval >= timeout:
                 return f"{name} = {interval} must be less than {sessions} = {timeout}"
-    letters, prefix = own.get(DEAD_LETTERS), str(broker_value(DEAD_LETTER_PREFIX, layers))
-    if letters and not letters.startswith(prefix):
+    dead_letter_topic, prefix = own.get(DEAD_LETTERS), str(broker_value(DEAD_LETTER_PREFIX, layers))
+    if dead_letter_topic and not dead_letter_topic.startswith(prefix):
         rule = f"{DEAD_LETTER_PREFIX} = {prefix}"
-        return f"{DEAD_LETTERS} = {letters} must begin with the brokers' {rule}"
+        return f"{DEAD_LETTERS} = {dead_letter_topic} must begin with the brokers' {rule}"
     return ""
 
 

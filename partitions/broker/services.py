@@ -350,8 +350,8 @@ class BrokerServices:
         leadership = Leadership(node_id, image, partitions)
         calls = ControllerCalls(reactor, timeouts, controller, configs, quotas, access.audit)
         topics = CoordinatorTopics.of(live, image, calls)
-        letters = DeadLetterAccess(BaseServices(**base), leadership, calls, rpc)
-        self.dead_letters = DeadLetterWriter(reactor, self._share_rules, letters)
+        dead_letters = DeadLetterAccess(BaseServices(**base), leadership, calls, rpc)
+        self.dead_letters = DeadLetterWriter(reactor, self._share_rules, dead_letters)
         self.share_leader = _share_leader(
             reactor, rpc, catch_up, partitions, coordinators, self._share_rules, self.dead_letters
         )

@@ -51,13 +51,13 @@ _SHARED = Metric(
     (),
     "Partitions that this broker leads and share groups read, once for each group.",
 )
-_LETTERS = Metric(
+_DEAD_LETTERS = Metric(
     "quorate_dead_letters_total",
     _C,
     (),
     "Dead letters of share groups that this broker has written.",
 )
-_LETTER_ERRORS = Metric(
+_DEAD_LETTER_ERRORS = Metric(
     "quorate_dead_letter_errors_total",
     _C,
     (),
@@ -151,8 +151,8 @@ REQUESTS = Section(
         _IN_SESSIONS,
         _SHARE_SESSIONS,
         _SHARED,
-        _LETTERS,
-        _LETTER_ERRORS,
+        _DEAD_LETTERS,
+        _DEAD_LETTER_ERRORS,
         Metric(
             "quorate_dead_letters_stuck_seconds",
             _G,
@@ -202,10 +202,10 @@ REQUESTS = Section(
         _alias("kafka_server_fetchsessioncache_numincrementalfetchsessions", _SESSIONS),
         _alias("kafka_server_fetchsessioncache_numincrementalfetchpartitionscached", _IN_SESSIONS),
         _alias("kafka_server_sharesessioncache_sharesessionscount", _SHARE_SESSIONS),
-        _alias("kafka_server_sharegroupmetrics_deadletterqueuerecordcount_total", _LETTERS),
+        _alias("kafka_server_sharegroupmetrics_deadletterqueuerecordcount_total", _DEAD_LETTERS),
         _alias(
             "kafka_server_sharegroupmetrics_deadletterqueuefailedproducerequests_total",
-            _LETTER_ERRORS,
+            _DEAD_LETTER_ERRORS,
         ),
         *[
             Metric(

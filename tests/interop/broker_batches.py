@@ -158,10 +158,10 @@ def dead_letters(cluster: Cluster, topic: str, codec: str) -> list[Message]:
     servers = ["--bootstrap-server", cluster.access.brokers]
     jars.run("consumer.ConsoleShareConsumer", [*servers, *arguments.split()])
     wait_for(lambda: len(cluster.stored(topic)) == len(text), PATIENCE_S, "the dead letters")
-    letters = cluster.stored(topic)
-    assert [m[4:] for m in letters] == text, letters
+    stored = cluster.stored(topic)
+    assert [m[4:] for m in stored] == text, stored
     check_batches(cluster, topic, codec)
-    return letters
+    return stored
 
 
 class Place(NamedTuple):

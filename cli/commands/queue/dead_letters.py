@@ -31,10 +31,10 @@ from cli.shared_options import (
 from cli.terminal.output import emit_json, for_terminal, note
 from metadata.input.text import hint, printable
 from partitions.tools.admin.connecting import complete, connected, run
-from partitions.tools.admin.queues.journal import unsent_letters
-from partitions.tools.admin.queues.letters import origin, topic_of
+from partitions.tools.admin.queues.dead_letters import origin, topic_of
+from partitions.tools.admin.queues.journal import unsent_dead_letters
 from partitions.tools.admin.queues.lookup import Queue, find_queue
-from partitions.tools.admin.queues.replay import Outcome, Replay, require_letters
+from partitions.tools.admin.queues.replay import Outcome, Replay, require_dead_letter_topic
 from partitions.tools.errors import Failed
 from partitions.tools.notices import Progress
 from partitions.tools.words import counted
@@ -65,8 +65,8 @@ def dead_letters(
     Offset and partition are those in the worker's log, which has the exit code. Control characters
     are escaped; --output json has the exact messages.
 
-    A replay can be interrupted and repeated, and sends no letter twice. If letters have to stay, it
-    says why, and exits with 1.
+    A replay can be interrupted and repeated, and sends no dead letter twice. If dead letters have
+    to stay, it says why, and exits with 1.
     """
     queue = run(target, find_queue, name)
     if dry_run or not replay:
@@ -76,16 +76,16 @@ def dead_letters(
 
 
 def _print(queue: Queue, decode: bool, output: str, target: Target) -> None:
-    topic, headers = require_letters(queue), exact_headers(target)
+    topic, headers = require_dead_letter_topic(queue), exact_headers(target)
     decoding = decoding_if(decode, target, headers)
     unsent = {
         topic_partition.partition: x
-        for topic_partition, x in run(target, unsent_letters, topic).items()
+        for topic_partition, x in run(target, unsent_dead_letters, topic).items()
     }
 
-    def is_unsent(letter: Message) -> bool:
-        known = unsent.get(letter.partition() or 0)
-        return known is None or (letter.offset() or 0) in known
+    def is_unsent(dead_letter: Message) -> bool:
+        known = unsent.get(dead_letter.partition() or 0)
+        return known is None or (dead_letter.offset() or 0) in known
 
     if output == "json":
         printer = json_lines(terminal=sys.stdout.isatty(), headers=headers, decode=decoding)
@@ -152,8 +152,10 @@ def _replay(queue: Queue, dry_run: bool, output: str, target: Target) -> None:
     if outcome.stayed:
         raise Failed(
             f"{counted(outcome.stayed, 'dead letter')} could not be sent back",
-            "remove the reasons and replay again, or give letters up with "
-            + hint("quorate topic trim", require_letters(queue), options="--before OFFSET"),
+            "remove the reasons and replay again, or give dead letters up with "
+            + hint(
+                "quorate topic trim", require_dead_letter_topic(queue), options="--before OFFSET"
+            ),
         )
     if not outcome.is_complete:
         raise Failed("further dead letters are behind an open transaction", "replay again later")

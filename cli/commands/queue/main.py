@@ -81,22 +81,22 @@ def create(
     target: Target,
 ) -> None:
     """Create a queue: a topic, a topic for its dead letters, and the settings of its workers."""
-    letters = PREFIX + name
+    dead_letter_topic = PREFIX + name
     settings = of_workers(name) | settings
     created = run(target, _create, name, partitions, settings, if_not_exists)
     if OPTIONS["backoff"] in settings:
         run(target, _warn_of_retention, name, name)
     about = {"queue": name, "outcome": "created" if created else "settings changed"}
-    emit_record(output, about | {"dead_letters": letters})
+    emit_record(output, about | {"dead_letters": dead_letter_topic})
 
 
 async def _create(
     client: Client, name: str, partitions: int, settings: dict[str, str], if_not_exists: bool
 ) -> bool:
     """False if its topic exists."""
-    letters = PREFIX + name
+    dead_letter_topic = PREFIX + name
     there = await require_queue(client)
-    if name in there and letters in there and not if_not_exists:
+    if name in there and dead_letter_topic in there and not if_not_exists:
         raise AlreadyExists(
             f"there is a queue {name} already; with --if-not-exists its settings are changed"
         )
@@ -108,11 +108,11 @@ async def _create(
     await _set(client, configs.Owner(configs.GROUP, name), settings)
     if name not in there:
         await _drop_former_options(client, name, settings)
-    if not await _create_topic(client, letters, 1, OF_DEAD_LETTERS):
-        await _set(client, configs.Owner(configs.TOPIC, letters), OF_DEAD_LETTERS)
+    if not await _create_topic(client, dead_letter_topic, 1, OF_DEAD_LETTERS):
+        await _set(client, configs.Owner(configs.TOPIC, dead_letter_topic), OF_DEAD_LETTERS)
     is_new = await _create_topic(client, name, partitions, {})
     if is_new:
-        await two_replicas.warn(client, [name, letters])
+        await two_replicas.warn(client, [name, dead_letter_topic])
     return is_new
 
 

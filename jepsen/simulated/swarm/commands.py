@@ -54,12 +54,12 @@ async def complaints(cluster: SimCluster) -> list[str]:
 
 
 async def replay(
-    cluster: SimCluster, topic: str, group: str, letters: str, killed_at: int | None
+    cluster: SimCluster, topic: str, group: str, dead_letter_topic: str, killed_at: int | None
 ) -> int | None:
     """Send dead letters back. Returns how many stay, or None if the command does not end."""
 
     async def work(command: SimCommand) -> int:
-        queue = Queue(topic, topic, group, letters)
+        queue = Queue(topic, topic, group, dead_letter_topic)
         return (await Replay(command.client(cluster), queue).run()).stayed
 
     return await attempt(SimCommand(cluster), work, killed_at)

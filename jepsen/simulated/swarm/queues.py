@@ -11,7 +11,7 @@ from random import Random
 from typing import Final
 
 from jepsen.simulated.context import SimulatedContext
-from jepsen.simulated.draw import LETTER_TOPICS
+from jepsen.simulated.draw import DEAD_LETTER_TOPICS
 from jepsen.simulated.swarm import commands
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.ledgers import read_whole
@@ -24,7 +24,7 @@ from partitions.testing.command import SimCommand
 from partitions.testing.copies import SETTLE_US, Violation
 from partitions.testing.reading import bounds
 
-TOPIC, GROUP, LETTERS = "tasks", "task-workers", "dlq.failed-tasks"
+TOPIC, GROUP, DEAD_LETTER_TOPIC = "tasks", "task-workers", "dlq.failed-tasks"
 JOBS: Final = 40
 BACKOFF_MS: Final = 500
 _FINE, _FLAKY, _HOPELESS, _REJECTED = range(4)
@@ -34,10 +34,10 @@ class DrawnQueue:
     """One partition, one worker, and an operator who replays."""
 
     def __init__(
-        self, context: SimulatedContext, letter_topic: str, random: Random, findings: Findings
+        self, context: SimulatedContext, dead_letter_topic: str, random: Random, findings: Findings
     ) -> None:
         self._context, self._cluster = context, context.cluster
-        self._letter_topic, self._random, self._findings = letter_topic, random, findings
+        self._dead_letter_topic, self._random, self._findings = dead_letter_topic, random, findings
         self._fates = random.choices(range(4), (4, 2, 1, 2), k=JOBS)
         self._jobs = [
             Record(
@@ -55,13 +55,15 @@ class DrawnQueue:
         """Both are by offset, and only have acknowledgements that have succeeded."""
 
     async def create(self) -> None:
-        """Create the queue with its jobs, and perhaps a letter that has to stay."""
+        """Create the queue with its jobs, and perhaps a dead letter that has to stay."""
         client = self._cluster.client()
         own = {"errors.deadletterqueue.group.enable": "true", "retention.ms": "-1"}
-        await client.create_topic(LETTERS, 1, 3, own | LETTER_TOPICS[self._letter_topic])
+        await client.create_topic(
+            DEAD_LETTER_TOPIC, 1, 3, own | DEAD_LETTER_TOPICS[self._dead_letter_topic]
+        )
         await client.create_topic(TOPIC, 1, 3, {"retention.ms": "-1"})
         settings = {
-            "errors.deadletterqueue.topic.name": LETTERS,
+            "errors.deadletterqueue.topic.name": DEAD_LETTER_TOPIC,
             "errors.deadletterqueue.copy.record.enable": "true",
             "share.auto.offset.reset": "earliest",
             "share.delivery.count.limit": "3",
@@ -73,10 +75,10 @@ class DrawnQueue:
             configs.ResourceType.GROUP,
             {GROUP: settings},
         )
-        for topic, records in (TOPIC, self._jobs), (LETTERS, self._strays):
+        for topic, records in (TOPIC, self._jobs), (DEAD_LETTER_TOPIC, self._strays):
             if records:
                 producer = (await client.init_producer_id()).producer_id
-                # The time is before that of any letter, however wrong a broker's clock is.
+                # The time is before that of any dead letter, however wrong a broker's clock is.
                 batch = build_batch(
                     records,
                     base_timestamp=1,
@@ -136,24 +138,28 @@ class DrawnQueue:
             await self._replay(killed_at=self._random.randrange(25, 50))
 
     async def _replay(self, killed_at: int | None = None) -> int | None:
-        return await commands.replay(self._cluster, TOPIC, GROUP, LETTERS, killed_at)
+        return await commands.replay(self._cluster, TOPIC, GROUP, DEAD_LETTER_TOPIC, killed_at)
 
     async def check(self) -> None:
-        """After a last replay, every job is done, and each letter has come back once."""
+        """After a last replay, every job is done, and each dead letter has come back once."""
         findings, client = self._findings, self._cluster.client()
         await self.work()
         if (stayed := await self._replay()) != len(self._strays):
-            findings.add("refused-command", f"{stayed} letters stay in {LETTERS}")
+            findings.add("refused-command", f"{stayed} dead letters stay in {DEAD_LETTER_TOPIC}")
         await self.work()
         returned = (await read_whole(client, TOPIC))[JOBS:]
         for record in returned:
             if record._replace(offset=-1, timestamp=-1) != self._jobs[_job(record)]:
                 findings.add("changed-record", f"{TOPIC} at offset {record.offset}")
-        first, end = (await bounds(client, LETTERS))[:2]
+        first, end = (await bounds(client, DEAD_LETTER_TOPIC))[:2]
         if len(returned) > end - len(self._strays):
-            findings.add("duplicate", f"{end} letters came back as {Counter(map(_job, returned))}")
+            findings.add(
+                "duplicate", f"{end} dead letters came back as {Counter(map(_job, returned))}"
+            )
         if self._strays and first:
-            findings.add("lost-write", f"a trim of {LETTERS} has passed a letter that stays")
+            findings.add(
+                "lost-write", f"a trim of {DEAD_LETTER_TOPIC} has passed a dead letter that stays"
+            )
         if lost := sorted(set(range(JOBS)) - self._accepted):
             findings.add("lost-write", f"the jobs {lost} of {TOPIC} were never done")
         findings.checked["replayed letters"] += len(returned)

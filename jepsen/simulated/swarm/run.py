@@ -68,9 +68,9 @@ class SwarmRun(Run):
             if name in draw.activities:
                 self._copying = kind(context, plan.random(name), self._findings)
         self._queue: DrawnQueue | None = None
-        if draw.letter_topic:
+        if draw.dead_letter_topic:
             self._queue = DrawnQueue(
-                context, draw.letter_topic, plan.random("queue"), self._findings
+                context, draw.dead_letter_topic, plan.random("queue"), self._findings
             )
         RedundancyWatch(self.cluster)
 

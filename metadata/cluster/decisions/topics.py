@@ -400,8 +400,8 @@ def require_readable(
     policies = (configs.get("cleanup.policy"), configs.get("log.cleanup.policy"))
     if any(policy not in (None, "", "delete") for policy in policies) or _COMPACT_NOW in configs:
         require_level(image, COMPACTION, "compacted topics")
-    letters = [value for name, value in configs.items() if name.startswith("errors.deadletter")]
-    if any(value not in (None, "false") for value in letters):
+    values = [value for name, value in configs.items() if name.startswith("errors.deadletter")]
+    if any(value not in (None, "false") for value in values):
         require_level(image, DEAD_LETTERS, "dead letters of share groups")
     if any(name.startswith("share.redelivery.") and configs[name] is not None for name in configs):
         require_level(image, SHARE_BACKOFF, "pauses between the deliveries of share groups")

@@ -32,7 +32,7 @@ from partitions.api.framework.leadership import Leadership, asked_topic
 from partitions.api.framework.services import BaseServices
 from partitions.api.framework.topic_creation import TopicCreation, new_topic
 from partitions.api.share_groups.batch_parts import BatchParts
-from partitions.coordinators.groups.share.dead_letter_batch import LETTER_BYTES_MAX, Demands
+from partitions.coordinators.groups.share.dead_letter_batch import DEAD_LETTER_BYTES_MAX, Demands
 from partitions.coordinators.groups.share.dead_letters import Destination, OnWritten
 from partitions.delays.times import DELIVER_AFTER, DELIVER_AT, due_ms
 from partitions.errors import ErrorCode, KafkaError
@@ -48,7 +48,7 @@ _PART = tuple_of(
     topic_id=Id(16),
     partition=Int(0, 2**31 - 1),
     checksum=Int(0),
-    size=Int(1, LETTER_BYTES_MAX),
+    size=Int(1, DEAD_LETTER_BYTES_MAX),
     place=Int(0),
     part=Bytes(BATCH_BYTES_MAX),
 )
@@ -73,7 +73,7 @@ class DeadLetterAccess:
             timeout_us=TIMEOUT_US,
             serve=self._serve,
         )
-        self._parts = BatchParts(services.reactor, 2 * LETTER_BYTES_MAX, TIMEOUT_US)
+        self._parts = BatchParts(services.reactor, 2 * DEAD_LETTER_BYTES_MAX, TIMEOUT_US)
         self._part_operation = LeaderOperation(
             "write_dead_letter_part",
             rpc=rpc,
@@ -96,8 +96,8 @@ class DeadLetterAccess:
         return Destination(found, source.partition % len(found.partitions), self._demands(topic))
 
     def _demands(self, topic: str) -> Demands:
-        """A delay topic also demands what the topics behind it do. It keeps a letter that is too
-        large for them, but cannot hold one that it could never deliver."""
+        """A delay topic also demands what the topics behind it do. It keeps a dead letter that is
+        too large for them, but cannot hold one that it could never deliver."""
         image, chain = self._services.image(), [self._configs.of_topic(topic)]
         while (target := target_of(image, image.topic_config(topic))) is not None:
             topic = target.name
@@ -171,11 +171,11 @@ class DeadLetterAccess:
         records = memoryview(bytearray(batch))
         header, config = parse_header(records), replica.config
         validate_batch(records, header)
-        any_size = replace(config, max_message_bytes=LETTER_BYTES_MAX)
+        any_size = replace(config, max_message_bytes=DEAD_LETTER_BYTES_MAX)
         records, header = RecordChecks().check(records, header, any_size, now_ms)
         if config.compression_type != "producer":
             anew = recompressed(records, header, config)
-            if anew is not None and len(anew) <= LETTER_BYTES_MAX:
+            if anew is not None and len(anew) <= DEAD_LETTER_BYTES_MAX:
                 records, header = memoryview(anew), parse_header(anew)
         replica.append(
             records,

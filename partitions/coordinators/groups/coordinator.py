@@ -407,7 +407,8 @@ class Coordinator(PartitionCoordinator):
             left_ms = decode_group(committed.members).since_ms
         # The members of a mirrored group are in another cluster.
         in_use |= {*filter(self._is_being_filled, {topic for topic, _ in committed.offsets})}
-        if group_id.startswith(REPLAY_GROUP):  # Without these offsets, letters would be sent twice.
+        # Without these offsets, dead letters would be sent twice.
+        if group_id.startswith(REPLAY_GROUP):
             in_use |= {topic for (topic, _), each in committed.offsets.items() if each.metadata}
         partitions = expired(committed, in_use, left_ms, now_ms, retention_ms)
         if partitions:

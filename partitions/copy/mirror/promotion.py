@@ -242,10 +242,10 @@ def _of_dead_letters(now: Status, opened: Collection[str], closed: Collection[st
     assert now.survey is not None
     ids = {topic.id for topic in now.survey.topics if topic.name in opened}
     return [
-        f"group {group.name} can write no dead letters until {letters} is promoted too; until "
-        "then they count towards its limit of records in flight"
+        f"group {group.name} can write no dead letters until {dead_letter_topic} is promoted too; "
+        "until then they count towards its limit of records in flight"
         for group in now.survey.groups
-        if (letters := group.settings.get(DEAD_LETTERS)) in closed
+        if (dead_letter_topic := group.settings.get(DEAD_LETTERS)) in closed
         and (group.name in opened or any(each.topic_id in ids for each in group.offsets))
     ]
 

@@ -75,9 +75,9 @@ def read_declarations(path: Path) -> Declarations:
         if PREFIX + name not in root.table("topics").values:
             topics.append(replace(own, name=PREFIX + name, config=_size_limit(own), partitions=1))
         topics.append(replace(own, partitions=max(1, own.partitions)))
-    letters = {PREFIX + each.name for each in groups}
+    dead_letters = {PREFIX + each.name for each in groups}
     topics = [
-        replace(x, defaults=queues.OF_DEAD_LETTERS) if x.name in letters else x for x in topics
+        replace(x, defaults=queues.OF_DEAD_LETTERS) if x.name in dead_letters else x for x in topics
     ]
     sizes = {each.name: _size_limit(each) for each in topics}
     delay_topics = [_delay_topic(*each) for each in root.entries("rooms")]

@@ -243,13 +243,13 @@ def _is_unused(damage: Damage) -> bool:
 
 def _is_spare(damage: Damage) -> bool:
     """The record has another dead letter, or its send or acceptance has an unknown outcome."""
-    key, offset = letter = damage.at(2)
+    key, offset = dead_letter = damage.at(2)
     history = damage.history
     sent = [[part[1], part[2][0]] for op in _ops(history, "send") for part in op.value]
     unknown = [op.value for op in _ops(history, "poll|acknowledge", INFO)]
     return (
-        sum(op.value.count(letter) for op in _ops(history, "letters")) > 1
-        or letter not in sent
+        sum(op.value.count(dead_letter) for op in _ops(history, "letters")) > 1
+        or dead_letter not in sent
         or any(each["key"] == key and [offset, ACCEPT] in each["done"] for each in unknown)
     )
 

@@ -214,7 +214,7 @@ def test_delay_topics_are_cancelled_in_retried_and_recovered():
 def test_a_queue_is_checked(monkeypatch, place, mistake, anomaly):
     if place:
         monkeypatch.setattr(f"partitions.coordinators.groups.share.{place}", mistake)
-    verdict = simulate(plan_of(1, Draw(letter_topic="compacted"))).verdict
+    verdict = simulate(plan_of(1, Draw(dead_letter_topic="compacted"))).verdict
     assert list(verdict.anomalies) == ([anomaly] if anomaly else [])
 
 

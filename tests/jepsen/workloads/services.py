@@ -284,7 +284,7 @@ class Jobs:
 
     def __init__(self) -> None:
         self.records: defaultdict[int, list[Job]] = defaultdict(list)
-        self.letters: list[list[int]] = []
+        self.dead_letters: list[list[int]] = []
         self.polls = 0
 
     def client(self) -> Client:
@@ -306,7 +306,7 @@ class Jobs:
 
     def fail(self, job: Job) -> None:
         job.holder, job.is_done = None, True
-        self.letters.append(job.place)
+        self.dead_letters.append(job.place)
 
     def accept(self, job: Job) -> None:
         job.holder, job.is_done = None, True
@@ -325,8 +325,8 @@ class Discarding(Jobs):
 
     def fail(self, job: Job) -> None:
         super().fail(job)
-        if len(self.letters) % SELDOM == 0:
-            self.letters[-1] = self.letters[0]
+        if len(self.dead_letters) % SELDOM == 0:
+            self.dead_letters[-1] = self.dead_letters[0]
 
 
 class Losing(Jobs):
@@ -359,8 +359,8 @@ class JobsClient:
         if f == "send":
             return [["send", key, [self._send(key, each), each]] for _, key, each in value]
         if f == "letters":
-            start, self._read = self._read, len(self._jobs.letters)
-            return self._jobs.letters[start:]
+            start, self._read = self._read, len(self._jobs.dead_letters)
+            return self._jobs.dead_letters[start:]
         jobs = self._jobs.records[value["key"]]
         mine = [(jobs[offset], kind) for offset, kind in value["done"]]
         refused = any(not self._jobs.is_held(job, self) for job, _ in mine)

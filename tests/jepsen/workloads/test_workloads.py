@@ -342,7 +342,8 @@ def test_the_group_always_has_a_member(end):
 
 
 def test_a_worker_polls_again_while_a_dead_letter_is_missing() -> None:
-    """A new leader loads its share partition, and writes the letters it owes, at the first poll."""
+    """A new leader loads its share partition, and writes the dead letters it owes, at the first
+    poll."""
     share = Share()
     share.ended(Op(OK, 1, "subscribe", [0]))
     share.ended(Op(OK, 1, "send", [["send", 0, [4, 5]]]))

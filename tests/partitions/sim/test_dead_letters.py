@@ -9,7 +9,7 @@ from typing import Any
 
 from jepsen.checkers.deliveries import REJECT
 from jepsen.clients.client import AsyncClient, Failed
-from jepsen.clients.share_groups import LETTERS
+from jepsen.clients.share_groups import DEAD_LETTER_TOPIC
 from jepsen.simulated.client import PARTITIONS, TOPIC
 from jepsen.simulated.system import SimSystem
 from jepsen.workloads import share
@@ -42,9 +42,9 @@ def test_records_that_fail_later_have_dead_letters_in_the_next_topic() -> None:
 
     async def read(expected: list[list[int]]) -> None:
         """Wait for these dead letters."""
-        reader, letters = system.client("share", 2), []
-        while not all(each in letters for each in expected):
-            letters += await insist(reader, "letters")
+        reader, dead_letters = system.client("share", 2), []
+        while not all(each in dead_letters for each in expected):
+            dead_letters += await insist(reader, "letters")
 
     async def story() -> None:
         await cluster.client().create_topic(TOPIC, PARTITIONS, 3)
@@ -52,7 +52,7 @@ def test_records_that_fail_later_have_dead_letters_in_the_next_topic() -> None:
         await insist(worker, "subscribe", [KEY])
         await read(await reject(worker))
         await reject(worker)
-        await cluster.client().delete_topic(LETTERS)
+        await cluster.client().delete_topic(DEAD_LETTER_TOPIC)
         await read(await reject(worker))
 
     cluster.run(story())

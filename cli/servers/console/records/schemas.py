@@ -18,7 +18,7 @@ from cli.servers.console.visit import Visit
 from partitions.records import Record
 from partitions.registry.formats import InvalidData
 from partitions.tools.admin import subjects
-from partitions.tools.admin.queues.letters import topic_of
+from partitions.tools.admin.queues.dead_letters import topic_of
 from partitions.tools.errors import Failed, NotFound
 from partitions.tools.registry_client.client import RegistryClient
 from partitions.tools.registry_client.connecting import Registry, registry_of

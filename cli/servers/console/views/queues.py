@@ -20,8 +20,8 @@ from metadata.input.text import printable
 from partitions.client import ClientError, results
 from partitions.tools.admin.connecting import told
 from partitions.tools.admin.groups import LOCKED
-from partitions.tools.admin.queues import letters
-from partitions.tools.admin.queues.journal import unsent_letters
+from partitions.tools.admin.queues import dead_letters
+from partitions.tools.admin.queues.journal import unsent_dead_letters
 from partitions.tools.admin.queues.lookup import Queue, all_queues
 from partitions.tools.admin.queues.replay import Outcome, Replay
 from partitions.tools.admin.queues.stats import stats
@@ -41,7 +41,7 @@ COUNTED_BYTES: Final = 4 * 1024 * 1024
 """What the page of a queue reads to count messages. The list counts offsets."""
 REPLAY_S: Final = 20.0
 STEPS_MAX: Final = 20
-"""The reads with which a page looks for letters among those that were sent back."""
+"""The reads with which a page looks for dead letters among those that were sent back."""
 
 routes = Routes()
 
@@ -121,13 +121,13 @@ async def listing(visit: Visit) -> Data:
     return {"queues": forms.with_rows(page, await rows([each["queue"] for each in page.rows]))}
 
 
-async def _letters(visit: Visit, topic: str) -> tuple[list[Data], list[str]]:
-    """Return the newest letters that were not sent back, and why others cannot be read."""
+async def _dead_letters(visit: Visit, topic: str) -> tuple[list[Data], list[str]]:
+    """Return the newest dead letters that were not sent back, and why others cannot be read."""
     search = records.Search(visit, topic)
     await search.look("")
     for error in search.failures.values():
         raise error
-    known = await visit.shared(("unsent", topic), partial(unsent_letters, visit.client, topic))
+    known = await visit.shared(("unsent", topic), partial(unsent_dead_letters, visit.client, topic))
     left = {at.partition: [x for x in each.spans() if x] for at, each in known.items()}
     rows: list[Data] = []
     for _ in range(STEPS_MAX):
@@ -141,13 +141,13 @@ async def _letters(visit: Visit, topic: str) -> tuple[list[Data], list[str]]:
     return rows, []
 
 
-async def _shown(visit: Visit, topic: str, letter: Found) -> Data:
-    headers = headers_of(letter)
-    origin = letters.origin(headers)
+async def _shown(visit: Visit, topic: str, dead_letter: Found) -> Data:
+    headers = headers_of(dead_letter)
+    origin = dead_letters.origin(headers)
     return {
-        **await records.shown(visit, topic, letter, "auto", 200),
+        **await records.shown(visit, topic, dead_letter, "auto", 200),
         "reason": printable(origin.reason),
-        "topic": letters.topic_of(headers),
+        "topic": dead_letters.topic_of(headers),
         "message": f"{printable(origin.partition)}:{printable(origin.offset)}",
         "has_copy": origin.has_copy,
     }
@@ -157,14 +157,20 @@ async def _shown(visit: Visit, topic: str, letter: Found) -> Data:
 async def one(visit: Visit, queue: str) -> Data:
     """A queue with its newest dead letters."""
     found = await _queue(visit, queue)
-    rows, problems = await _letters(visit, found.letters) if found.letters else ([], [])
+    rows, problems = (
+        await _dead_letters(visit, found.dead_letter_topic) if found.dead_letter_topic else ([], [])
+    )
     others = (await _queues(visit)).values()
     return {
         "queue": await _stats(visit, found, COUNTED_BYTES),
-        "dead_letter_topic": found.letters,
-        "destinations": sorted({each.topic for each in others if each.letters == found.letters}),
+        "dead_letter_topic": found.dead_letter_topic,
+        "destinations": sorted(
+            {each.topic for each in others if each.dead_letter_topic == found.dead_letter_topic}
+        ),
         "dead_letters": ordered(rows, visit.text("sort")),
-        "problems": problems if found.letters else ["their topic is missing, or hidden from you"],
+        "problems": problems
+        if found.dead_letter_topic
+        else ["their topic is missing, or hidden from you"],
         "lag": await visit.lag_plot(found.group),
     }
 

@@ -30,7 +30,7 @@ from partitions.client.offsets import EARLIEST, LATEST, MAX_TIMESTAMP, Offset, l
 from partitions.errors import ErrorCode
 from partitions.records import Codec
 from partitions.tools.admin.connecting import told
-from partitions.tools.admin.queues.letters import topic_of
+from partitions.tools.admin.queues.dead_letters import topic_of
 from partitions.tools.errors import Failed
 from raftlog.logs import get_logger
 

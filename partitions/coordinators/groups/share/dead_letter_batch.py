@@ -1,11 +1,11 @@
 """Dead letters as a batch of records, in Kafka's form (KIP-1191).
 
-A letter has headers that say which record failed, where and why. With `copies` it also has the
+A dead letter has headers that say which record failed, where and why. With `copies` it also has the
 record's key, value and headers. The dead-letter topic's `max.message.bytes` only limits how many
-letters share a batch: the record was accepted, and its letter may soon be the only copy.
+dead letters share a batch: the record was accepted, and its dead letter may soon be the only copy.
 
-A letter that its topic refuses would stop the group. So a letter gets a key where it needs one, and
-a header that the topic refuses gets another name. A replay undoes both.
+A dead letter that its topic refuses would stop the group. So a dead letter gets a key where it
+needs one, and a header that the topic refuses gets another name. A replay undoes both.
 """
 
 from __future__ import annotations
@@ -34,13 +34,14 @@ from raftlog.errors import WouldBlock
 from raftlog.types import Buffer
 
 BATCH_BYTES = 64 * 1024
-"""That takes about 10 ms. A batch has more if its only letter is larger."""
-LETTER_BYTES_MAX = BATCH_BYTES_MAX + 128 * 1024
-"""The largest record fits with the letter's headers, and brokers can still replicate the batch."""
+"""That takes about 10 ms. A batch has more if its only dead letter is larger."""
+DEAD_LETTER_BYTES_MAX = BATCH_BYTES_MAX + 128 * 1024
+"""The largest record fits with the dead letter's headers, and brokers can still replicate the
+batch."""
 RECORDS_MAX = 100_000
 """In a batch of the source; the records of a larger one are not copied."""
 HEADERS_MAX = 5_000
-"""In a batch, besides those of its first letter; a record with more is not copied."""
+"""In a batch, besides those of its first dead letter; a record with more is not copied."""
 _ANY_BYTES = "surrogateescape"
 """Names of headers are copied also if they are not UTF-8."""
 _REJECTED = f"{REJECTED}."
@@ -54,13 +55,13 @@ class Demands(NamedTuple):
     """What the dead-letter topic accepts."""
 
     bytes_max: int
-    """It limits a batch of several letters."""
+    """It limits a batch of several dead letters."""
     needs_keys: bool = False
     refuses_header: Callable[[str, bytes | None], bool] | None = None
-    letter_bytes_max: int = LETTER_BYTES_MAX
+    dead_letter_bytes_max: int = DEAD_LETTER_BYTES_MAX
 
 
-class Letters(NamedTuple):
+class DeadLetters(NamedTuple):
     """A batch of dead letters."""
 
     batch: Buffer
@@ -82,7 +83,7 @@ class _NotInMemory(NamedTuple):
     blocked: WouldBlock
 
 
-def build_letters(
+def build_dead_letters(
     group_id: str,
     replica: Replica,
     failed: list[Failed],
@@ -90,9 +91,9 @@ def build_letters(
     copies: bool,
     demands: Demands,
     now_ms: int,
-) -> Letters:
-    """Letters for the first of these records, as many as fit. Raises KafkaError if the log cannot
-    be read, and WouldBlock for the first record."""
+) -> DeadLetters:
+    """Dead letters for the first of these records, as many as fit. Raises KafkaError if the log
+    cannot be read, and WouldBlock for the first record."""
     encoder, bytes_max = _Encoder(group_id, replica, demands, copies=copies), demands.bytes_max
     data, count, end, headers = bytearray(), 0, failed[-1].last + 1, 0
     for source in _sources(replica, failed):
@@ -101,18 +102,18 @@ def build_letters(
                 raise source.blocked
             end = source.offset
             break
-        letter = encoder.encode(count, source)
-        size = HEADER_BYTES + len(data) + len(letter)
+        dead_letter = encoder.encode(count, source)
+        size = HEADER_BYTES + len(data) + len(dead_letter)
         headers += len(source.record.headers)
         if count and (size > min(bytes_max, BATCH_BYTES) or headers > HEADERS_MAX):
             end = source.record.offset
             break
-        if size > demands.letter_bytes_max:
+        if size > demands.dead_letter_bytes_max:
             small = _Source(source.failed, Record(source.record.offset), _TOO_LARGE)
-            letter = encoder.encode(count, small)
-        data += letter
+            dead_letter = encoder.encode(count, small)
+        data += dead_letter
         count += 1
-    return Letters(_batch(data, count, now_ms) if count else b"", count, end)
+    return DeadLetters(_batch(data, count, now_ms) if count else b"", count, end)
 
 
 def _batch(records: Buffer, count: int, now_ms: int) -> Buffer:
@@ -136,7 +137,7 @@ class _Encoder:
         self._reason = b""
 
     def encode(self, number: int, source: _Source) -> bytes:
-        """The letter as record `number` of its batch."""
+        """The dead letter as record `number` of its batch."""
         failed, record, fault = source
         if self._last != (*failed[2:], fault):
             self._last = *failed[2:], fault

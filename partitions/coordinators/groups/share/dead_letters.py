@@ -1,9 +1,9 @@
 """Writes the dead letters of share groups (KIP-1191).
 
 When records have failed, the group's state says so first: they are ARCHIVING, and not delivered
-again. Then their letters are written to the group's dead-letter topic, and when these are durable,
-the records are archived. The next leader continues with those that are still ARCHIVING, so a letter
-may be written twice, but none is missing.
+again. Then their dead letters are written to the group's dead-letter topic, and when these are
+durable, the records are archived. The next leader continues with those that are still ARCHIVING, so
+a dead letter may be written twice, but none is missing.
 
 A write that fails is repeated, with growing pauses, until it succeeds. The group's window does not
 move on meanwhile, which limits the number of such records.
@@ -17,7 +17,7 @@ from functools import partial
 from typing import NamedTuple, Protocol
 
 from metadata.cluster.image import Topic
-from partitions.coordinators.groups.share.dead_letter_batch import Demands, build_letters
+from partitions.coordinators.groups.share.dead_letter_batch import Demands, build_dead_letters
 from partitions.coordinators.groups.share.leader import GroupRules, LedSharePartition
 from partitions.errors import KafkaError
 from partitions.replicas.interface import Replica
@@ -39,7 +39,7 @@ AGAIN_MAX_US = 8_000_000
 PATIENCE_US = 5_000_000
 """Failures are logged when they last longer: a new leader is found sooner."""
 REPEAT_US = 60_000_000
-"""Interval between two log lines about a group whose letters cannot be written."""
+"""Interval between two log lines about a group whose dead letters cannot be written."""
 
 
 class Destination(NamedTuple):
@@ -57,8 +57,8 @@ class DeadLetterTopics(Protocol):
     """Access to the topics, on whichever brokers they are."""
 
     def find(self, topic: str, source: Replica) -> Destination:
-        """Where the letters of a partition go. Raises KafkaError if they cannot be written, with a
-        reason that tells an operator what to do."""
+        """Where the dead letters of a partition go. Raises KafkaError if they cannot be written,
+        with a reason that tells an operator what to do."""
 
     def write(self, destination: Destination, batch: bytes, done: OnWritten) -> None:
         """Write a batch; `done` is called once, at once or within a bounded time, when it is
@@ -66,7 +66,7 @@ class DeadLetterTopics(Protocol):
 
 
 class _Trouble:
-    """Letters of a group that cannot be written."""
+    """Dead letters of a group that cannot be written."""
 
     def __init__(self, since_us: int) -> None:
         self.since_us = since_us
@@ -104,18 +104,18 @@ class DeadLetterWriter:
         self._troubles: dict[str, _Trouble] = {}
         """By group."""
         self.written = 0
-        """Letters, since the broker's start."""
+        """Dead letters, since the broker's start."""
         self.failures = 0
         """Batches that could not be written."""
 
     @property
     def stuck_s(self) -> float:
-        """For how long the letters of some group have failed to be written."""
+        """For how long the dead letters of some group have failed to be written."""
         now_us = self._reactor.now_us()
         return max([now_us - each.since_us for each in self._troubles.values()], default=0) / 1e6
 
     def write(self, led: LedSharePartition) -> None:
-        """Write the letters of `led.failed`, unless that is under way or fails."""
+        """Write the dead letters of `led.failed`, unless that is under way or fails."""
         if led not in self._busy:
             self._busy.add(led)
             Task(
@@ -142,7 +142,7 @@ class DeadLetterWriter:
                 led.check()  # Without members, the group may have been deleted: this closes `led`.
 
     async def _write_batch(self, led: LedSharePartition) -> None:
-        """If letters are left, `write` is called again when the archived state is durable."""
+        """If dead letters are left, `write` is called again when the archived state is durable."""
         led.skip_deleted()
         failed, rules = led.failed, self._rules(led.key.group_id)
         if not failed:
@@ -152,7 +152,7 @@ class DeadLetterWriter:
             return
         destination = self._topics.find(rules.dead_letter_topic, led.replica)
         with led.replica.nowait():
-            letters = build_letters(
+            dead_letters = build_dead_letters(
                 led.key.group_id,
                 led.replica,
                 failed,
@@ -160,10 +160,10 @@ class DeadLetterWriter:
                 demands=destination.demands,
                 now_ms=self._reactor.wall_ms(),
             )
-        if letters.records:
-            await Call[None](partial(self._topics.write, destination, bytes(letters.batch)))
-        self.written += letters.records
-        led.archive(failed, letters.end)
+        if dead_letters.records:
+            await Call[None](partial(self._topics.write, destination, bytes(dead_letters.batch)))
+        self.written += dead_letters.records
+        led.archive(failed, dead_letters.end)
 
     def _ended(self, led: LedSharePartition) -> None:
         self._busy.discard(led)
@@ -209,7 +209,7 @@ class DeadLetterWriter:
             )
 
     def _solved(self, led: LedSharePartition) -> None:
-        """The partition's letters are written, or another broker's business."""
+        """The partition's dead letters are written, or another broker's business."""
         trouble = self._troubles.get(led.key.group_id)
         if trouble is None:
             return

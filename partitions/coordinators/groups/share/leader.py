@@ -296,7 +296,7 @@ class LedSharePartition:
                 self.rest()
 
     def _note_failed(self) -> None:
-        """A letter must not be written before the state says that its record is not delivered
+        """A dead letter must not be written before the state says that its record is not delivered
         again."""
         if self.partition is not None:
             self.failed = self.partition.still_failed(self._failed_sent)

@@ -2,6 +2,6 @@
 
 A queue is a topic, a share group that reads it, and that group's topic for dead letters. `lookup`
 finds queues, and `stats` sums up their state. `progress` counts the messages between two offsets.
-`letters` reads what brokers write into a dead letter, `replay` sends letters back, and `journal`
+`dead_letters` reads what brokers write into a dead letter, `replay` sends them back, and `journal`
 remembers which ones it has sent.
 """

@@ -1,9 +1,9 @@
 """Remembers which dead letters were sent back, in the committed offsets of a group.
 
-A trim cannot say that: it stops at the first letter that stays. An offset's metadata lists the
-letters that are left, and the batch that is being sent. A replay is the group's static member, so a
-later replay takes over at once, and the earlier one can note nothing more. Each page of a long list
-has a group of its own, GROUP:PAGE.
+A trim cannot say that: it stops at the first dead letter that stays. An offset's metadata lists the
+dead letters that are left, and the batch that is being sent. A replay is the group's static member,
+so a later replay takes over at once, and the earlier one can note nothing more. Each page of a long
+list has a group of its own, GROUP:PAGE.
 """
 
 from __future__ import annotations
@@ -36,7 +36,9 @@ def journal_right(topic: str) -> str:
 
 
 def _denied(topic: str) -> Denied:
-    return Denied(f"to remember which letters it has sent, a replay needs {journal_right(topic)}")
+    return Denied(
+        f"to remember which dead letters it has sent, a replay needs {journal_right(topic)}"
+    )
 
 
 async def _texts(client: Client, group: str) -> dict[TopicPartition, offsets.Committed] | None:
@@ -73,11 +75,11 @@ async def _chain(
     return notes
 
 
-async def unsent_letters(
+async def unsent_dead_letters(
     client: Client, topic: str, *, exact: bool = False
 ) -> dict[TopicPartition, Unsent]:
-    """Letters count as not sent if their notes cannot be read. With `exact`, a journal of which
-    only a part can be read is an error."""
+    """Dead letters count as not sent if their notes cannot be read. With `exact`, a journal of
+    which only a part can be read is an error."""
     partitions = await existing(client, [PartitionSelection(topic, ())])
     texts = await _texts(client, REPLAY_GROUP + topic) or {}
     notes = {
@@ -164,5 +166,5 @@ class Journal:
                 text = (
                     "another replay of these dead letters has taken over, or this one has stalled"
                 )
-                raise Failed(text, "a repetition sends no letter twice") from None
+                raise Failed(text, "a repetition sends no dead letter twice") from None
             raise

@@ -17,7 +17,7 @@ from raftlog.time_slices import slices
 
 PREFIX: Final = "dlq."
 """A new queue's topic for dead letters is named with it."""
-LETTERS: Final = "errors.deadletterqueue.topic.name"
+DEAD_LETTER_SETTING: Final = "errors.deadletterqueue.topic.name"
 _SETTINGS_AT_ONCE: Final = 500
 _GROUPS_AT_ONCE: Final = 20
 
@@ -29,20 +29,20 @@ class Queue(NamedTuple):
     """The topic's name, or TOPIC:GROUP where that would not tell the group."""
     topic: str
     group: str
-    letters: str | None
+    dead_letter_topic: str | None
     """The topic of the dead letters, if it exists."""
 
 
-async def letter_topics(client: Client, groups: Collection[str]) -> dict[str, str]:
+async def dead_letter_topics(client: Client, groups: Collection[str]) -> dict[str, str]:
     """Return the dead-letter topic of each group that has one, and whose settings may be read."""
     found = {}
     hidden = (ErrorCode.GROUP_AUTHORIZATION_FAILED, ErrorCode.INVALID_REQUEST)
     for some in slices(sorted(groups), _SETTINGS_AT_ONCE):
         said = await configs.describe(
-            client, configs.ResourceType.GROUP, some, [LETTERS], accept=hidden
+            client, configs.ResourceType.GROUP, some, [DEAD_LETTER_SETTING], accept=hidden
         )
         for group, own in said.items():
-            if LETTERS in own and (topic := own[LETTERS].value):
+            if DEAD_LETTER_SETTING in own and (topic := own[DEAD_LETTER_SETTING].value):
                 found[group] = topic
     return found
 
@@ -75,9 +75,9 @@ async def topics_read_by(client: Client, group: str) -> set[str]:
 async def all_queues(client: Client, topics: Collection[str]) -> list[Queue]:
     """Return the queues among these existing topics, in order."""
     shared = {each.group for each in (await list_groups(client))[0] if each.type == Kind.SHARE}
-    letters = await letter_topics(client, {*shared, *topics})
-    read = {group: {group} for group in letters}
-    for some in slices(sorted(shared & letters.keys()), _GROUPS_AT_ONCE):
+    by_group = await dead_letter_topics(client, {*shared, *topics})
+    read = {group: {group} for group in by_group}
+    for some in slices(sorted(shared & by_group.keys()), _GROUPS_AT_ONCE):
         read |= results(await client.gather({x: topics_read_by(client, x) for x in some}))
     pairs = sorted((topic, group) for group in read for topic in read[group] if topic in topics)
     readers = Counter(topic for topic, _ in pairs)
@@ -86,7 +86,7 @@ async def all_queues(client: Client, topics: Collection[str]) -> list[Queue]:
             topic if topic == group or readers[topic] == 1 else f"{topic}:{group}",
             topic,
             group,
-            letters[group] if letters[group] in topics else None,
+            by_group[group] if by_group[group] in topics else None,
         )
         for topic, group in pairs
     ]
@@ -98,8 +98,8 @@ async def find_queue(client: Client, name: str) -> Queue:
     topic, _, group = name.partition(":")
     topics = await require_queue(client, topic)
     chosen = group or topic
-    letters = (await letter_topics(client, [chosen])).get(chosen)
-    if letters is None and not group:
+    dead_letter_topic = (await dead_letter_topics(client, [chosen])).get(chosen)
+    if dead_letter_topic is None and not group:
         queues = []
         if ConfigSource.DYNAMIC_GROUP not in await _setting_sources(client, topic):
             queues = [each for each in await all_queues(client, topics) if each.topic == topic]
@@ -108,10 +108,10 @@ async def find_queue(client: Client, name: str) -> Queue:
             raise Invalid(f"several groups work on {topic}: name one of {names}")
         if queues:
             return queues[0]
-        letters = PREFIX + topic
-    if letters is None:
+        dead_letter_topic = PREFIX + topic
+    if dead_letter_topic is None:
         raise NotFound(f"no such queue: {name}", "`quorate queue list` lists the queues")
-    return Queue(name, topic, chosen, letters if letters in topics else None)
+    return Queue(name, topic, chosen, dead_letter_topic if dead_letter_topic in topics else None)
 
 
 async def require_queue(client: Client, *names: str) -> set[str]:

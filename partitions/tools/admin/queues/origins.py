@@ -1,8 +1,8 @@
 """Decides where a dead letter goes back to, and with which message.
 
 Whoever may write to the dead-letter topic can write any header. So a destination only counts if a
-group with this dead-letter topic reads it. A user who may not look that up can only send letters
-from dlq.X back to the queue X that they have named.
+group with this dead-letter topic reads it. A user who may not look that up can only send dead
+letters from dlq.X back to the queue X that they have named.
 """
 
 from __future__ import annotations
@@ -14,28 +14,28 @@ from partitions.client.records import fetch
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import Record, iter_records, with_visibility
 from partitions.tools.admin.connecting import told
-from partitions.tools.admin.queues import letters
+from partitions.tools.admin.queues import dead_letters
 from partitions.tools.admin.queues.lookup import (
     Queue,
     all_queues,
+    dead_letter_topics,
     hides_settings,
-    letter_topics,
     topics_read_by,
 )
 
 
 class Stays(Exception):
-    """The text says why a letter is not sent back."""
+    """The text says why a dead letter is not sent back."""
 
 
 class OutOfReach(Stays):
-    """The letter's topic is hidden, unread, unreadable or closed to it, which may change."""
+    """The dead letter's topic is hidden, unread, unreadable or closed to it, which may change."""
 
 
 class Return(NamedTuple):
     """A message on its way back."""
 
-    letter: int
+    dead_letter: int
     """The offset of its dead letter."""
     topic_partition: TopicPartition
     message: Record
@@ -67,7 +67,7 @@ async def read_page(
 
 
 class Origins:
-    """The places from which the letters of one topic can have come."""
+    """The places from which the dead letters of one topic can have come."""
 
     def __init__(self, client: Client, topic: str) -> None:
         self._client = client
@@ -84,18 +84,21 @@ class Origins:
             x.name or "": len(x.partitions) for x in (await client.metadata()).topics
         }
         queues = await all_queues(client, self._partitions)
-        self._read = {each.topic for each in queues if each.letters == self._topic}
-        if await letter_topics(client, [group]) == {group: self._topic}:
+        self._read = {each.topic for each in queues if each.dead_letter_topic == self._topic}
+        if await dead_letter_topics(client, [group]) == {group: self._topic}:
             self._read |= await topics_read_by(client, group)
         elif await hides_settings(client, group):
             self._read.add(queue.topic)
         self._read.discard(self._topic)
 
-    async def of(self, letter: Record | None) -> Return:
-        """Return where the letter goes, or raise Stays."""
-        if letter is None:
+    async def of(self, dead_letter: Record | None) -> Return:
+        """Return where the dead letter goes, or raise Stays."""
+        if dead_letter is None:
             raise Stays("it cannot be decoded")
-        topic, about = letters.topic_of(letter.headers), letters.origin(letter.headers)
+        topic, about = (
+            dead_letters.topic_of(dead_letter.headers),
+            dead_letters.origin(dead_letter.headers),
+        )
         if not topic:
             raise Stays("its headers name no topic")
         if topic not in self._partitions:
@@ -108,12 +111,15 @@ class Origins:
         topic_partition = TopicPartition(topic, _number(about.partition, "partition"))
         if topic_partition.partition >= self._partitions[topic]:
             raise Stays(f"{topic} has no partition {topic_partition.partition}")
-        message = letters.message_in(letter)
+        message = dead_letters.message_in(dead_letter)
         if message is None:
             message = await self._original(topic_partition, _number(about.offset, "offset"))
-            if message is None or message.timestamp > letter.timestamp:  # The topic was replaced.
+            # The topic was replaced.
+            if message is None or message.timestamp > dead_letter.timestamp:
                 raise Stays(f"it has no copy, and its message cannot be found in {topic} any more")
-        return Return(letter.offset, topic_partition, message._replace(offset=-1, timestamp=-1))
+        return Return(
+            dead_letter.offset, topic_partition, message._replace(offset=-1, timestamp=-1)
+        )
 
     async def _original(self, topic_partition: TopicPartition, offset: int) -> Record | None:
         if topic_partition in self._unreadable:

@@ -5,7 +5,7 @@ that batch again, and the broker drops it if it has it. A transaction would not 
 aborted records too, unless they are set up otherwise.
 
 A user without the right to the journal only has trims to remember by. Such a replay sends a
-partition's letters in order, and ends at the first that stays.
+partition's dead letters in order, and ends at the first that stays.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from partitions.client.routing import ANY
 from partitions.errors import ErrorCode
 from partitions.records import Codec, Record, build_batch
 from partitions.tools.admin.connecting import told
-from partitions.tools.admin.queues.journal import Journal, journal_right, unsent_letters
+from partitions.tools.admin.queues.journal import Journal, journal_right, unsent_dead_letters
 from partitions.tools.admin.queues.lookup import Queue
 from partitions.tools.admin.queues.origins import Origins, OutOfReach, Return, Stays, read_page
 from partitions.tools.admin.queues.unsent import POSTPONED_MAX, Intent, Unsent
@@ -42,7 +42,7 @@ _ABOUT_ACCESS: Final = (ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.POLICY_V
 
 
 class Stayed(NamedTuple):
-    """A letter that was not sent, with its place in the dead-letter topic."""
+    """A dead letter that was not sent, with its place in the dead-letter topic."""
 
     partition: int
     offset: int
@@ -57,40 +57,40 @@ class Outcome:
     bytes: int = 0
     stayed: int = 0
     reasons: list[Stayed] = field(default_factory=list)
-    """These are the first NAMED_MAX letters that stay."""
+    """These are the first NAMED_MAX dead letters that stay."""
     not_deleted: str = ""
-    """Why letters that were sent are still stored. They are not sent again."""
+    """Why dead letters that were sent are still stored. They are not sent again."""
     missing_right: str = ""
     """The replay has no journal, because the user lacks this right."""
     is_complete: bool = True
 
     def sentences(self, named: int = NAMED_MAX, *, dry_run: bool = False) -> Iterator[str]:
-        """Tell where letters went, and why others stay."""
+        """Tell where dead letters went, and why others stay."""
         for topic, count in sorted(self.destinations.items()):
             verb = "would be" if dry_run else "is" if count == 1 else "are"
             yield f"{counted(count, 'dead letter')} {verb} in {topic} again"
         for partition, offset, reason in self.reasons[:named]:
-            yield f"the letter at offset {offset} of partition {partition} stays: {reason}"
+            yield f"the dead letter at offset {offset} of partition {partition} stays: {reason}"
         if self.stayed > named:
-            yield f"{self.stayed:,} letters stay in all"
+            yield f"{self.stayed:,} dead letters stay in all"
         if self.not_deleted:
-            yield f"letters that were sent are marked so, but not deleted: {self.not_deleted}"
+            yield f"dead letters that were sent are marked so, but not deleted: {self.not_deleted}"
         if self.missing_right:
             yield (
-                f"without {self.missing_right}, a letter that stays holds up the later ones, "
+                f"without {self.missing_right}, a dead letter that stays holds up the later ones, "
                 "and those that an earlier replay has sent but not deleted are sent again"
             )
 
 
-def require_letters(queue: Queue) -> str:
+def require_dead_letter_topic(queue: Queue) -> str:
     """Return the queue's topic of dead letters, or fail."""
-    if queue.letters is None:
+    if queue.dead_letter_topic is None:
         raise NotFound(f"{queue.name} has no topic for dead letters, or it is hidden from you")
-    return queue.letters
+    return queue.dead_letter_topic
 
 
 class Replay:
-    """One replay of all letters in a queue's dead-letter topic."""
+    """One replay of all dead letters in a queue's dead-letter topic."""
 
     def __init__(
         self,
@@ -100,9 +100,9 @@ class Replay:
         dry_run: bool = False,
         goes_on: Callable[[Outcome], bool] = lambda outcome: True,
     ) -> None:
-        """`goes_on` is asked after each fetch of letters."""
+        """`goes_on` is asked after each fetch of dead letters."""
         self._client = client
-        self._queue, self._topic = queue, require_letters(queue)
+        self._queue, self._topic = queue, require_dead_letter_topic(queue)
         self._dry_run = dry_run
         self._goes_on = goes_on
         self._journal: Journal | None = None
@@ -114,17 +114,19 @@ class Replay:
         self.outcome = Outcome()
 
     async def run(self) -> Outcome:
-        """Letters that arrive meanwhile are left for the next replay."""
+        """Dead letters that arrive meanwhile are left for the next replay."""
         if (target := await final_topic(self._client, self._topic)) != self._topic:
             raise Failed(
-                f"{self._topic} is a delay topic: its letters go to {target} by themselves"
+                f"{self._topic} is a delay topic: its dead letters go to {target} by themselves"
             )
         await self._origins.look_up(self._queue)
         if not self._dry_run:
             await self._open_journal()
-        for source, unsent in (await unsent_letters(self._client, self._topic, exact=True)).items():
+        for source, unsent in (
+            await unsent_dead_letters(self._client, self._topic, exact=True)
+        ).items():
             if self._dry_run:
-                unsent.postponed = ()  # Their letters are judged like all others.
+                unsent.postponed = ()  # Their dead letters are judged like all others.
                 await self._go_through(source, unsent)
             elif unsent.end:
                 await self._resume(source, unsent)
@@ -151,17 +153,18 @@ class Replay:
                 reason = f"an interrupted replay may have sent it, but {error}"
                 if len(postponed) == POSTPONED_MAX:
                     raise Failed(
-                        f"the letter at offset {intent.letters[0]} of partition "
+                        f"the dead letter at offset {intent.dead_letters[0]} of partition "
                         f"{source.partition} holds up the others: {reason}",
-                        "remove that reason, or give the letter up with `quorate topic trim`",
+                        "remove that reason, or give the dead letter up with `quorate topic trim`",
                     ) from None
                 postponed.append(intent)
-                for offset in intent.letters:
+                for offset in intent.dead_letters:
                     self._stay(source, offset, reason)
         unsent.intent, unsent.postponed = None, tuple(postponed)
 
     async def _repeat(self, source: TopicPartition, unsent: Unsent, intent: Intent) -> None:
-        """Unless the destination has the batch or takes it now, its letters count as not sent."""
+        """Unless the destination has the batch or takes it now, its dead letters count as not
+        sent."""
         batch = await self._left_of(source, unsent, intent)
         if (
             not batch
@@ -179,10 +182,10 @@ class Replay:
     async def _left_of(
         self, source: TopicPartition, unsent: Unsent, intent: Intent
     ) -> list[Return]:
-        """Trims and compactions may have taken letters or their messages since the intent."""
+        """Trims and compactions may have taken dead letters or their messages since the intent."""
         found: dict[int, Record | None] = {}
         batch = []
-        for offset in [each for each in intent.letters if each in unsent]:
+        for offset in [each for each in intent.dead_letters if each in unsent]:
             if offset not in found:
                 found |= (await read_page(self._client, source, offset, committed=True)).records
             try:
@@ -214,14 +217,14 @@ class Replay:
                 self.outcome.is_complete = False
                 return
             returns, end = [], min(page.offsets.stop, unsent.end)
-            for offset, letter in page.records.items():
+            for offset, dead_letter in page.records.items():
                 if offset < end and offset in unsent:
                     unsent.remove(at, offset)
                     at = offset + 1
-                    if any(offset in each.letters for each in unsent.postponed):
+                    if any(offset in each.dead_letters for each in unsent.postponed):
                         continue
                     try:
-                        returns.append(await self._origins.of(letter))
+                        returns.append(await self._origins.of(dead_letter))
                     except Stays as reason:
                         self._stay(source, offset, str(reason))
             unsent.remove(at, end)
@@ -231,7 +234,7 @@ class Replay:
 
     async def _send(self, source: TopicPartition, unsent: Unsent, batch: list[Return]) -> None:
         if self.outcome.missing_right:
-            # No trim could delete what is behind a letter that stays.
+            # No trim could delete what is behind a dead letter that stays.
             batch = _leading(batch, unsent)
             if not batch:
                 return
@@ -254,11 +257,11 @@ class Replay:
                 self._closed[topic_partition] = refusal
             for each in batch:
                 self._stay(
-                    source, each.letter, f"{topic_partition.topic} refuses it: {told(refusal)}"
+                    source, each.dead_letter, f"{topic_partition.topic} refuses it: {told(refusal)}"
                 )
 
     async def _intent(self, batch: list[Return]) -> Intent:
-        topic_partition, offsets = batch[0].topic_partition, [each.letter for each in batch]
+        topic_partition, offsets = batch[0].topic_partition, [each.dead_letter for each in batch]
         if self._producer_id is None:
             self._producer_id = await self._new_producer_id(topic_partition.topic)
         topic_id = await self._client.topic_id(topic_partition.topic)
@@ -274,7 +277,9 @@ class Replay:
         except ClientError as error:
             if error.code is not ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
                 raise
-            raise Denied(f"to send letters back, a replay needs WRITE on topic {topic}") from None
+            raise Denied(
+                f"to send dead letters back, a replay needs WRITE on topic {topic}"
+            ) from None
         return made.producer_id
 
     async def _produce(
@@ -314,7 +319,7 @@ class Replay:
             self.outcome.reasons.append(Stayed(source.partition, offset, reason))
 
     async def _trim(self, source: TopicPartition, unsent: Unsent) -> None:
-        """Delete the letters before the first one that stays."""
+        """Delete the dead letters before the first one that stays."""
         if self._journal:
             await self._journal.write(source, unsent)
         result = (await topics.trim(self._client, {source: unsent.bounds[0]}))[source]
@@ -322,7 +327,7 @@ class Replay:
             if not self._journal:
                 is_denied = result.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED
                 raise (Denied if is_denied else Failed)(
-                    f"letters cannot be deleted from {self._topic}: {told(result)}",
+                    f"dead letters cannot be deleted from {self._topic}: {told(result)}",
                     f"a replay needs DELETE on this topic, or {self.outcome.missing_right}",
                 )
             self.outcome.not_deleted = told(result)
@@ -331,12 +336,12 @@ class Replay:
 
 
 def _leading(batch: list[Return], unsent: Unsent) -> list[Return]:
-    """Return the start of a batch, as far as no other unsent letter comes before it."""
+    """Return the start of a batch, as far as no other unsent dead letter comes before it."""
     at = 0
     for count, each in enumerate(batch):
-        if each.letter != unsent.first_from(at):
+        if each.dead_letter != unsent.first_from(at):
             return batch[:count]
-        at = each.letter + 1
+        at = each.dead_letter + 1
     return batch
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from partitions.tools.admin.queues.lookup import LETTERS, PREFIX
+from partitions.tools.admin.queues.lookup import DEAD_LETTER_SETTING, PREFIX
 
 OPTIONS: Final = {
     "deliveries": "share.delivery.count.limit",
@@ -27,7 +27,7 @@ def of_workers(queue: str) -> dict[str, str]:
     """The settings of a new queue's group, whatever the brokers' defaults are."""
     return {
         "errors.deadletterqueue.copy.record.enable": "true",
-        LETTERS: PREFIX + queue,
+        DEAD_LETTER_SETTING: PREFIX + queue,
         "share.auto.offset.reset": "earliest",
         OPTIONS["deliveries"]: "5",
         OPTIONS["lock"]: "30000",

@@ -9,7 +9,7 @@ from partitions.client import Client
 from partitions.client.groups.descriptions import Kind, describe
 from partitions.tools.admin import configs, delays
 from partitions.tools.admin.groups import BACKOFF, LOCKED, record_counts
-from partitions.tools.admin.queues.journal import unsent_letters
+from partitions.tools.admin.queues.journal import unsent_dead_letters
 from partitions.tools.admin.queues.lookup import Queue
 from partitions.tools.admin.queues.progress import RecordCounter, backlogs, offsets
 
@@ -66,7 +66,9 @@ async def stats(
         "locked": sum(locked) if locked or not workers else None,
         "done": sum(before) + sum(ahead.values()) - left - expired,
         "expired": expired,
-        "dead": await _dead(client, queue.letters, counted_bytes) if queue.letters else None,
+        "dead": await _dead(client, queue.dead_letter_topic, counted_bytes)
+        if queue.dead_letter_topic
+        else None,
         "workers": workers,
         "backoff": min(left, sum(pausing)) if pausing or not may_pause else None,
         "delayed": delayed["waiting"],
@@ -83,9 +85,9 @@ async def stats(
 
 
 async def _dead(client: Client, topic: str, counted_bytes: int | None) -> int:
-    """Count the letters that no replay has sent."""
+    """Count the dead letters that no replay has sent."""
     counter, total = RecordCounter(client, bytes_max=counted_bytes), 0
-    for partition, unsent in (await unsent_letters(client, topic)).items():
+    for partition, unsent in (await unsent_dead_letters(client, topic)).items():
         *stayed, newest = unsent.spans()
         total += sum(map(len, stayed)) + await counter.count(partition, newest.start, newest.stop)
     return total

@@ -1,7 +1,7 @@
 """The dead letters that were not sent back, and the notes that store them.
 
 A note has a limited length. What does not fit goes to a chain of pages: notes that never change,
-and are named by their content. A letter was sent if any note of the chain says so.
+and are named by their content. A dead letter was sent if any note of the chain says so.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ POSTPONED_MAX: Final = 4
 class Intent(NamedTuple):
     """A batch that may have been written. Brokers recognize it if it is sent again."""
 
-    letters: list[int]
+    dead_letters: list[int]
     topic_id: bytes
     producer_id: int
     sequence: int
@@ -70,12 +70,12 @@ def page_name(text: str) -> str:
 
 
 class Unsent:
-    """The offsets of one partition whose letters were not sent back."""
+    """The offsets of one partition whose dead letters were not sent back."""
 
     def __init__(self, first: int, end: int, notes: Sequence[Note] = ()) -> None:
         """The partition has the offsets from `first` to `end`. The oldest note comes first."""
         if any(note.bounds[-1] > end for note in notes):
-            notes = ()  # The log was cut or replaced, so its offsets mean other letters.
+            notes = ()  # The log was cut or replaced, so its offsets mean other dead letters.
         self.end = end
         self.intent = notes[-1].intent if notes else None
         self.postponed = notes[-1].postponed if notes else ()
@@ -99,7 +99,9 @@ class Unsent:
     @property
     def reach(self) -> int:
         """The notes say nothing about this offset and later ones."""
-        return max([self.bounds[-1], *[at + 1 for each in self.intents for at in each.letters]])
+        return max(
+            [self.bounds[-1], *[at + 1 for each in self.intents for at in each.dead_letters]]
+        )
 
     def spans(self) -> list[range]:
         """Return the offsets before `end`, in order. The last span may be empty."""
@@ -110,7 +112,7 @@ class Unsent:
         return offset if offset in self else self.bounds[bisect_right(self.bounds, offset)]
 
     def remove(self, first: int, end: int) -> None:
-        """Note that these offsets were sent, or have no letter."""
+        """Note that these offsets were sent, or have no dead letter."""
         if self.first_from(first) < end:
             _cut_out(self.bounds, first, end)
             _cut_out(self._recent, first, end)
@@ -138,14 +140,14 @@ class Unsent:
 
 def surviving(notes: Sequence[Note], committed: int) -> Sequence[Note]:
     """Return the notes that go with this committed offset. Brokers lower it after a rewind of the
-    partition: from there on, the notes' offsets are those of other letters."""
+    partition: from there on, the notes' offsets are those of other dead letters."""
     whole = Unsent(0, max([note.bounds[-1] for note in notes], default=0), notes)
     if committed >= whole.reach or committed == whole.bounds[-1]:
         return notes
     bounds = [each for each in whole.bounds if each < committed]
     if len(bounds) % 2 == 0:
         bounds.append(committed)
-    intents = [each for each in whole.intents if max(each.letters) < committed]
+    intents = [each for each in whole.intents if max(each.dead_letters) < committed]
     last = intents.pop() if intents else None
     return [Note(bounds, last, postponed=tuple(intents))]
 

@@ -13,25 +13,29 @@ from partitions.records import Record
 from tests.browser import ENTER
 from tests.cli.servers.console.subjects import busy_queue, write
 from tests.cli.servers.console.test_pages_in_browser import OPEN, client  # noqa: F401
-from tests.partitions.tools.admin.test_replay import letter
+from tests.partitions.tools.admin.test_replay import dead_letter
 
 pytestmark = [pytest.mark.guard, pytest.mark.live]
 
 
-def test_letters_are_replayed_and_one_stays_with_its_reason(dev, browser, client):  # noqa: F811
+def test_dead_letters_are_replayed_and_one_stays_with_its_reason(dev, browser, client):  # noqa: F811
     def replay():
         browser.click("#list .risky")
         browser.wait_for("where it came from: mails", OPEN)
         browser.press(*"mails", ENTER)
 
     run(run(busy_queue(client, "mails", Record(value=b"bounced"))).close())
-    run(write(client, "dlq.mails", letter(b"nowhere", b"stray"), letter(b"mails", b"late")))
+    run(
+        write(
+            client, "dlq.mails", dead_letter(b"nowhere", b"stray"), dead_letter(b"mails", b"late")
+        )
+    )
     browser.open(f"{dev.url}/queues")
     browser.wait_for("mails", "#list")
     browser.click("tr[data-key=mails] a")
     browser.wait_for("bounced", "#list")
     replay()
-    browser.wait_for("2 dead letters are in mails again. The letter at offset 1")
+    browser.wait_for("2 dead letters are in mails again. The dead letter at offset 1")
     values = "return [...document.querySelectorAll('#list .record-value')].map((x) => x.innerText)"
     assert browser.script(values) == ["stray"]
     replay()

@@ -28,7 +28,7 @@ from tests.partitions.api.share_groups.kit import GROUP, Member, error_of, shari
 
 RELEASE, REJECT = AcknowledgeType.RELEASE, AcknowledgeType.REJECT
 ENABLED = "errors.deadletterqueue.group.enable"
-LETTERS = "dlq.t"
+DEAD_LETTER_TOPIC = "dlq.t"
 T = b"t".ljust(16, b"\0")
 ORIGIN = {"topic": b"t", "partition": b"0", "group": GROUP.encode(), "delivery.count": b"1"}
 REJECTED = b"Offset rejected by client."
@@ -37,11 +37,16 @@ REJECTED = b"Offset rejected by client."
 def burying(records: int = 10, **rules: Any) -> tuple[FakeServices, FakeReplica, FakeReplica]:
     """Topic `t`, and the topic for its dead letters."""
     limits = Limits(deliveries=2, dead_letters=True)
-    given = {"dead_letter_topic": LETTERS, "copies_records": True, "limits": limits, **rules}
+    given = {
+        "dead_letter_topic": DEAD_LETTER_TOPIC,
+        "copies_records": True,
+        "limits": limits,
+        **rules,
+    }
     services, replica = sharing(records, **given)
-    services.topic_settings[LETTERS] = {ENABLED: "true"}
-    (letters,) = services.add_topic(LETTERS)
-    return services, replica, letters
+    services.topic_settings[DEAD_LETTER_TOPIC] = {ENABLED: "true"}
+    (dead_letters,) = services.add_topic(DEAD_LETTER_TOPIC)
+    return services, replica, dead_letters
 
 
 def durable(services: FakeServices) -> DurableState:
@@ -50,14 +55,14 @@ def durable(services: FakeServices) -> DurableState:
     return coordinator.committed[ShareKey(GROUP, T, 0)].state
 
 
-def found(letters: FakeReplica) -> list[Record]:
-    return [record for batch in letters.batches for record in iter_records(batch)]
+def found(dead_letters: FakeReplica) -> list[Record]:
+    return [record for batch in dead_letters.batches for record in iter_records(batch)]
 
 
-def about(letter: Record) -> dict[str, bytes | None]:
+def about(dead_letter: Record) -> dict[str, bytes | None]:
     """What the broker has added."""
     prefix = "__dlq.errors."
-    return {k.removeprefix(prefix): v for k, v in letter.headers if k.startswith(prefix)}
+    return {k.removeprefix(prefix): v for k, v in dead_letter.headers if k.startswith(prefix)}
 
 
 def reject(services: FakeServices, first: int, last: int) -> Member:
@@ -68,30 +73,34 @@ def reject(services: FakeServices, first: int, last: int) -> Member:
     return member
 
 
-def test_a_rejected_record_is_archived_when_its_letter_is_durable() -> None:
-    services, replica, letters = burying(records=0)
+def test_a_rejected_record_is_archived_when_its_dead_letter_is_durable() -> None:
+    services, replica, dead_letters = burying(records=0)
     own = (("color", b"red"), ("__dlq.errors.topic", b"another"))
     replica.keep([Record(-1, 1000, b"key", b"value", own), Record(-1, 1000, b"k", None, ())])
     member = Member(services, "a", 1)
     member.fetch()
     member.acknowledge(0, 0, REJECT)
     services.reactor.settle()
-    assert letters.batches == [], "the record may still be delivered again"
+    assert dead_letters.batches == [], "the record may still be delivered again"
     (states,) = [each for each in services.replicas.values() if each.topic.startswith("__share")]
     states.commit()
     services.reactor.settle()
-    (letter,) = found(letters)
+    (dead_letter,) = found(dead_letters)
     states.commit()
     assert durable(services) == DurableState(0, (StateBatch(0, 0, RecordState.ARCHIVING, 1),))
     go_on(services)
     assert durable(services).start == 1
-    assert (letter.key, letter.value, letter.headers[0]) == (b"key", b"value", ("color", b"red"))
-    assert about(letter) == {**ORIGIN, "offset": b"0", "message": REJECTED}
-    assert len(letter.headers) == 7
+    assert (dead_letter.key, dead_letter.value, dead_letter.headers[0]) == (
+        b"key",
+        b"value",
+        ("color", b"red"),
+    )
+    assert about(dead_letter) == {**ORIGIN, "offset": b"0", "message": REJECTED}
+    assert len(dead_letter.headers) == 7
 
 
-def test_one_letter_although_others_acknowledge_meanwhile() -> None:
-    services, _, letters = burying()
+def test_one_dead_letter_although_others_acknowledge_meanwhile() -> None:
+    services, _, dead_letters = burying()
     states = next(each for each in services.replicas.values() if each.topic.startswith("__share"))
     member = Member(services, "a", 1)
     member.fetch()
@@ -101,49 +110,51 @@ def test_one_letter_although_others_acknowledge_meanwhile() -> None:
         if offset == 0:
             states.commit()
             services.reactor.settle()
-    letters.commit()
+    dead_letters.commit()
     services.reactor.settle()
     for _ in range(3):
         go_on(services)
     assert durable(services).start == 2
-    assert len(found(letters)) == 1
+    assert len(found(dead_letters)) == 1
 
 
 def test_a_record_that_fails_too_often() -> None:
-    services, _, letters = burying(records=1)
+    services, _, dead_letters = burying(records=1)
     member = Member(services, "a", 1)
     member.fetch()
     assert member.fetch((0, 0, RELEASE)) == [(0, 0)]
     member.fetch((0, 0, RELEASE))
     go_on(services)
-    (letter,) = found(letters)
+    (dead_letter,) = found(dead_letters)
     why = b"Offset delivery count exceeded the threshold."
-    assert about(letter) == {**ORIGIN, "offset": b"0", "message": why, "delivery.count": b"2"}
+    assert about(dead_letter) == {**ORIGIN, "offset": b"0", "message": why, "delivery.count": b"2"}
 
 
-def test_a_letter_without_the_record() -> None:
-    services, _, letters = burying(copies_records=False)
+def test_a_dead_letter_without_the_record() -> None:
+    services, _, dead_letters = burying(copies_records=False)
     reject(services, 3, 4)
     go_on(services)
-    assert [(each.key, each.value, about(each)["offset"]) for each in found(letters)] == [
+    assert [(each.key, each.value, about(each)["offset"]) for each in found(dead_letters)] == [
         (None, None, b"3"),
         (None, None, b"4"),
     ]
 
 
-def test_letters_are_written_in_batches() -> None:
-    services, _, letters = burying(records=300)
+def test_dead_letters_are_written_in_batches() -> None:
+    services, _, dead_letters = burying(records=300)
     reject(services, 0, 299)
     go_on(services)
-    assert len(letters.batches) == 1
-    assert [about(each)["offset"] for each in found(letters)] == [b"%d" % n for n in range(300)]
+    assert len(dead_letters.batches) == 1
+    assert [about(each)["offset"] for each in found(dead_letters)] == [
+        b"%d" % n for n in range(300)
+    ]
 
 
 @pytest.mark.parametrize("size", [400, 1000])
 def test_the_limit_of_the_topic_keeps_no_record_out(size: int) -> None:
-    services, replica, letters = burying(records=0)
-    letters.max_message_bytes = size
-    services.topic_settings[LETTERS]["max.message.bytes"] = str(size)
+    services, replica, dead_letters = burying(records=0)
+    dead_letters.max_message_bytes = size
+    services.topic_settings[DEAD_LETTER_TOPIC]["max.message.bytes"] = str(size)
     values = [b"small", b"x" * size, b"small"]
     for value in values:
         replica.keep([Record(-1, 1000, b"key", value, ())])
@@ -151,8 +162,8 @@ def test_the_limit_of_the_topic_keeps_no_record_out(size: int) -> None:
     for _ in range(3):
         go_on(services)
     assert durable(services).start == 3
-    assert [each.value for each in found(letters)] == values
-    assert [len(each) > size for each in letters.batches] == [False, True, False]
+    assert [each.value for each in found(dead_letters)] == values
+    assert [len(each) > size for each in dead_letters.batches] == [False, True, False]
 
 
 def test_parts_of_a_batch_are_joined_in_order_and_within_limits() -> None:
@@ -168,36 +179,36 @@ def test_parts_of_a_batch_are_joined_in_order_and_within_limits() -> None:
     assert parts.add("b", 6, 0, b"ab") is None
 
 
-def test_a_record_that_is_deleted_before_its_letter_is_written_is_not_done() -> None:
-    services, replica, letters = burying()
-    letters.refusal = KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS, "too few")
+def test_a_record_that_is_deleted_before_its_dead_letter_is_written_is_not_done() -> None:
+    services, replica, dead_letters = burying()
+    dead_letters.refusal = KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS, "too few")
     reject(services, 0, 2)
-    replica.log_start_offset, letters.refusal = 2, None
+    replica.log_start_offset, dead_letters.refusal = 2, None
     services.reactor.advance(AGAIN_MAX_US)
     for _ in range(3):
         go_on(services)
     stored = services.share_states.all()[0].committed[ShareKey(GROUP, T, 0)]
-    assert (stored.state.start, stored.deleted, len(found(letters))) == (3, 2, 1)
+    assert (stored.state.start, stored.deleted, len(found(dead_letters))) == (3, 2, 1)
 
 
 def test_a_record_that_cannot_be_decoded() -> None:
-    services, replica, letters = burying(records=2)
+    services, replica, dead_letters = burying(records=2)
     broken = bytearray(replica.batches[0])
     broken[61:] = b"\xff" * len(broken[61:])
     replica.batches[0] = bytes(broken)
     reject(services, 0, 1)
     go_on(services)
-    assert [each.value for each in found(letters)] == [None, b"v" * 10]
-    assert b"cannot be decoded" in (about(found(letters)[0])["message"] or b"")
+    assert [each.value for each in found(dead_letters)] == [None, b"v" * 10]
+    assert b"cannot be decoded" in (about(found(dead_letters)[0])["message"] or b"")
 
 
 def test_a_header_name_that_is_not_utf8_is_copied() -> None:
-    services, replica, letters = burying(records=0)
+    services, replica, dead_letters = burying(records=0)
     replica.keep([Record(-1, 1000, None, value, (("caf?", b"1"),)) for value in (b"a", b"b")])
     replica.batches[0] = bytes(replica.batches[0]).replace(b"caf?", b"caf\xe9", 1)
     reject(services, 0, 1)
     go_on(services)
-    copies = iter_records(letters.batches[0], errors="surrogateescape")
+    copies = iter_records(dead_letters.batches[0], errors="surrogateescape")
     assert [(each.value, each.headers[0][0]) for each in copies] == [
         (b"a", "caf\udce9"),
         (b"b", "caf?"),
@@ -211,13 +222,13 @@ Change = dict[str, Any]
     ("topic", "configs", "reason"),
     [
         ("dlq.none", {}, "there is no topic dlq.none: create it with"),
-        (LETTERS, {}, f"does not accept dead letters: set its {ENABLED}=true"),
+        (DEAD_LETTER_TOPIC, {}, f"does not accept dead letters: set its {ENABLED}=true"),
         ("t", {ENABLED: "true"}, "its name has to begin with dlq."),
         ("__share_group_state", {ENABLED: "true"}, "are internal"),
     ],
 )
 def test_a_topic_that_is_not_allowed(topic: str, configs: dict[str, str], reason: str) -> None:
-    services, _, letters = burying(dead_letter_topic=topic)
+    services, _, dead_letters = burying(dead_letter_topic=topic)
     services.topic_settings[topic] = configs
     with capture_logs() as logs:
         reject(services, 0, 0)
@@ -226,16 +237,16 @@ def test_a_topic_that_is_not_allowed(topic: str, configs: dict[str, str], reason
     assert reason in line["reason"]
     assert (line["log_level"], line["group"]) == ("error", GROUP)
     assert durable(services).batches == (StateBatch(0, 0, RecordState.ARCHIVING, 1),)
-    assert letters.batches == []
+    assert dead_letters.batches == []
 
-    services.topic_settings[LETTERS] = {ENABLED: "true"}
-    services.share_rules = services.share_rules._replace(dead_letter_topic=LETTERS)
+    services.topic_settings[DEAD_LETTER_TOPIC] = {ENABLED: "true"}
+    services.share_rules = services.share_rules._replace(dead_letter_topic=DEAD_LETTER_TOPIC)
     with capture_logs() as logs:
         services.reactor.advance(AGAIN_MAX_US)
         go_on(services)
         go_on(services)
     assert durable(services).start == 1
-    assert len(found(letters)) == 1
+    assert len(found(dead_letters)) == 1
     assert [each["event"] for each in logs] == ["no dead letters wait on this broker any more"]
 
 
@@ -249,8 +260,8 @@ def test_a_group_must_not_get_its_own_dead_letters() -> None:
 
 
 def test_a_compacted_topic_takes_no_records_without_a_key() -> None:
-    services, _, letters = burying()
-    letters.config = topic_config({"cleanup.policy": "compact"}, BrokerLayers())
+    services, _, dead_letters = burying()
+    dead_letters.config = topic_config({"cleanup.policy": "compact"}, BrokerLayers())
     with capture_logs() as logs:
         reject(services, 0, 0)
         services.reactor.advance(2 * PATIENCE_US)
@@ -259,63 +270,63 @@ def test_a_compacted_topic_takes_no_records_without_a_key() -> None:
 
 
 def test_a_full_disk() -> None:
-    services, _, letters = burying()
-    letters.refusal = KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "the disk is nearly full")
+    services, _, dead_letters = burying()
+    dead_letters.refusal = KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "the disk is nearly full")
     reject(services, 0, 0)
     services.reactor.advance(AGAIN_MAX_US)
     assert durable(services).start == 0
-    letters.refusal = None
+    dead_letters.refusal = None
     services.reactor.advance(AGAIN_MAX_US)
     go_on(services)
     go_on(services)
     assert durable(services).start == 1
-    assert len(found(letters)) == 1
+    assert len(found(dead_letters)) == 1
 
 
 def test_the_next_leader_writes_what_is_missing() -> None:
-    services, replica, letters = burying()
-    letters.refusal = KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS, "too few")
+    services, replica, dead_letters = burying()
+    dead_letters.refusal = KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS, "too few")
     reject(services, 0, 2)
     replica.leader_epoch = 6
     services.share_groups.leadership(replica)
-    letters.refusal = None
+    dead_letters.refusal = None
     services.reactor.advance(AGAIN_MAX_US)
-    assert letters.batches == [], "the former leader has stopped"
+    assert dead_letters.batches == [], "the former leader has stopped"
     assert Member(services, "b", 2).fetch() == [(3, 9)]
     go_on(services)
-    assert len(found(letters)) == 3
+    assert len(found(dead_letters)) == 3
     assert durable(services).start == 3
 
 
-def test_letters_are_written_without_members() -> None:
-    services, _, letters = burying()
-    letters.refusal = KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS, "too few")
+def test_dead_letters_are_written_without_members() -> None:
+    services, _, dead_letters = burying()
+    dead_letters.refusal = KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS, "too few")
     reject(services, 0, 2).client.session.close()
     go_on(services)
     assert len(services.share_groups) == 1
-    letters.refusal = None
+    dead_letters.refusal = None
     services.reactor.advance(AGAIN_MAX_US)
     for _ in range(3):
         go_on(services)
-    assert len(found(letters)) == 3
+    assert len(found(dead_letters)) == 3
     assert durable(services).start == 3
     assert len(services.share_groups) == 0
 
 
 def test_a_new_leader_writes_them_without_members() -> None:
-    services, replica, letters = burying()
-    letters.refusal = KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS, "too few")
+    services, replica, dead_letters = burying()
+    dead_letters.refusal = KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS, "too few")
     reject(services, 0, 2).client.session.close()
     replica.leader_epoch = 6
     services.share_groups.leadership(replica)
-    letters.refusal = None
+    dead_letters.refusal = None
     (states,) = services.share_states.all()
     states.expire()
     for caught_up in services.catching_up:
         caught_up(True)
     for _ in range(5):
         go_on(services)
-    assert len(found(letters)) == 3
+    assert len(found(dead_letters)) == 3
     assert durable(services).start == 3
     assert len(services.share_groups) == 0
 
@@ -335,13 +346,13 @@ def test_a_deleted_group_needs_no_dead_letters() -> None:
 
 
 def test_a_group_without_dead_letters_drops_what_waits() -> None:
-    services, _, letters = burying(dead_letter_topic="dlq.none")
+    services, _, dead_letters = burying(dead_letter_topic="dlq.none")
     reject(services, 0, 0)
     services.share_rules = services.share_rules._replace(dead_letter_topic="")
     services.reactor.advance(AGAIN_MAX_US)
     go_on(services)
     assert durable(services).start == 1
-    assert letters.batches == []
+    assert dead_letters.batches == []
 
 
 def test_a_missing_topic_is_created_if_that_is_wanted() -> None:
@@ -356,16 +367,16 @@ def test_a_missing_topic_is_created_if_that_is_wanted() -> None:
 
 def test_headers_are_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(dead_letter_batch, "HEADERS_MAX", 5)
-    services, replica, letters = burying(records=0)
+    services, replica, dead_letters = burying(records=0)
     for count in (6, 5, 1, 0):
         replica.keep([Record(-1, 1000, b"key", b"value", (("h", None),) * count)])
     reject(services, 0, 3)
     for _ in range(3):
         go_on(services)
     assert durable(services).start == 4
-    assert [len(list(iter_records(batch))) for batch in letters.batches] == [2, 2]
-    assert [each.key for each in found(letters)] == [None, b"key", b"key", b"key"]
-    assert b"too many headers" in (about(found(letters)[0])["message"] or b"")
+    assert [len(list(iter_records(batch))) for batch in dead_letters.batches] == [2, 2]
+    assert [each.key for each in found(dead_letters)] == [None, b"key", b"key", b"key"]
+    assert b"too many headers" in (about(found(dead_letters)[0])["message"] or b"")
 
 
 def test_a_write_to_this_broker_has_a_time_limit_too(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -373,7 +384,7 @@ def test_a_write_to_this_broker_has_a_time_limit_too(monkeypatch: pytest.MonkeyP
     append = FakeReplica.append
 
     def stuck(replica: FakeReplica, *batch: Any, **how: Any) -> Any:
-        return None if replica.topic == LETTERS else append(replica, *batch, **how)
+        return None if replica.topic == DEAD_LETTER_TOPIC else append(replica, *batch, **how)
 
     monkeypatch.setattr(FakeReplica, "append", stuck)
     reject(services, 0, 0)

@@ -125,7 +125,7 @@ def test_a_worker_with_a_long_job_does_not_wait_for_an_isolated_one(shop):
         ("compressed", "leave-large-records-out-of-dead-letters"),
     ],
 )
-def test_a_large_job_outlives_its_topic_in_its_letter(shop, monkeypatch, job, mutant):
+def test_a_large_job_outlives_its_topic_in_its_dead_letter(shop, monkeypatch, job, mutant):
     fails = is_mutated(mutant, monkeypatch)
     large = Record(value=bytes(3_000_000) if job == "compressed" else Random(1).randbytes(9 << 20))
     if job == "in parts":

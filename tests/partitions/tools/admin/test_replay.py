@@ -19,7 +19,7 @@ from partitions.testing import SimCluster
 from partitions.testing.command import Killed, SimCommand
 from partitions.testing.reading import visible
 from partitions.tools.admin.queues.journal import Journal
-from partitions.tools.admin.queues.lookup import LETTERS, Queue, find_queue
+from partitions.tools.admin.queues.lookup import DEAD_LETTER_SETTING, Queue, find_queue
 from partitions.tools.admin.queues.replay import Replay
 from partitions.tools.admin.queues.unsent import (
     Intent,
@@ -63,7 +63,7 @@ class Shop:
 
     def add_group(self, name):
         own = {
-            LETTERS: DEAD,
+            DEAD_LETTER_SETTING: DEAD,
             "share.auto.offset.reset": "earliest",
             COPIES: "true",
         }
@@ -126,16 +126,20 @@ def shop(quorate, quiet, monkeypatch):
     return Shop(quorate, monkeypatch)
 
 
-def letter(topic, value, partition=b"0"):
+def dead_letter(topic, value, partition=b"0"):
     return Record(
         value=value, headers=(("__dlq.errors.topic", topic), ("__dlq.errors.partition", partition))
     )
 
 
-def test_letters_go_back_to_their_own_topics_or_stay(shop):
+def test_dead_letters_go_back_to_their_own_topics_or_stay(shop):
     order, refund = Record(key=b"k", value=b"order", headers=(("own", None),)), Record(value=b"r")
     shop.reject("orders", order)
-    strays = [letter(b"payroll", b"x"), letter(b"gone", b"x"), letter(b"orders", b"x", b"7")]
+    strays = [
+        dead_letter(b"payroll", b"x"),
+        dead_letter(b"gone", b"x"),
+        dead_letter(b"orders", b"x", b"7"),
+    ]
     shop.write(DEAD, *strays, Record(value=b"x"))
     shop.reject("refunds", refund)
     assert shop.run(Replay(shop.client, QUEUE, dry_run=True).run()).stayed == 4
@@ -160,7 +164,7 @@ def test_letters_go_back_to_their_own_topics_or_stay(shop):
     assert shop.read(DEAD)[:3] == strays
 
 
-def test_a_refused_letter_holds_up_no_other_and_goes_later(shop):
+def test_a_refused_dead_letter_holds_up_no_other_and_goes_later(shop):
     jobs = [Record(key=None if n == 18 else b"%d" % n, value=b"job") for n in range(30)]
     shop.reject("orders", *jobs)
     shop.set("orders", {"cleanup.policy": "compact"})
@@ -175,7 +179,7 @@ def test_a_refused_letter_holds_up_no_other_and_goes_later(shop):
 
 
 @pytest.mark.parametrize("own", [{"cleanup.policy": "compact"}, {"max.message.bytes": "500"}])
-def test_a_message_returns_as_it_was_whatever_its_letter_had_to_be(shop, own):
+def test_a_message_returns_as_it_was_whatever_its_dead_letter_had_to_be(shop, own):
     shop.set(DEAD, own)
     shop.set("orders", {"max.message.bytes": "500"})
     shop.reject("orders", job := Record(value=bytes(2000)))
@@ -183,7 +187,7 @@ def test_a_message_returns_as_it_was_whatever_its_letter_had_to_be(shop, own):
     assert shop.read("orders") == [job, job]
 
 
-def test_a_letter_without_a_copy_stays_if_its_message_is_gone(shop):
+def test_a_dead_letter_without_a_copy_stays_if_its_message_is_gone(shop):
     shop.set("workers", {COPIES: "false"}, configs.ResourceType.GROUP)
     shop.reject("orders", Record(value=b"job"))
     shop.run(topics.trim(shop.client, {TopicPartition("orders", 0): 1}))
@@ -199,17 +203,17 @@ def test_the_name_of_a_header_keeps_its_bytes(shop):
     )
 
 
-def test_a_new_topic_of_letters_inherits_no_marks(shop):
+def test_a_new_topic_of_dead_letters_inherits_no_marks(shop):
     shop.write(DEAD, Record(value=b"stays"))
     shop.reject("orders", Record(value=b"first"))
     shop.replay()
     shop.run(topics.delete(shop.client, DEAD))
     shop.run(topics.create(shop.client, DEAD, 1, 1))
-    shop.write(DEAD, *[letter(b"orders", b"new")] * 3)
+    shop.write(DEAD, *[dead_letter(b"orders", b"new")] * 3)
     assert shop.replay() == ({"orders": 3}, [])
 
 
-def test_a_bad_delay_does_not_stall_letters_that_go_to_a_delay_topic(shop):
+def test_a_bad_delay_does_not_stall_dead_letters_that_go_to_a_delay_topic(shop):
     shop.set("payroll", {"cleanup.policy": "compact"})
     shop.set(DEAD, {"delay.target.topic": "payroll"})
     shop.reject("orders", *[Record(headers=(("deliver-after", x),)) for x in (b"soon", b"9y")])
@@ -220,7 +224,7 @@ def test_a_bad_delay_does_not_stall_letters_that_go_to_a_delay_topic(shop):
 
 
 @pytest.mark.parametrize("forgets_intent", [False, True])
-def test_a_replay_that_is_killed_at_any_call_sends_each_letter_once(
+def test_a_replay_that_is_killed_at_any_call_sends_each_dead_letter_once(
     shop, monkeypatch, forgets_intent
 ):
     async def nothing(*arguments):
@@ -243,7 +247,7 @@ def test_a_replay_that_is_killed_at_any_call_sends_each_letter_once(
     for call in count(1):
         wanted += [b"%d-%d" % (call, n) for n in range(3)]
         for value in wanted[-3:]:
-            shop.write(DEAD, Record(value=b"stays"), letter(b"orders", value))
+            shop.write(DEAD, Record(value=b"stays"), dead_letter(b"orders", value))
         if shop.run(ends(call)):
             break
         shop.run(ends(None))
@@ -252,7 +256,7 @@ def test_a_replay_that_is_killed_at_any_call_sends_each_letter_once(
     assert ([each.value for each in shop.read("orders")] == wanted) != forgets_intent
 
 
-def test_scattered_letters_that_stay_hold_up_no_other(shop, monkeypatch):
+def test_scattered_dead_letters_that_stay_hold_up_no_other(shop, monkeypatch):
     def journals():
         listed = shop.run(list_groups(shop.client))[0]
         return [each for each in listed if each.group.startswith("quorate-replay.")]
@@ -263,7 +267,7 @@ def test_scattered_letters_that_stay_hold_up_no_other(shop, monkeypatch):
 
     monkeypatch.setattr("partitions.tools.admin.queues.unsent.NOTE_BOUNDS_MAX", 20)
     shop.reject("orders", Record(value=b"first"))
-    shop.write(DEAD, *[letter(b"orders", b"good"), letter(b"refunds", b"bad")] * 60)
+    shop.write(DEAD, *[dead_letter(b"orders", b"good"), dead_letter(b"refunds", b"bad")] * 60)
     assert shop.replay()[0] == {"orders": 61}
     let_offsets_expire()
     assert len(journals()) > 5 and shop.replay()[0] == {} and shop.listed("dead") == [(60,)]
@@ -276,7 +280,7 @@ def test_scattered_letters_that_stay_hold_up_no_other(shop, monkeypatch):
 def test_a_journal_with_a_hidden_page_sends_nothing_again(shop, monkeypatch):
     monkeypatch.setattr("partitions.tools.admin.queues.unsent.NOTE_BOUNDS_MAX", 4)
     shop.reject("orders", Record(value=b"first"))
-    shop.write(DEAD, *[letter(b"gone", b"bad"), letter(b"orders", b"good")] * 5)
+    shop.write(DEAD, *[dead_letter(b"gone", b"bad"), dead_letter(b"orders", b"good")] * 5)
     shop.replay()
     shop.deny(ResourceKind.GROUP, f"quorate-replay.{DEAD}:")
     result = shop.quorate("queue", "dead-letters", "orders", "--replay")
@@ -289,7 +293,7 @@ def test_rights_on_topics_are_enough_for_the_named_queue(shop):
     for prefix in ("workers", "orders", "quorate-replay."):
         shop.deny(ResourceKind.GROUP, prefix)
     assert shop.replay() == ({"orders": 1}, []) and shop.read(DEAD) == []
-    shop.write(DEAD, *[letter(topic, b"x") for topic in (b"orders", b"payroll", b"orders")])
+    shop.write(DEAD, *[dead_letter(topic, b"x") for topic in (b"orders", b"payroll", b"orders")])
     sent, [reason] = shop.replay()
     assert sent == {"orders": 1} and "DESCRIBE_CONFIGS" in reason
     assert JOURNAL_RIGHT in shop.quorate("queue", "dead-letters", "orders", "--replay").err
@@ -299,7 +303,7 @@ def test_rights_on_topics_are_enough_for_the_named_queue(shop):
 def test_without_a_journal_only_what_can_be_deleted_is_sent(shop):
     for topic in ("orders", "refunds"):
         shop.reject(topic, Record(key=b"k"))
-    shop.write(DEAD, *[letter(topic, b"x") for topic in (b"orders", b"refunds", b"orders")])
+    shop.write(DEAD, *[dead_letter(topic, b"x") for topic in (b"orders", b"refunds", b"orders")])
     shop.set("refunds", {"cleanup.policy": "compact"})
     shop.deny(ResourceKind.GROUP, "quorate-replay.")
     assert [shop.replay()[0], shop.replay()[0]] == [{"orders": 2, "refunds": 1}, {}]
@@ -318,11 +322,11 @@ def test_a_replay_that_may_write_nowhere_names_the_right(shop):
 
 
 def test_a_named_queue_that_visibly_has_no_group_gets_nothing(shop):
-    shop.write(DEAD, letter(b"orders", b"x"))
+    shop.write(DEAD, dead_letter(b"orders", b"x"))
     assert shop.replay()[0] == {}
 
 
-def test_notes_hold_any_number_of_scattered_letters():
+def test_notes_hold_any_number_of_scattered_dead_letters():
     random, unsent, pages = Random(1), Unsent(0, 10**6), {}
     for count_sent in (10, 20_000, 1, 3000):
         for offset in random.sample(range(10**6), count_sent):
@@ -349,7 +353,7 @@ def test_notes_hold_any_number_of_scattered_letters():
         (0, list(range(12)), False),
     ],
 )
-def test_after_a_rewind_no_new_letter_counts_as_sent(committed, unsent, has_intent):
+def test_after_a_rewind_no_new_dead_letter_counts_as_sent(committed, unsent, has_intent):
     notes = [Note([2, 3, 8]), Note([0, 8, 10], Intent([10, 11], bytes(16), 1, 0), "page")]
     found = Unsent(0, 12, surviving(notes, committed))
     assert [offset for span in found.spans() for offset in span] == unsent
@@ -414,7 +418,7 @@ def kill_at_the_first_batch(shop, monkeypatch, has_arrived):
 
 @pytest.mark.parametrize("has_arrived", [False, True])
 @pytest.mark.parametrize("trimmed", [DEAD, "orders"])
-def test_a_deleted_letter_does_not_repeat_an_interrupted_batch(
+def test_a_deleted_dead_letter_does_not_repeat_an_interrupted_batch(
     shop, monkeypatch, trimmed, has_arrived
 ):
     jobs = [Record(value=b"has no copy"), Record(value=b"has a copy")]

@@ -89,7 +89,7 @@ class History:
             [self.produce] * 3
             + [self.fetch] * 6
             + [self.acknowledge] * 6
-            + [self.write_letters, self.decide] * 2
+            + [self.write_dead_letters, self.decide] * 2
             + [self.wait, self.leave, self.lose_leader, self.delete]
         )
         for _ in range(steps):
@@ -210,7 +210,7 @@ class History:
             if not record.member:
                 self.records[offset] = record.decided(self.limits)
 
-    def write_letters(self) -> None:
+    def write_dead_letters(self) -> None:
         """Some of the dead letters are durable."""
         missing = [n for n, each in self.records.items() if each.state is ARCHIVING]
         missing = sorted([n for n in missing if n >= self.log_start])

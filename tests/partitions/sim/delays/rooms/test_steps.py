@@ -128,8 +128,8 @@ def test_a_dead_letter_pauses_although_its_time_has_passed():
     scene.run(scene.client.create_topic("dlq.t", 1, 3, settings))
     scene.wait(1)
     topics, errors = scene.cluster.brokers[1].broker.services.dead_letters._topics, []
-    letter = scene.batch(at(scene.client.network.wall_ms() - 500, b"letter"))
-    topics.write(topics.find("dlq.t", scene.leading("t")), letter, errors.append)
+    dead_letter = scene.batch(at(scene.client.network.wall_ms() - 500, b"letter"))
+    topics.write(topics.find("dlq.t", scene.leading("t")), dead_letter, errors.append)
     scene.wait(2)
     assert (errors, scene.values()) == ([None], [])
     scene.wait(2)

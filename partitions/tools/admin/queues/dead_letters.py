@@ -44,14 +44,14 @@ def topic_of(headers: Headers) -> str:
     return named.decode() if re.fullmatch(rb"[a-zA-Z0-9._-]{1,249}", named) else ""
 
 
-def message_in(letter: Record) -> Record | None:
-    """Return the message as it was sent, or None if the letter has no copy of it."""
+def message_in(dead_letter: Record) -> Record | None:
+    """Return the message as it was sent, or None if the dead letter has no copy of it."""
     headers = tuple(
         (name.removeprefix(RENAMED), value)
-        for name, value in letter.headers
+        for name, value in dead_letter.headers
         if name.startswith(RENAMED) or not name.startswith(HEADERS)
     )
-    key = None if ADDED_KEY in dict(letter.headers) else letter.key
-    if key is None and letter.value is None and not headers:
+    key = None if ADDED_KEY in dict(dead_letter.headers) else dead_letter.key
+    if key is None and dead_letter.value is None and not headers:
         return None
-    return Record(key=key, value=letter.value, headers=headers)
+    return Record(key=key, value=dead_letter.value, headers=headers)
