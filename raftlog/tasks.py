@@ -5,10 +5,10 @@ in simulations as it does in a broker.
 
     async def work() -> None:
         backoff = Backoff(20_000, 1_000_000)
-        while not await Call[bool](partial(replica.write_note, kind, data)):
+        while not await Call[bool](partial(replica.write_state_control, kind, data)):
             await sleep(reactor, backoff.next())
 
-    Task(reactor, "notes", work, as_long_as=lambda: replica.is_leader)
+    Task(reactor, "delivery", work, as_long_as=lambda: replica.is_leader)
 
 Release what a task holds in its `on_end`, and not in a `finally`. After a simulated crash, the
 garbage collector would run that block at a time that no seed decides.

@@ -52,7 +52,7 @@ class Disk:
             path = paths.get(int(noted.name))
             found = list(unsynced_pages.read(noted))
             if path is not None and found:
-                pages += len({note.page for note in found})
+                pages += len({record.page for record in found})
                 if everything:
                     _take_all_back(path, found)
                 else:
@@ -101,20 +101,20 @@ class Disk:
         return path, sizes[path]
 
 
-def _take_all_back(path: Path, found: list[unsynced_pages.Note]) -> None:
+def _take_all_back(path: Path, found: list[unsynced_pages.UndoRecord]) -> None:
     with path.open("r+b") as file:
-        for note in reversed(found):  # the oldest note of a page has the synced content
-            file.seek(note.page * unsynced_pages.PAGE_BYTES)
-            file.write(note.content)
+        for record in reversed(found):  # the oldest record of a page has the synced content
+            file.seek(record.page * unsynced_pages.PAGE_BYTES)
+            file.write(record.content)
         file.truncate(found[0].size)
 
 
-def _take_back(path: Path, found: list[unsynced_pages.Note], random: Random) -> None:
+def _take_back(path: Path, found: list[unsynced_pages.UndoRecord], random: Random) -> None:
     inode = Inode(unsynced_pages.PAGE_BYTES)
     inode.content = bytearray(path.read_bytes())
     inode.durable_size = found[0].size
-    for note in found:
-        inode.at_risk.setdefault(note.page, note.content)
+    for record in found:
+        inode.at_risk.setdefault(record.page, record.content)
     pages = sorted(inode.at_risk)
     inode.crash(random)
     with path.open("r+b") as file:

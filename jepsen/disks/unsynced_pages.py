@@ -17,7 +17,7 @@ PAGE_BYTES: Final = 4096
 _HEAD: Final = Struct("<QQH")
 
 
-class Note(NamedTuple):
+class UndoRecord(NamedTuple):
     """The synced content of a page, noted at the first change since a sync began."""
 
     size: int
@@ -34,9 +34,9 @@ class UndoLog:
         """`fresh`: the file is new, so an old log of the same inode belongs to another file."""
         self._file = file
         path = directory / str(os.fstat(file).st_ino)
-        self._notes = os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
+        self._undo_log = os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
         if fresh:
-            os.ftruncate(self._notes, 0)
+            os.ftruncate(self._undo_log, 0)
         self._noted: set[int] = set()
 
     def change(self, start: int, end: int) -> None:
@@ -52,27 +52,27 @@ class UndoLog:
             at = (page - first) * PAGE_BYTES
             old = content[at : at + PAGE_BYTES]
             parts += [_HEAD.pack(size, page, len(old)), old]
-        os.write(self._notes, b"".join(parts))
+        os.write(self._undo_log, b"".join(parts))
         self._noted.update(pages)
 
     def begin_sync(self) -> int:
         """Log pages again if they change from now on. Returns the argument for `end_sync`."""
         self._noted = set()
-        return os.fstat(self._notes).st_size
+        return os.fstat(self._undo_log).st_size
 
     def end_sync(self, begun: int) -> None:
         """Remove the pages that were logged before the sync."""
-        later = os.pread(self._notes, os.fstat(self._notes).st_size - begun, begun)
-        os.ftruncate(self._notes, 0)
+        later = os.pread(self._undo_log, os.fstat(self._undo_log).st_size - begun, begun)
+        os.ftruncate(self._undo_log, 0)
         if later:
-            os.write(self._notes, later)
+            os.write(self._undo_log, later)
 
     def close(self) -> None:
-        os.close(self._notes)
+        os.close(self._undo_log)
 
 
-def read(path: Path) -> Iterator[Note]:
-    """Read a log. A page's first note counts; an incomplete last note is ignored."""
+def read(path: Path) -> Iterator[UndoRecord]:
+    """Read a log. A page's first record counts; an incomplete last record is ignored."""
     data = path.read_bytes()
     at = 0
     while at + _HEAD.size <= len(data):
@@ -80,4 +80,4 @@ def read(path: Path) -> Iterator[Note]:
         at += _HEAD.size + length
         if at > len(data):
             return
-        yield Note(size, page, data[at - length : at])
+        yield UndoRecord(size, page, data[at - length : at])

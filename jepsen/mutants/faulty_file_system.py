@@ -24,14 +24,14 @@ CACHED_BYTES = 512
 
 
 class FaultyFile(OsFile):
-    __slots__ = ("_notes", "_flags", "_has_missed")
+    __slots__ = ("_flags", "_has_missed", "_undo_log")
 
-    def __init__(self, path: str, create: bool, notes: Path, flags: mmap) -> None:
+    def __init__(self, path: str, create: bool, undo_path: Path, flags: mmap) -> None:
         fresh = create and not Path(path).exists()
         super().__init__(path, create=create)
         self._flags = flags
         self._has_missed = False
-        self._notes = UndoLog(notes, self.fileno(), fresh=fresh)
+        self._undo_log = UndoLog(undo_path, self.fileno(), fresh=fresh)
 
     def pwrite(self, buffers: Sequence[Buffer], offset: int) -> None:
         self._before_write(buffers, offset)
@@ -46,10 +46,10 @@ class FaultyFile(OsFile):
         if self._flags[FULL] and end > self.size():
             self._flags[MET + FULL] = 1
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-        self._notes.change(offset, end)
+        self._undo_log.change(offset, end)
 
     def truncate(self, size: int) -> None:
-        self._notes.change(*sorted((size, self.size())))
+        self._undo_log.change(*sorted((size, self.size())))
         super().truncate(size)
 
     def pread_nowait(self, length: int, offset: int) -> bytes | None:
@@ -70,23 +70,23 @@ class FaultyFile(OsFile):
         if self._flags[ERROR]:
             self._flags[ERROR], self._flags[MET + ERROR] = 0, 1
             raise OSError(errno.EIO, os.strerror(errno.EIO))
-        begun = self._notes.begin_sync()
+        begun = self._undo_log.begin_sync()
         super().sync()
-        self._notes.end_sync(begun)
+        self._undo_log.end_sync(begun)
 
     def close(self) -> None:
         if self.fileno() >= 0:
-            self._notes.close()
+            self._undo_log.close()
         super().close()
 
 
 def replace_disk(patch: Patch, directory: Path) -> None:
     """Put all files that this process opens from now on onto the disk of a `disk.Disk`."""
-    flags, notes = map_flags(directory / "flags"), directory / "notes"
+    flags, undo_path = map_flags(directory / "flags"), directory / "notes"
     volume = OsFileSystem.volume
 
     def open_(self: OsFileSystem, path: str, *, create: bool = False) -> OsFile:
-        return FaultyFile(self._resolve(path), create, notes, flags)
+        return FaultyFile(self._resolve(path), create, undo_path, flags)
 
     def measure(self: OsFileSystem, path: str) -> Volume:
         if not flags[FULL]:

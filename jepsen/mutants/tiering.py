@@ -158,7 +158,7 @@ def resume_any_stop(patch: Patch) -> None:
 
 @mutant()
 def empty_a_folder_that_is_to_be_kept(patch: Patch) -> None:
-    """The controller removes a deleted topic's objects in spite of a stopped leader's note."""
+    """The controller removes a deleted topic's objects in spite of a stopped leader's marker."""
     patch.setattr(deleted_topics.DeletedTopic, "_is_kept", _answer(False))
 
 

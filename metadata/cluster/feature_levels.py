@@ -21,14 +21,14 @@ Until then, brokers only write what the release of the present level reads.
 | | the backoff of share groups |
 | | `import.source` and batches at given offsets, `remote.log.restore.into` |
 | | the settings with which brokers check the schemas of records, and their look-ups |
-| | delay topics: their settings, notes in their logs, deliveries and their marks |
+| | delay topics: their settings, their control entries, deliveries and their sequences |
 | 9 | `format.version=6` in `meta.properties` |
 | | delay topics: steps of several batches, pages of cancellations, retries, copies |
 | | `WishSet`, `PartitionRecreated`, the dynamic settings of moves for space |
 | | `StopReserved` |
 | | updates of the states of share groups |
 | 10 | `format.version=7` in `meta.properties` |
-| | notes in the write-ahead log, with the timelines of the brokers' directories |
+| | control records in the write-ahead log, with the timelines of the brokers' directories |
 | | `OwnerTokenSet`, and the owner's tokens in the object store |
 | | a committed offset without any leader epoch is of its partition's first history |
 | | the entry with which the store skips revisions after a restore from volume snapshots |

@@ -4,6 +4,7 @@
 `progress` says which records are done, and the `index` finds the others in the order of their
 times. `waiting` joins these with the `cancellations`, on every replica (`replicas`).
 
-The leader changes the `state` through `notes` in the log. Its `delivery` sends batches (`packing`)
-to the `targets`. What they refuse is `kept`, and `moving` takes it out of retention's way.
+The leader changes the `state` through `control_entries` in the log. Its `delivery` sends batches
+(`packing`) to the `targets`. What they refuse is `kept`, and `moving` takes it out of retention's
+way.
 """

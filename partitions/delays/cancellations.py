@@ -1,9 +1,10 @@
-"""The cancelled records of a partition, and the notes that store them at a flat cost each.
+"""The cancelled records of a partition, and the control entries that store them at a flat cost
+each.
 
-The cancelled records are the union of all these notes. New ones are added to the first of three
-*tiers*. A tier that would overflow passes its records on to the next, and the last one to a *page*.
-So a request writes one note, which is almost always small. A page is used again when most of its
-records have passed their time.
+The cancelled records are the union of all these control entries. New ones are added to the first of
+three *tiers*. A tier that would overflow passes its records on to the next, and the last one to a
+*page*. So a request writes one control entry, which is almost always small. A page is used again
+when most of its records have passed their time.
 """
 
 from __future__ import annotations
@@ -13,18 +14,18 @@ from collections.abc import Callable, Mapping
 from itertools import islice
 from typing import Final
 
-from partitions.delays import notes
+from partitions.delays import control_entries
 from partitions.delays.progress import FIRST_KEY, LAST_KEY, NO_PROGRESS, DeliveryProgress, Key
 from raftlog.thresholds import threshold
 
 CANCELLED_MAX: Final = 250_000
 """A partition can have so many cancelled records whose time has not come."""
 FORMER_CANCELLED_MAX: Final = 10_000
-"""This is the limit below feature level 9, where one note has them all."""
+"""This is the limit below feature level 9, where one control entry has them all."""
 PASSED_MAX: Final = 1000
 """So many are remembered after their time, so that a repeated request is answered alike."""
 TIER_FACTOR = threshold(16, tiny=(1, 2))
-_PAGE_RECORDS: Final = CANCELLED_MAX // len(notes.CANCELLED_PAGES) + 1
+_PAGE_RECORDS: Final = CANCELLED_MAX // len(control_entries.CANCELLED_PAGES) + 1
 """There is always a page with fewer records that are still needed."""
 _INSERTED_MAX: Final = 256
 _PAGES_TRIED: Final = 2
@@ -43,13 +44,13 @@ class Cancellations:
         self._done = NO_PROGRESS
 
     def follow(self, committed: Mapping[int, bytes], done: DeliveryProgress) -> None:
-        """Read the notes that have changed, and forget the records that are done."""
+        """Read the control entries that have changed, and forget the records that are done."""
         if done != self._done:
             self._forget(done)
-        for kind, note in committed.items():
-            if note is not self._read.get(kind) and kind in notes.CANCELLED_KINDS:
-                self._read[kind] = note
-                self._add(notes.decode_cancelled(kind, note))
+        for kind, entry in committed.items():
+            if entry is not self._read.get(kind) and kind in control_entries.CANCELLED_KINDS:
+                self._read[kind] = entry
+                self._add(control_entries.decode_cancelled(kind, entry))
         for offset in list(islice(self.passed, max(0, len(self.passed) - PASSED_MAX))):
             del self.passed[offset]
 
@@ -112,37 +113,40 @@ def _done_among(keys: list[Key], done: DeliveryProgress) -> dict[int, int]:
 
 
 class CancellationWriter:
-    """Decides for one leadership which note gets new cancellations."""
+    """Decides for one leadership which control entry gets new cancellations."""
 
     def __init__(self, committed: Mapping[int, bytes], is_needed: Callable[[int], bool]) -> None:
         """`is_needed` tells whether the cancellation of an offset still has to be stored."""
-        self._notes = {kind: committed.get(kind) for kind in notes.CANCELLED_KINDS}
+        self._entries = {kind: committed.get(kind) for kind in control_entries.CANCELLED_KINDS}
         self._is_needed = is_needed
-        self._pages = list(notes.CANCELLED_PAGES)
+        self._pages = list(control_entries.CANCELLED_PAGES)
         """The page that was looked at longest ago comes first."""
 
     def add(self, new: Mapping[int, int], write: Callable[[int, bytes], None]) -> None:
-        """Write one note for these due times by offset. Nothing changes if `write` raises."""
+        """Write one control entry for these due times by offset. Nothing changes if `write`
+        raises."""
         rows = dict(new)
-        for level, kind in enumerate(notes.CANCELLED_TIERS, 1):
-            rows |= notes.decode_cancelled(kind, self._notes[kind])
+        for level, kind in enumerate(control_entries.CANCELLED_TIERS, 1):
+            rows |= control_entries.decode_cancelled(kind, self._entries[kind])
             if len(rows) <= TIER_FACTOR**level:
                 break
         else:
             kind, needed = self._page_with_space()
             rows |= needed
-        note = notes.encode_cancelled(kind, rows)
-        write(kind, note)
-        self._notes[kind] = note
-        self._notes |= dict.fromkeys([tier for tier in notes.CANCELLED_TIERS if tier < kind])
+        entry = control_entries.encode_cancelled(kind, rows)
+        write(kind, entry)
+        self._entries[kind] = entry
+        self._entries |= dict.fromkeys(
+            [tier for tier in control_entries.CANCELLED_TIERS if tier < kind]
+        )
 
     def _page_with_space(self) -> tuple[int, dict[int, int]]:
-        used = [kind for kind in self._pages if self._notes[kind] is not None]
-        unused = [kind for kind in self._pages if self._notes[kind] is None]
+        used = [kind for kind in self._pages if self._entries[kind] is not None]
+        unused = [kind for kind in self._pages if self._entries[kind] is None]
         for kind in used[:_PAGES_TRIED] + unused + used[_PAGES_TRIED:]:
             self._pages.remove(kind)
             self._pages.append(kind)
-            rows = notes.decode_cancelled(kind, self._notes[kind])
+            rows = control_entries.decode_cancelled(kind, self._entries[kind])
             needed = list(filter(self._is_needed, rows))
             if len(needed) < _PAGE_RECORDS:
                 break

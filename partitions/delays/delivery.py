@@ -4,12 +4,12 @@
 2. It commits a *plan* to the delay topic's log: these records are the batches number m to n.
 3. It sends the batches, until the target's leader has committed them. That leader appends no batch
    whose number is not above its log's mark.
-4. The next note says that they are done. Usually that is the plan of the next step.
+4. The next control entry says that they are done. Usually that is the plan of the next step.
 
 A new leader finds the last plan in the log, and sends the same records with the same numbers. So
-it does not matter whose call arrives, or how often. Cancellations are notes of the same log: one
-before the plan takes its record out, and one after it is too late. A plan of which the target
-has certainly got nothing is withdrawn, so that its records can be cancelled again.
+it does not matter whose call arrives, or how often. Cancellations are control entries of the same
+log: one before the plan takes its record out, and one after it is too late. A plan of which the
+target has certainly got nothing is withdrawn, so that its records can be cancelled again.
 """
 
 from __future__ import annotations
@@ -20,10 +20,10 @@ from itertools import islice
 from typing import Final
 
 from metadata.settings.kinds import FILLING
-from partitions.delays import notes
+from partitions.delays import control_entries
+from partitions.delays.control_entries import DeliveryPlan, DeliveryStep, Refusal
 from partitions.delays.index import Due, DueIndex, Waiting
 from partitions.delays.moving import READ_RECORDS_MAX, read_kept
-from partitions.delays.notes import DeliveryPlan, DeliveryStep, Refusal
 from partitions.delays.packing import Packed, fitting, pack, pack_apart, whole_batches
 from partitions.delays.state import LeaderState
 from partitions.delays.targets import NotAppended, Target, Targets
@@ -43,7 +43,7 @@ STEP_BATCHES_MAX = threshold(200, tiny=(1, 2))
 GAP_US: Final = 20_000
 """The least time between the starts of two steps, unless records are left over."""
 CONCLUDE_US: Final = 200_000
-"""If no step follows within this time, a note says that the last one is done."""
+"""If no step follows within this time, a control entry says that the last one is done."""
 SLEEP_MAX_US: Final = 500_000
 """The wall clock may jump while records wait."""
 AGAIN_US: Final = 20_000
@@ -159,8 +159,8 @@ class Delivery:
             self._batches = await self._batches_of(plan, number)
         mark = await self._send(plan, self._batches) if self._batches else number
         if mark > number:
-            # Either another leader has gone on, and no note of this one is committed any more, or
-            # a forced recovery has taken entries from the delay topic's log.
+            # Either another leader has gone on, and no control entry of this one is committed any
+            # more, or a forced recovery has taken entries from the delay topic's log.
             await self._abandon(mark)
             return
         retried = _offsets_in(plan) if plan.is_retry else []
@@ -168,7 +168,7 @@ class Delivery:
             self.state.keep([], retried)
         self._sent(plan, sum([len(batch.offsets) for batch in self._batches.values()]))
         self._end_retries(dict.fromkeys(retried, ""))
-        if plan.refused:  # Their rows count from this note on.
+        if plan.refused:  # Their rows count from this control entry on.
             await self._commit(DeliveryStep(number, plan.after))
 
     # --- failures
@@ -202,7 +202,7 @@ class Delivery:
 
     async def _until_work(self) -> bool:
         """Wait until a record is due or has to be retried, and return whether one is due. If that
-        takes a while, a note says meanwhile that the last step is done."""
+        takes a while, a control entry says meanwhile that the last step is done."""
         while True:
             step, now_ms = self.state.step, self._reactor.wall_ms()
             next_ms = None if self._replica.state is FILLING else self._index.next_due_ms()
@@ -286,7 +286,9 @@ class Delivery:
         accepted, limit = [each for each in records if each.offset not in reasons], target.bytes_max
         is_apart = self.state.has_new_formats or not accepted
         batches = pack_apart(accepted, limit) if is_apart else [pack(accepted, limit)]
-        reasons = {at: text[: notes.REASON_CHARACTERS_MAX] for at, text in reasons.items()}
+        reasons = {
+            at: text[: control_entries.REASON_CHARACTERS_MAX] for at, text in reasons.items()
+        }
         for offsets, data in batches:
             if len(data) > limit:
                 text = f"the record needs {len(data)} bytes, and the target takes {limit}"
@@ -295,12 +297,14 @@ class Delivery:
 
     def _numbered(self, step: DeliveryStep, batches: list[Packed]) -> DeliveryStep:
         """Complete a step, and make these batches the ones to send."""
-        # The log may have lost all notes to retention, but its indices never begin anew.
+        # The log may have lost all control entries to retention, but its indices never begin anew.
         last = max(self.state.step.number, self._replica.log.last().index, *self._marks.values())
         self._batches, self._may_have_arrived = dict(enumerate(batches, last + 1)), False
         plan = step.plan
         if plan is not None and self.state.has_new_formats:
-            plan = plan._replace(layout=notes.encode_layout([each.offsets for each in batches]))
+            plan = plan._replace(
+                layout=control_entries.encode_layout([each.offsets for each in batches])
+            )
         return DeliveryStep(last + max(1, len(batches)), step.done, plan)
 
     def _refuse(self, refused: list[Refusal], accepted: list[int]) -> None:
@@ -369,7 +373,7 @@ class Delivery:
         refused = set(plan.refused)
         layout = [[offset for offset in records if offset not in refused]]
         if plan.layout is not None:
-            layout = notes.decode_layout(plan.layout)
+            layout = control_entries.decode_layout(plan.layout)
         bytes_max = self._targets.bytes_max(plan.group)
         return {
             number: pack(left, bytes_max)
@@ -404,5 +408,5 @@ class Delivery:
 
 
 def _offsets_in(plan: DeliveryPlan) -> list[int]:
-    batches = [] if plan.layout is None else notes.decode_layout(plan.layout)
+    batches = [] if plan.layout is None else control_entries.decode_layout(plan.layout)
     return [offset for batch in batches for offset in batch]

@@ -1,9 +1,9 @@
 """The records that the target has refused, which a delay topic keeps until they are retried or
 dropped.
 
-Each has a row in one of several notes, the *pages*, and a change writes only the pages that it
-concerns. A row is written before the plan that leaves its record out. That plan may be lost or
-withdrawn, so the row only counts when the delay topic's progress has passed the record.
+Each has a row in one of several control entries, the *pages*, and a change writes only the pages
+that it concerns. A row is written before the plan that leaves its record out. That plan may be lost
+or withdrawn, so the row only counts when the delay topic's progress has passed the record.
 """
 
 from __future__ import annotations
@@ -12,8 +12,8 @@ from collections.abc import Callable, Iterable, Mapping
 from heapq import nsmallest
 from typing import Final
 
-from partitions.delays import notes
-from partitions.delays.notes import Refusal
+from partitions.delays import control_entries
+from partitions.delays.control_entries import Refusal
 from partitions.delays.progress import LAST_KEY, DeliveryProgress
 from raftlog.thresholds import threshold
 
@@ -37,8 +37,10 @@ class KeptRecords:
         self._pages: dict[int, dict[int, Refusal]] = {}
         self._page_of: dict[int, int] = {}
         self._log_start = 0
-        for kind in notes.KEPT_KINDS:
-            page = {row.offset: row for row in notes.decode_kept(kind, committed.get(kind))}
+        for kind in control_entries.KEPT_KINDS:
+            page = {
+                row.offset: row for row in control_entries.decode_kept(kind, committed.get(kind))
+            }
             self._pages[kind] = page
             self._page_of |= dict.fromkeys(page, kind)
             self.undecided |= page
@@ -61,10 +63,10 @@ class KeptRecords:
     def change(self, stored: Iterable[Refusal] = (), removed: Iterable[int] = ()) -> None:
         """Add, replace and remove rows. Raises KafkaError, maybe after some pages were written."""
         changes: dict[int, dict[int, Refusal | None]] = {}
-        former, free = self._pages[notes.REFUSED], self._page_with_space()
+        former, free = self._pages[control_entries.REFUSED], self._page_with_space()
         stored, removed = list(stored), list(removed)
         if former and (stored or removed):
-            self._replace_former_note(free)
+            self._replace_former_entry(free)
         for row in stored:
             kind = self._page_of.get(row.offset, free)
             if self._pages[kind].get(row.offset) != row:
@@ -76,19 +78,20 @@ class KeptRecords:
             self._change_page(kind, changed)
 
     def _page_with_space(self) -> int:
-        return min(notes.KEPT_PAGES, key=lambda kind: len(self._pages[kind]) // PAGE_ROWS)
+        return min(control_entries.KEPT_PAGES, key=lambda kind: len(self._pages[kind]) // PAGE_ROWS)
 
-    def _replace_former_note(self, kind: int) -> None:
-        """Release 857b1237 has named its latest refusals in a note that has no space for more."""
-        former = self._pages[notes.REFUSED].items()
-        rows = {at: row for at, row in former if self._page_of.get(at) == notes.REFUSED}
+    def _replace_former_entry(self, kind: int) -> None:
+        """Release 857b1237 has named its latest refusals in a control entry that has no space for
+        more."""
+        former = self._pages[control_entries.REFUSED].items()
+        rows = {at: row for at, row in former if self._page_of.get(at) == control_entries.REFUSED}
         self._change_page(kind, rows)
-        self._write(notes.REFUSED, notes.NO_REFUSALS)
-        self._pages[notes.REFUSED] = {}
+        self._write(control_entries.REFUSED, control_entries.NO_REFUSALS)
+        self._pages[control_entries.REFUSED] = {}
 
     def _change_page(self, kind: int, changed: Mapping[int, Refusal | None]) -> None:
         page = {at: row for at, row in {**self._pages[kind], **changed}.items() if row is not None}
-        self._write(kind, notes.encode_kept(page.values()))
+        self._write(kind, control_entries.encode_kept(page.values()))
         self._pages[kind] = page
         for offset, row in changed.items():
             rows = self.rows if offset in self.rows else self.undecided
@@ -99,17 +102,19 @@ class KeptRecords:
 
 
 class FirstKept:
-    """Finds for any replica where its committed notes make retention stop."""
+    """Finds for any replica where its committed control entries make retention stop."""
 
     def __init__(self) -> None:
         self._found: dict[int, tuple[bytes, int | None]] = {}
 
     def offset(self, committed: Mapping[int, bytes], log_start: int, limit: int) -> int:
         """Return the first offset at which a kept record is stored, or `limit` if that is less."""
-        for kind in committed.keys() & notes.KEPT_KINDS:
-            note, first = self._found.get(kind, (None, None))
-            if note is not committed[kind] or (first is not None and first < log_start):
-                offsets = [row.stored_at for row in notes.decode_kept(kind, committed[kind])]
+        for kind in committed.keys() & control_entries.KEPT_KINDS:
+            entry, first = self._found.get(kind, (None, None))
+            if entry is not committed[kind] or (first is not None and first < log_start):
+                offsets = [
+                    row.stored_at for row in control_entries.decode_kept(kind, committed[kind])
+                ]
                 first = min([each for each in offsets if each >= log_start], default=None)
                 self._found[kind] = committed[kind], first
             if first is not None:

@@ -13,8 +13,8 @@ from typing import Final
 
 from metadata.settings.kinds import Writer
 from partitions.delays.batches import stamp_kept
+from partitions.delays.control_entries import Refusal
 from partitions.delays.index import DueIndex, Waiting
-from partitions.delays.notes import Refusal
 from partitions.delays.packing import pack
 from partitions.delays.state import LeaderState
 from partitions.errors import KafkaError

@@ -191,9 +191,12 @@ class DelayPartition:
     def kept_from(self) -> int:
         log = self.replica.log
         if 0 < log.states.controls.first_index <= self._opened_at:
-            return 0  # The index's files may be ahead of the notes that name kept records.
+            # The index's files may be ahead of the control entries that name kept records.
+            return 0
         self._refresh(self._find_first_waiting)
-        first = self._first_kept.offset(log.states.notes, log.log_start_offset, self._first_waiting)
+        first = self._first_kept.offset(
+            log.states.state_controls, log.log_start_offset, self._first_waiting
+        )
         if first < self._first_waiting and (delivery := self.delivery) is not None:
             self._make_way(delivery.state, first)
         return first

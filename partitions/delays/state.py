@@ -1,7 +1,8 @@
 """The state of a delay topic's partition as its leader changes it: steps, cancellations, kept
 records.
 
-A note counts here from its proposal on, because whatever depends on it is committed after it.
+A control entry counts here from its proposal on, because whatever depends on it is committed after
+it.
 """
 
 from __future__ import annotations
@@ -11,10 +12,10 @@ from functools import partial
 
 from metadata.cluster.feature_levels import DELAY_TOPIC_STATE
 from metadata.settings.kinds import FILLING
-from partitions.delays import notes
+from partitions.delays import control_entries
 from partitions.delays.cancellations import CANCELLED_MAX, FORMER_CANCELLED_MAX, CancellationWriter
+from partitions.delays.control_entries import DeliveryStep, Refusal
 from partitions.delays.kept import ROWS_MAX, KeptRecords
-from partitions.delays.notes import DeliveryStep, Refusal
 from partitions.delays.progress import STORED_STEPS_MAX, DeliveryProgress
 from partitions.delays.waiting import WaitingRecords
 from partitions.errors import ErrorCode, KafkaError
@@ -28,10 +29,10 @@ class LeaderState:
     def __init__(
         self, *, replica: PartitionReplica, waiting: WaitingRecords, level: Callable[[], int]
     ) -> None:
-        """All notes of the replica's log must be committed and applied."""
-        committed = replica.log.states.notes
+        """All control entries of the replica's log must be committed and applied."""
+        committed = replica.log.states.state_controls
         self.replica = replica
-        self.step = notes.decode_step(committed.get(notes.STEP))
+        self.step = control_entries.decode_step(committed.get(control_entries.STEP))
         self._epoch = replica.leader_epoch
         self._waiting = waiting
         self._level = level
@@ -42,7 +43,7 @@ class LeaderState:
         self._cancellation_writer = CancellationWriter(committed, self.is_cancelled)
         self._uncommitted = 0
         self._after_last: list[Callable[[bool], None]] = []
-        """These are called with the outcome of the note that was proposed last."""
+        """These are called with the outcome of the control entry that was proposed last."""
 
     @property
     def is_current(self) -> bool:
@@ -72,9 +73,9 @@ class LeaderState:
 
     # --- writing
 
-    def _write(self, kind: int, note: bytes) -> None:
+    def _write(self, kind: int, entry: bytes) -> None:
         callbacks: list[Callable[[bool], None]] = []
-        self.replica.write_note(kind, note, partial(self._written, callbacks))
+        self.replica.write_state_control(kind, entry, partial(self._written, callbacks))
         self._uncommitted += 1
         self._after_last = callbacks
 
@@ -98,8 +99,8 @@ class LeaderState:
             raise _deposed()
 
     def write_step(self, step: DeliveryStep) -> None:
-        """Propose the note that says how far the delay topic is."""
-        self._write(notes.STEP, notes.encode_step(step))
+        """Propose the control entry that says how far the delay topic is."""
+        self._write(control_entries.STEP, control_entries.encode_step(step))
         self.step = step
 
     # --- cancelling
@@ -149,7 +150,10 @@ class LeaderState:
             self._cancellation_writer.add(new, self._write)
         else:
             rows = known.passed | known.due_by_offset | self._cancelling | new
-            self._write(notes.CANCELLED, notes.encode_cancelled(notes.CANCELLED, rows))
+            self._write(
+                control_entries.CANCELLED,
+                control_entries.encode_cancelled(control_entries.CANCELLED, rows),
+            )
         self._cancelling |= new
 
     # --- refused records

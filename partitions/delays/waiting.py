@@ -12,7 +12,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from typing import Final, NamedTuple
 
-from partitions.delays import notes
+from partitions.delays import control_entries
 from partitions.delays.cancellations import Cancellations
 from partitions.delays.index import DueIndex, Waiting
 from partitions.delays.index.log_reader import LogReader
@@ -55,10 +55,10 @@ class WaitingRecords:
     def __init__(self, replica: PartitionReplica, index: DueIndex) -> None:
         self.cancellations = Cancellations()
         self.done = NO_PROGRESS
-        """The committed notes and the log's start say that these records are done."""
+        """The committed control entries and the log's start say that these records are done."""
         self._replica = replica
         self._index = index
-        self._step_note: bytes | None = None
+        self._step_entry: bytes | None = None
         self._times: dict[int, int] = {}
         """These are the due times of the records that `due_ms` has read last."""
         self._held: list[Key] = []
@@ -68,19 +68,19 @@ class WaitingRecords:
         """The transactions that were open then have these first offsets."""
 
     def follow(self) -> None:
-        """Take the notes that were committed since the last call."""
+        """Take the control entries that were committed since the last call."""
         log = self._replica.log
-        note = log.states.notes.get(notes.STEP)
-        if note is not self._step_note:
-            done = notes.decode_step(note).done
+        entry = log.states.state_controls.get(control_entries.STEP)
+        if entry is not self._step_entry:
+            done = control_entries.decode_step(entry).done
             self._index.advance(done)
-            self._step_note, self.done = note, self.done.union(done)
+            self._step_entry, self.done = entry, self.done.union(done)
         self.done = self.done.with_step(log.log_start_offset, LAST_KEY)
-        self.cancellations.follow(log.states.notes, self.done)
+        self.cancellations.follow(log.states.state_controls, self.done)
 
     @property
     def _delivered(self) -> DeliveryProgress:
-        """The leader knows that a step is done before a note says so."""
+        """The leader knows that a step is done before a control entry says so."""
         return self.done.union(self._index.progress)
 
     def count(self, now_ms: int) -> Backlog | None:

@@ -114,10 +114,10 @@ def survey(remains: Remains, copy: Copy, known: RecoveredGroup, bucket: Bucket) 
     """Read everything, and change nothing. Raises Misconfigured if it must not be salvaged."""
     start, markers = remains.manifest.meta.position, LostMarkers(remains)
     term, end = start.term, start.offset
-    notes: list[Gap | Fetched] = []
+    non_batches: list[Gap | Fetched] = []
     for segment in remains.manifest.segments:
         items = filled(remains.compacted(segment), remains, bucket)
-        notes += [item for item in items if not isinstance(item, Batch)]
+        non_batches += [item for item in items if not isinstance(item, Batch)]
     for item in filled(remains.batches(), remains, bucket):
         if isinstance(item, Batch):
             markers.batch(item)
@@ -125,19 +125,19 @@ def survey(remains: Remains, copy: Copy, known: RecoveredGroup, bucket: Bucket) 
             continue
         if isinstance(item, Gap):
             markers.gap(item)
-        notes.append(item)
+        non_batches.append(item)
         end = item.end
     if remains.manifest.tier.end > end:
         raise Misconfigured(AHEAD_OF_ITS_LOG)
     last = LogPosition(remains.last_index, term, end)
     originals = _originals(copy.group, known)
     aborts = markers.aborts(end)
-    lost = [*[each for each in notes if isinstance(each, Gap)], *markers.replaced]
+    lost = [*[each for each in non_batches if isinstance(each, Gap)], *markers.replaced]
     return Salvage(
         copy._replace(settled=start, last=last, configuration=remains.configuration),
         originals,
         tuple(sorted(lost, key=lambda gap: gap[:2])),
-        tuple([each for each in notes if isinstance(each, Fetched)]),
+        tuple([each for each in non_batches if isinstance(each, Fetched)]),
         tuple(aborts),
         0 if remains.path == originals else remains.size_bytes,
         tuple(markers.replaced),

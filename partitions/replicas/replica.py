@@ -64,9 +64,9 @@ from partitions.storage.remote.objects import Upload
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.storage.remote.tier import DropRemote, LocalTrim, Uploaded
 from partitions.storage.states.controls import (
-    Note,
+    StateControl,
     encode_clock,
-    encode_note,
+    encode_state_control,
     encode_tiering,
     encode_trim,
 )
@@ -301,14 +301,16 @@ class PartitionReplica:
         self._answer_when_committed(self.last_batch_of(producer_id) + 1, wanted, outcome, on_done)
         return max(last_sequence, numbers[-1])
 
-    def write_note(self, kind: int, data: bytes, on_done: Callable[[bool], None] | None) -> None:
-        """Propose a note. `on_done` runs once, later: True if it is committed. Raises
+    def write_state_control(
+        self, kind: int, data: bytes, on_done: Callable[[bool], None] | None
+    ) -> None:
+        """Propose a control entry. `on_done` runs once, later: True if it is committed. Raises
         KafkaError."""
         self._check_leader()
         if self._guard.low and not self._guard.has_space_to_roll():
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "the disk of its leader is full")
         done = None if on_done is None else partial(_tell_if_done, on_done)
-        self._propose(EntryKind.CONTROL, 0, encode_note(Note(kind, data)), done)
+        self._propose(EntryKind.CONTROL, 0, encode_state_control(StateControl(kind, data)), done)
 
     def append_imported(
         self, batches: Sequence[bytearray], on_done: OnAppend, writer: Writer = Writer.COPIER

@@ -4,7 +4,7 @@ A confirmed leader has all that its predecessors have committed, and they only u
 what is committed. So a folder with anything that the log lacks is from another history: the brokers
 run on a stale copy of their directories, a recovery was forced, or a clone uses the same bucket.
 The folder may then have the last copy of those records. The leader stops, until an operator gives
-them up. It leaves a note, which keeps the folder if the topic is deleted.
+them up. It leaves a marker, which keeps the folder if the topic is deleted.
 
 A leader claims the folder with a manifest above all others, and looks for a higher one before each
 manifest and each removal. If there is one, and it still leads, another cluster writes there, which
@@ -44,7 +44,7 @@ log = get_logger()
 RANDOM_BITS: Final = 16
 """A serial is the commit index, and then these. Copies of one log have the same terms and indexes,
 and must not write the same keys."""
-_NOTE: Final = (
+_MARKER_TEXT: Final = (
     b"A broker has found records in this partition's folder that its log lacks, or another cluster "
     b"that writes there. While this object exists, deleting the topic leaves the folder.\n"
 )
@@ -99,7 +99,7 @@ class Claim:
         self._writer = writer
         self._around = around
         self._leads = leads
-        self._has_note = False
+        self._has_marker = False
 
     async def confirm(self) -> bool:
         """Was this the leader at a moment after the call? Then no successor has written before."""
@@ -132,19 +132,21 @@ class Claim:
         self.discards &= stop is None
         if not self._around.ownership.may_write:
             return False  # after a start, the stop is shown before anything can be written
-        if (stop is not None or is_overtaken) and not self._has_note:
-            put = partial(self._around.store.put, keep_key(self._prefix), BytesContent(_NOTE))
+        if (stop is not None or is_overtaken) and not self._has_marker:
+            put = partial(
+                self._around.store.put, keep_key(self._prefix), BytesContent(_MARKER_TEXT)
+            )
             await Call[None](put)
-            self._has_note = True
+            self._has_marker = True
         if stop is None:
             self._writer.rise_above(found.head, contested=is_overtaken)
             self.is_held = True
         return self.is_held
 
     @property
-    def lacks_note(self) -> bool:
-        """Is the leader stopped, and has it yet to leave its note?"""
-        return self.stop is not None and not self._has_note
+    def lacks_marker(self) -> bool:
+        """Is the leader stopped, and has it yet to leave its marker?"""
+        return self.stop is not None and not self._has_marker
 
     async def holds(self) -> bool:
         """Look again. The claim is lost if there is a higher manifest."""
@@ -160,8 +162,8 @@ class Claim:
         return around.reactor.now_us() >= self._accepted_us + wait_us
 
     def discarded(self) -> None:
-        """The other history's objects and the note are removed."""
-        self.discards = self._has_note = False
+        """The other history's objects and the marker are removed."""
+        self.discards = self._has_marker = False
         self.accepted = ""
 
     async def _list(self, after: str) -> _Found:

@@ -7,7 +7,7 @@ controller does no harm.
 Uploads may arrive after the deletion: late ones, and those of a broker that has not heard of it. So
 the topic is only forgotten when its folder has stayed empty for a while, with no broker fenced.
 
-Objects that no broker has written stay. So does the whole folder if a leader has left its note
+Objects that no broker has written stay. So does the whole folder if a leader has left its marker
 there (`claim`), and nothing is removed while a restore copies from it.
 """
 
@@ -87,9 +87,9 @@ class DeletedTopic:
         return partition.isdigit() and bool(parse_key(key) or parse_head(key))
 
     async def _is_kept(self) -> bool:
-        notes = f"{self._prefix}/{KEEP}"
-        keys, _ = await page_of(self._around.store, self._prefix, notes)
-        is_kept = any(key.startswith(notes) for key in keys)
+        markers = f"{self._prefix}/{KEEP}"
+        keys, _ = await page_of(self._around.store, self._prefix, markers)
+        is_kept = any(key.startswith(markers) for key in keys)
         if is_kept:
             log.warning(
                 "the objects of a deleted topic are kept, since they may be another history's",

@@ -161,7 +161,7 @@ class TierLeader:
             if self._is_sweep_due():
                 self._swept()
                 self._manifests.want()
-            elif self.claim.lacks_note and self._around.ownership.may_write:
+            elif self.claim.lacks_marker and self._around.ownership.may_write:
                 self._manifests.want()
             return
         is_outdated = self._is_off == self._is_wanted() or self._description() != self._described

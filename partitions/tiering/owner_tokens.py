@@ -16,7 +16,9 @@ from partitions.storage.remote.folders import OWNER_FOLDER, cluster_prefix
 from raftlog.tasks import Call
 
 _NAME: Final = re.compile(r"([0-9]{10})-([0-9]{18})-([0-9a-f]{32})")
-_NOTE: Final = b"Only the cluster that knows the highest name in this folder changes objects.\n"
+_TOKEN_TEXT: Final = (
+    b"Only the cluster that knows the highest name in this folder changes objects.\n"
+)
 
 
 class Token(NamedTuple):
@@ -69,7 +71,7 @@ async def _newest_after(store: ObjectStore, folder: str, after: str) -> Stored:
 
 async def store_token(store: ObjectStore, folder: str, token: Token) -> None:
     """Raises ObjectStoreError."""
-    await Call[None](partial(store.put, _key(folder, token), BytesContent(_NOTE)))
+    await Call[None](partial(store.put, _key(folder, token), BytesContent(_TOKEN_TEXT)))
 
 
 async def remove_tokens_below(store: ObjectStore, folder: str, kept: Token) -> None:

@@ -82,8 +82,9 @@ class Engine:
         self.on_rewound: Callable[[int], None] = lambda group: None
         """Gets a group that is durably offline with `Cause.REWOUND`; see `restart_group`."""
         self.before_group_commit: Callable[[bool], None] = lambda is_election: None
-        """May set notes of the write-ahead log. It is called before each group commit that has more
-        than records of partitions, and before the others once in a heartbeat interval."""
+        """May set control records of the write-ahead log. It is called before each group commit
+        that has more than records of partitions, and before the others once in a heartbeat
+        interval."""
         self.has_voted = False
         """Whether this process has voted in a group that has other voters."""
         self._noted_beat = -1

@@ -80,7 +80,7 @@ class RecordKind(IntEnum):
     """The replica is out of service; term = the `Cause`; payload = a text; flag: index = last."""
     REFERENCE = 9
     """Like ENTRY, but payload = a `Reference` to the entry's. Earlier releases refuse the log."""
-    NOTE = 10
+    CONTROL = 10
     """Belongs to no group: index = its key, payload = its value. Earlier releases refuse the
     log."""
 

@@ -43,7 +43,7 @@ class ScannedGroups:
         self.groups: dict[int, ScannedGroup] = {}
         self.cuts: dict[int, Cuts] = {}
         self.ordinal = 0
-        self.notes: dict[int, bytes] = {}
+        self.control_records: dict[int, bytes] = {}
         self.missing: dict[int, dict[int, bytes | None]] = {}
         """The references whose payload was not found, by group and index; None for a torn one."""
 
@@ -52,9 +52,9 @@ class ScannedGroups:
         number = found.header.round
         for row in found.rows():
             self.ordinal += 1
-            if row.kind == RecordKind.NOTE:
+            if row.kind == RecordKind.CONTROL:
                 value = segment.file.pread(row.length, row.position) if row.length else b""
-                self.notes[row.index] = bytes(value)
+                self.control_records[row.index] = bytes(value)
                 continue
             scanned = self.groups.get(row.group)
             if scanned is None:

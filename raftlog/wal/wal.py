@@ -120,9 +120,9 @@ class Wal:
         self._payload_bytes = 0
         self._staged_last: dict[int, int] = {}
         self._changes: list[PendingChange] = []
-        self.notes = opening.scanned_groups.notes
-        """The values of `set_note`, by key. Read only."""
-        self._due_notes: set[int] = set()
+        self.control_records = opening.scanned_groups.control_records
+        """The values of `set_control_record`, by key. Read only."""
+        self._due_controls: set[int] = set()
         self.references = ReferencedFiles()
         self.kept = KeptEntries(fs, directory)
         self._run_all = run_all
@@ -244,20 +244,20 @@ class Wal:
         state.hard_state = hard_state
         self._stage_hard_state(state)
 
-    def set_note(self, key: int, value: bytes) -> None:
+    def set_control_record(self, key: int, value: bytes) -> None:
         """Keep a small value that belongs to no group. It is written with the next group commit,
-        but does not cause one. Releases up to feature level 9 refuse a log with notes."""
-        self.notes[key] = value
-        self._due_notes.add(key)
+        but does not cause one. Releases up to feature level 9 refuse a log with control records."""
+        self.control_records[key] = value
+        self._due_controls.add(key)
 
-    def _stage_notes(self) -> None:
+    def _stage_controls(self) -> None:
         """They come first, because `recycle` relies on the very next group commit having them."""
-        for key in sorted(self._due_notes):
-            value = self.notes[key]
-            self._rows.insert(0, _pack_row(RecordKind.NOTE, 0, 0, len(value), 0, key, 0, 0, 0))
+        for key in sorted(self._due_controls):
+            value = self.control_records[key]
+            self._rows.insert(0, _pack_row(RecordKind.CONTROL, 0, 0, len(value), 0, key, 0, 0, 0))
             self._payloads.insert(0, value)
             self._payload_bytes += len(value)
-        self._due_notes.clear()
+        self._due_controls.clear()
 
     def stage_empty_round(self) -> None:
         """Write the next group commit even if it is empty: its sync shows the disk's speed."""
@@ -548,8 +548,8 @@ class Wal:
             raise self._failed
         if not self._rows and not self._owed:
             return 0
-        if self._due_notes:
-            self._stage_notes()
+        if self._due_controls:
+            self._stage_controls()
         return self._write(0)
 
     def _write(self, flags: int) -> int:
@@ -863,7 +863,7 @@ class Wal:
         if segment is None:
             return False
         self._spares.retire(segment, self._last_round + 1)
-        self._due_notes.update(self.notes)
+        self._due_controls.update(self.control_records)
         self._owed = True
         return True
 
@@ -951,7 +951,7 @@ class Wal:
         """
         try:
             if clean and self._failed is None:
-                self._owed = self._owed or bool(self._due_notes)
+                self._owed = self._owed or bool(self._due_controls)
                 self.write_round()
                 last = self._last_round
                 self.sync_job()()

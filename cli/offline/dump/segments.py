@@ -14,7 +14,7 @@ from partitions.records.header import HEADER_BYTES, LENGTH_PREFIX_BYTES, MAGIC, 
 from partitions.storage import sidecar
 from partitions.storage.offset_index import POINT_BYTES
 from partitions.storage.remote.tier import Uploaded
-from partitions.storage.states.controls import Note, decode_control
+from partitions.storage.states.controls import StateControl, decode_control
 from partitions.storage.tables import catalog
 from partitions.storage.tables.pages import PAGE
 from raftlog.core.membership import decode_configuration
@@ -181,7 +181,7 @@ def zero_body(kind: EntryKind, payload: bytes) -> Any:
         if isinstance(control, Uploaded):
             uploaded = [each._asdict() for each in control.segments]
             return {"log_start": control.log_start, "uploaded": uploaded}
-        if isinstance(control, Note):
+        if isinstance(control, StateControl):
             return {"note": control.kind, "data": control.data.hex()}
         return control._asdict()
     return None

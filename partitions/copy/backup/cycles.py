@@ -30,12 +30,12 @@ class BackupCycles:
         self._repository = repository
         self._log = DecisionLog(repository)
         self._cluster_id: str | None = None
-        self._notes: list[str] = []
+        self._markers: list[str] = []
 
     async def announce(self, cluster_id: str) -> None:
         """Find the newest recovery point, and take a higher number than all cycles so far."""
         newest = self.key if layout.number_of(self.key) else await self._newest()
-        notes, keys = await self._since(layout.number_of(newest))
+        markers, keys = await self._since(layout.number_of(newest))
         self.decided = await self._log.read()
         is_gone = layout.number_of(self.key) and self.key not in keys
         if is_gone and self.key >= self.decided.oldest_point:
@@ -47,17 +47,18 @@ class BackupCycles:
         if newest != self.key:
             await self._build_on(newest)
         await self.claim(cluster_id)
-        self.number = 1 + max(map(layout.number_of, [*notes, newest, self.decided.oldest_point]))
-        self._notes = [*self._notes[-1:], layout.announcement_key(self.number)]
-        await self._repository.put(self._notes[-1], b"")
+        self.number = 1 + max(map(layout.number_of, [*markers, newest, self.decided.oldest_point]))
+        self._markers = [*self._markers[-1:], layout.announcement_key(self.number)]
+        await self._repository.put(self._markers[-1], b"")
 
     async def _newest(self) -> str:
         return max(await self._repository.newest_points(1), default="")
 
     async def _since(self, number: int) -> tuple[Packed[str], list[str]]:
-        """List the notes and the points from a cycle on. A note stays until its point is there."""
-        notes = await self._repository.notes(number)
-        return notes, [each.key for each in await self._repository.points(number or 1)]
+        """List the markers and the points from a cycle on. A marker stays until its point is
+        there."""
+        markers = await self._repository.markers(number)
+        return markers, [each.key for each in await self._repository.points(number or 1)]
 
     def _forget(self, reason: str) -> None:
         self.damage.append(f"{reason}, so what the backup lacks is copied again")
@@ -110,8 +111,8 @@ class BackupCycles:
             raise Outdated(self.damage[-1])
         await self._repository.put(key, data)
         self.key, self.point = key, point
-        notes, self._notes = [*self._notes, layout.draft_key(key)], []
-        await self._repository.discard(notes)
+        markers, self._markers = [*self._markers, layout.draft_key(key)], []
+        await self._repository.discard(markers)
 
     def _check(self, key: str, point: Point, decided: Decisions) -> None:
         if decided.full_generations != self.decided.full_generations:
@@ -133,6 +134,6 @@ class BackupCycles:
             layout.name_of(partition): copy.generation for _, partition, copy, _ in copies
         }
         await self._log.publish(Decisions(full_point=self.key, full_generations=generations))
-        notes, keys = await self._since(self.number)
+        markers, keys = await self._since(self.number)
         own = {self.key, layout.draft_key(self.key), layout.announcement_key(self.number)}
-        return own.issuperset([*notes, *keys])
+        return own.issuperset([*markers, *keys])

@@ -54,7 +54,7 @@ _SEGMENT: Final = re.compile(
 )
 _FILE: Final = re.compile(rf"{FILES}/(?:\d{{15}}|v2/[\d/]{{13}}\d{{12}})_[a-z]+_[0-9a-f]{{8}}")
 _DECISION: Final = re.compile(rf"{DECISIONS}/\d{{12}}_[0-9a-f]{{8}}\.json\.gz")
-_NOTE: Final = re.compile(rf"{CYCLES}/\d{{12}}(?:_\d+|(_\d{{15}}_[0-9a-f]{{8}}\.json\.gz))?")
+_MARKER: Final = re.compile(rf"{CYCLES}/\d{{12}}(?:_\d+|(_\d{{15}}_[0-9a-f]{{8}}\.json\.gz))?")
 
 
 class Copy(Struct, frozen=True, array_like=True):
@@ -186,29 +186,29 @@ def cycle_prefix(folder: str, number: int) -> str:
 
 
 def number_of(key: str) -> int:
-    """Return the number in the key of a point, a file, a note or a decision; 0 in version 1."""
+    """Return the number in the key of a point, a file, a marker or a decision; 0 in version 1."""
     digits = key.rpartition("/")[2].partition("_")[0]
     return int(digits) if len(digits) == 12 else 0
 
 
 def announcement_key(number: int) -> str:
-    """Return the key of the note that a cycle with this number has begun."""
+    """Return the key of the marker which says that a cycle with this number has begun."""
     return f"{CYCLES}/{number:012}"
 
 
 def draft_key(point_key: str) -> str:
-    """Return the key of the note with a recovery point that is about to be written."""
+    """Return the key of the marker with a recovery point that is about to be written."""
     return f"{CYCLES}/{point_key.rpartition('/')[2]}"
 
 
-def is_note(key: str) -> bool:
+def is_marker(key: str) -> bool:
     """Is it the key of an announcement or of a draft?"""
-    return _NOTE.fullmatch(key) is not None
+    return _MARKER.fullmatch(key) is not None
 
 
 def point_of_draft(key: str) -> str | None:
-    """Return the key of a draft's recovery point, and None for other notes."""
-    found = _NOTE.fullmatch(key)
+    """Return the key of a draft's recovery point, and None for other markers."""
+    found = _MARKER.fullmatch(key)
     return cycle_prefix(POINTS, number_of(key)) + found[1] if found and found[1] else None
 
 

@@ -98,11 +98,11 @@ class _Prune:
     async def run(self, before_ms: int | None, keep: int) -> Pruned:
         repository = self._repository
         decided = published = await self._log.read()
-        notes, points = await repository.notes(), await repository.points()
+        markers, points = await repository.markers(), await repository.points()
         oldest = await self._oldest_kept(points, decided, before_ms, keep)
         old = repository.packed(str, takewhile(oldest.key.__gt__, _keys(points)))
         kept, removed = _Needs(oldest.key), _Needs()
-        await self._read_drafts(kept, oldest.key, _without_points(notes, points))
+        await self._read_drafts(kept, oldest.key, _without_points(markers, points))
         await self._read_points(kept, oldest.key, _keys(points))
         await history.each_point(repository, old, removed.add)
         spare = repository.packed(ObjectInfo)
@@ -122,8 +122,8 @@ class _Prune:
             await repository.delete(old, self._on_denied)
             await repository.delete(_keys(_doomed(spare, decided, kept)), self._on_denied)
         if not self._dry_run:
-            with suppress(Unavailable):  # Notes do no harm if they stay.
-                finished = _finished(notes, points, published.oldest_point)
+            with suppress(Unavailable):  # Markers do no harm if they stay.
+                finished = _finished(markers, points, published.oldest_point)
                 await repository.delete(finished, lambda key, error: None)
         count = size = 0
         for each in _doomed(spare, decided, kept):
@@ -197,7 +197,7 @@ class _Prune:
     async def _look_again(self, kept: _Needs, oldest_key: str, seen: Packed[ObjectInfo]) -> None:
         """The drafts come first, because one is only removed after its point is written."""
         await self._read_drafts(
-            kept, oldest_key, _without_points(await self._repository.notes(), seen)
+            kept, oldest_key, _without_points(await self._repository.markers(), seen)
         )
         now = await self._repository.points()
         await self._read_points(kept, oldest_key, _difference(_keys(now), _keys(seen)))
@@ -258,18 +258,18 @@ def _doomed(spare: Iterable[ObjectInfo], decided: Decisions, kept: _Needs) -> It
             yield each
 
 
-def _without_points(notes: Iterable[str], points: Iterable[ObjectInfo]) -> Iterator[str]:
+def _without_points(markers: Iterable[str], points: Iterable[ObjectInfo]) -> Iterator[str]:
     """Yield the keys of the recovery points that have a draft, and are not among these."""
-    return _difference(filter(None, map(layout.point_of_draft, notes)), _keys(points))
+    return _difference(filter(None, map(layout.point_of_draft, markers)), _keys(points))
 
 
-def _finished(notes: Packed[str], points: Packed[ObjectInfo], oldest_key: str) -> Iterator[str]:
-    """Yield the notes that tell nothing beyond what the points and the decisions do."""
-    pending = {key for key in _without_points(notes, points) if key >= oldest_key}
+def _finished(markers: Packed[str], points: Packed[ObjectInfo], oldest_key: str) -> Iterator[str]:
+    """Yield the markers that tell nothing beyond what the points and the decisions do."""
+    pending = {key for key in _without_points(markers, points) if key >= oldest_key}
     newest = layout.number_of(points[-1].key)
-    for note in notes:
-        if layout.number_of(note) <= newest and layout.point_of_draft(note) not in pending:
-            yield note
+    for marker in markers:
+        if layout.number_of(marker) <= newest and layout.point_of_draft(marker) not in pending:
+            yield marker
 
 
 def _keys(objects: Iterable[ObjectInfo]) -> Iterator[str]:

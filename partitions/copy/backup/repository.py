@@ -33,7 +33,7 @@ AT_ONCE: Final = 16
 PAUSES_S: Final = (0.2, 1.0, 3.0, 6.0)
 """Between the attempts of one request."""
 DISCARD_PAUSE_S: Final = 600.0
-"""After the store has not let a note be removed, that is not tried for this long."""
+"""After the store has not let a marker be removed, that is not tried for this long."""
 
 
 class Denied(Refused):
@@ -200,12 +200,12 @@ class Repository:
         except ObjectStoreError:
             self._discards_from_s = self.network.now_s() + DISCARD_PAUSE_S
 
-    async def notes(self, first: int = 0) -> Packed[str]:
+    async def markers(self, first: int = 0) -> Packed[str]:
         """Return the keys of the announcements and drafts, from the drafts of a cycle on."""
         found = self.packed(str)
         await self.each_page(
             layout.CYCLES,
-            lambda page: found.extend([each.key for each in page if layout.is_note(each.key)]),
+            lambda page: found.extend([each.key for each in page if layout.is_marker(each.key)]),
             layout.announcement_key(first),
         )
         return found

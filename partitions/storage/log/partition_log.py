@@ -113,7 +113,7 @@ class PartitionLog:
         self.files = files
         self.sync = SyncState(files, path)
         self.index_bytes: Callable[[], int] | None = None
-        """A delay topic tells the size of its index. Then its notes count for sizes as well."""
+        """A delay topic tells the size of its index. Then its control entries count too."""
         self._rolled_ms = 0
         """Time of the last `roll_after`."""
         self._adopt(loaded, 0)
@@ -244,7 +244,7 @@ class PartitionLog:
     @property
     @only_reads
     def size_bytes(self) -> int:
-        """Bytes of all batches on this disk, and of a delay topic's notes and index."""
+        """Bytes of all batches on this disk, and of a delay topic's control entries and index."""
         size = self._sealed_bytes + self._segments[-1].size + self.compacted.size_bytes
         return size if self.index_bytes is None else size + sum(self._delay_index_bytes().values())
 

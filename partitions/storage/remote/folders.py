@@ -39,8 +39,8 @@ def partition_of(prefix: str) -> tuple[bytes, int]:
 
 
 def keep_key(prefix: str) -> str:
-    """The note that a partition's folder must outlast its topic. It is in the topic's folder, and
-    in a listing after all partitions."""
+    """The marker which says that a partition's folder must outlast its topic. It is in the topic's
+    folder, and in a listing after all partitions."""
     topic, _, partition = prefix.rpartition("/")
     return f"{topic}/{KEEP}{partition}"
 

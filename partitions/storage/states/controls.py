@@ -2,8 +2,8 @@
 
 A trim moves the log start up to an offset: retention and DeleteRecords propose them. A clock entry
 has the leader's time (see `expiry`); it needs feature level 5. Three more kinds change the
-remote tier (`partitions.storage.remote.tier`), and need feature level 7. A note has the
-state of a delay topic (`partitions.delays.notes`), and needs level 8.
+remote tier (`partitions.storage.remote.tier`), and need feature level 7. A `StateControl` has the
+state of a delay topic (`partitions.delays.control_entries`), and needs level 8.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from raftlog.types import Buffer, Entry
 _TRIM = Struct(">BBQ")
 _CLOCK = Struct(">BBqQ")
 _VERSION = 1
-_TRIM_KIND, _CLOCK_KIND, _UPLOADED_KIND, _LOCAL_TRIM_KIND, _DROP_KIND, _NOTE_KIND = range(1, 7)
+_TRIM_KIND, _CLOCK_KIND, _UPLOADED_KIND, _LOCAL_TRIM_KIND, _DROP_KIND, _STATE_KIND = range(1, 7)
 CLOCK_SAMPLES_MAX = 64
 """Clock entries that are remembered until they expire."""
 
@@ -40,19 +40,19 @@ class Clock(NamedTuple):
     """Producers whose last batch is below this offset are forgotten."""
 
 
-class Note(NamedTuple):
-    """Data that the log keeps for a higher layer, until a later note of its kind replaces it."""
+class StateControl(NamedTuple):
+    """Data that the log keeps for a higher layer, until a later entry of its kind replaces it."""
 
     kind: int
     data: bytes
 
 
-Control = Trim | Clock | Note | TierControl
+Control = Trim | Clock | StateControl | TierControl
 
 
-def encode_note(note: Note) -> bytes:
-    """The payload of a note."""
-    return bytes((_VERSION, _NOTE_KIND, note.kind)) + note.data
+def encode_state_control(control: StateControl) -> bytes:
+    """The payload of a `StateControl`."""
+    return bytes((_VERSION, _STATE_KIND, control.kind)) + control.data
 
 
 def encode_trim(log_start_offset: int) -> bytes:
@@ -90,8 +90,8 @@ def decode_control(payload: Buffer) -> Control:
         return LocalTrim(_TRIM.unpack(payload)[2])
     if head == (_TRIM.size, _VERSION, _DROP_KIND):
         return DropRemote(_TRIM.unpack(payload)[2])
-    if head[1:] == (_VERSION, _NOTE_KIND) and len(payload) > 2:
-        return Note(payload[2], bytes(payload[3:]))
+    if head[1:] == (_VERSION, _STATE_KIND) and len(payload) > 2:
+        return StateControl(payload[2], bytes(payload[3:]))
     if head[1:] == (_VERSION, _UPLOADED_KIND):
         try:
             segments = decode_page(bytes(payload[_TRIM.size :]))
@@ -106,9 +106,9 @@ def spent_controls(controls: Sequence[tuple[int, int, Buffer]]) -> set[int]:
     again, because the others have the same effect. Those about the remote tier are needed
     until a manifest has theirs."""
     controls = [each for each in controls if not is_tiering(each[2])]
-    notes = {payload[2]: index for index, _, payload in controls if payload[1] == _NOTE_KIND}
+    states = {payload[2]: index for index, _, payload in controls if payload[1] == _STATE_KIND}
     found = [
-        (at, base, decode_control(data)) for at, base, data in controls if data[1] != _NOTE_KIND
+        (at, base, decode_control(data)) for at, base, data in controls if data[1] != _STATE_KIND
     ]
     trims = [(each.log_start, index) for index, _, each in found if isinstance(each, Trim)]
     clocks = [(each.expired_below, at, base) for at, base, each in found if isinstance(each, Clock)]
@@ -118,7 +118,7 @@ def spent_controls(controls: Sequence[tuple[int, int, Buffer]]) -> set[int]:
         max(trims, default=(0, 0))[1],
         expiring,
         *samples[-CLOCK_SAMPLES_MAX:],
-        *notes.values(),
+        *states.values(),
     }
     return {index for index, _, _ in controls} - needed
 

@@ -9,7 +9,7 @@ from partitions.records import BatchHeader
 from partitions.records.header import CONTROL, TRANSACTIONAL
 from partitions.storage.config import LogConfig
 from partitions.storage.remote.tier import TierControl
-from partitions.storage.states.controls import Clock, Note, PendingControls, Trim
+from partitions.storage.states.controls import Clock, PendingControls, StateControl, Trim
 from partitions.storage.states.expiry import ClockSample, ProducerExpiry
 from partitions.storage.states.producers import ProducerState, ProducerTable
 from partitions.storage.states.transactions import (
@@ -38,8 +38,8 @@ class LogStates:
     __slots__ = (
         "controls",
         "expiry",
-        "notes",
         "producers",
+        "state_controls",
         "transactions",
     )
 
@@ -48,8 +48,8 @@ class LogStates:
         self.producers = ProducerTable(config.producers_max)
         self.expiry = ProducerExpiry()
         self.controls = PendingControls()
-        self.notes: dict[int, bytes] = {}
-        """The latest committed note of each kind."""
+        self.state_controls: dict[int, bytes] = {}
+        """The latest committed control entry of each kind."""
 
     def batch_appended(self, header: BatchHeader, batch: Buffer) -> AbortedTransaction | None:
         """The log wrote a batch. Returns the transaction that it aborts."""
@@ -97,8 +97,8 @@ class LogStates:
             if isinstance(control, Clock):
                 self.expiry.committed(control, entry.base)
                 expired_below = max(expired_below, control.expired_below)
-            elif isinstance(control, Note):
-                self.notes[control.kind] = control.data
+            elif isinstance(control, StateControl):
+                self.state_controls[control.kind] = control.data
             else:
                 changes.append((entry.index, control))
         if expired_below:

@@ -1,10 +1,10 @@
 """Keeps a node's view of all `timelines`: it follows the peers, stores the view, and passes it on.
 
-The view has to be in every snapshot of the disk that has its consequences. So it is stored as notes
-of the write-ahead log, one for each node, which are refreshed before each group commit of an
-election. Under load only the peers' latest group commits change. These have one small note of their
-own, which is refreshed before each change of the metadata, and otherwise once in a heartbeat
-interval. Only a start writes a group commit just for notes.
+The view has to be in every snapshot of the disk that has its consequences. So it is stored as
+control records of the write-ahead log, one for each node, which are refreshed before each group
+commit of an election. Under load only the peers' latest group commits change. These have one small
+control record of their own, which is refreshed before each change of the metadata, and otherwise
+once in a heartbeat interval. Only a start writes a group commit just for control records.
 """
 
 from __future__ import annotations
@@ -22,18 +22,18 @@ from raftlog.wal.wal import Wal
 
 SEND_US: Final = 10_000_000
 """Apart from elections and new connections, changes are passed on so often."""
-_NO_NOTE: Final = b""
+_NO_RECORD: Final = b""
 _HEARD_KEY: Final = 1 << 32
-"""The keys of the other notes are node ids."""
+"""The keys of the other control records are node ids."""
 _HEARD: Final = Struct(">iqQ")
 """A node id, the incarnation of its process, and the last group commit that it has reported."""
 
 
 def forget_timelines(wal: Wal, me: ReplicaId) -> None:
     """Accept the peers' directories as they are, from the next group commit on."""
-    for node in list(wal.notes):
+    for node in list(wal.control_records):
         if node != me.node:
-            wal.set_note(node, _NO_NOTE)
+            wal.set_control_record(node, _NO_RECORD)
 
 
 class KnownTimelines:
@@ -50,7 +50,7 @@ class KnownTimelines:
         started on a copy."""
         self._engine, self._me, self._on_stale_directory = engine, engine.me, on_stale_directory
         self.all: dict[ReplicaId, Timeline] = {}
-        self._load(engine.wal.notes)
+        self._load(engine.wal.control_records)
         first = engine.wal.first_round
         run = Run(max(0, engine.reactor.wall_ms()), incarnation, recovery, first, first)
         self.all[self._me] = timelines.continued(self.all.get(self._me, ()), run)
@@ -70,11 +70,11 @@ class KnownTimelines:
         if self._run.is_catching_up:
             engine.catch_up_before_voting()
 
-    def _load(self, notes: Mapping[int, bytes]) -> None:
-        for key, note in notes.items():
+    def _load(self, control_records: Mapping[int, bytes]) -> None:
+        for key, record in control_records.items():
             if key != _HEARD_KEY:
-                self.all |= timelines.decode(note)
-        rows = _HEARD.iter_unpack(notes.get(_HEARD_KEY, _NO_NOTE))
+                self.all |= timelines.decode(record)
+        rows = _HEARD.iter_unpack(control_records.get(_HEARD_KEY, _NO_RECORD))
         heard = {(node, incarnation): number for node, incarnation, number in rows}
         for replica, timeline in self.all.items():
             news = [
@@ -84,7 +84,7 @@ class KnownTimelines:
             ]
             if (after := timelines.merged(timeline, news)) != timeline:
                 self.all[replica] = after
-                self._store(replica)  # The small note is about to be replaced.
+                self._store(replica)  # The small control record is about to be replaced.
 
     @property
     def own(self) -> Timeline:
@@ -127,7 +127,7 @@ class KnownTimelines:
             rows = [
                 _HEARD.pack(node, peer[1], heard[node]) for node, peer in peers if node in heard
             ]
-            self._engine.wal.set_note(_HEARD_KEY, b"".join(rows))
+            self._engine.wal.set_control_record(_HEARD_KEY, b"".join(rows))
 
     def refresh(self) -> None:
         """Take in the group commits that were reported since the last call."""
@@ -230,4 +230,6 @@ class KnownTimelines:
         return len(self.all) < ENTRIES_MAX
 
     def _store(self, replica: ReplicaId) -> None:
-        self._engine.wal.set_note(replica.node, timelines.encode({replica: self.all[replica]}))
+        self._engine.wal.set_control_record(
+            replica.node, timelines.encode({replica: self.all[replica]})
+        )

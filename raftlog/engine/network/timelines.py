@@ -139,7 +139,7 @@ def encoded_bytes(timeline: Timeline) -> int:
 
 
 def encode(timelines: Mapping[ReplicaId, Timeline]) -> bytes:
-    """The format of hellos, of frames and of the write-ahead log's notes."""
+    """The format of hellos, of frames and of the write-ahead log's control records."""
     parts = []
     for replica, timeline in timelines.items():
         parts.append(_HEAD.pack(*replica, len(timeline)))

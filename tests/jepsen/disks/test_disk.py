@@ -110,7 +110,9 @@ def test_what_is_written_during_a_sync_is_not_safe_after_it(
     assert left == {b"old", b"new"}
 
 
-def test_a_file_does_not_inherit_the_notes_of_a_removed_one(disk: Disk, fs: OsFileSystem) -> None:
+def test_a_file_does_not_inherit_the_undo_log_of_a_removed_one(
+    disk: Disk, fs: OsFileSystem
+) -> None:
     for _ in range(3):  # the inode is reused immediately
         file = fs.open("log", create=True)
         file.pwrite([b"x" * SIZE], 0)

@@ -8,7 +8,7 @@ from metadata.settings.kinds import Writer
 from partitions.api.admin.delays.request import DelayRequest, check_count
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
-from partitions.delays.notes import REASON_CHARACTERS_MAX, Refusal
+from partitions.delays.control_entries import REASON_CHARACTERS_MAX, Refusal
 from partitions.delays.progress import NO_PROGRESS, STORED_STEPS_MAX
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.admission import check_writer

@@ -6,9 +6,9 @@ from metadata.settings.kinds import Writer
 from partitions.api.admin.delays.request import RECORDS_MAX, DelayRequest, check_count
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
+from partitions.delays.control_entries import Refusal
 from partitions.delays.index import Waiting
 from partitions.delays.moving import read_kept
-from partitions.delays.notes import Refusal
 from partitions.replicas.admission import check_writer
 from partitions.security import Operation, topic_resource
 from partitions.wire import drop_refused as dropping

@@ -2,8 +2,8 @@
 
 A trim cannot say that: it stops at the first dead letter that stays. An offset's metadata lists the
 dead letters that are left, and the batch that is being sent. A replay is the group's static member,
-so a later replay takes over at once, and the earlier one can note nothing more. Each page of a long
-list has a group of its own, GROUP:PAGE.
+so a later replay takes over at once, and the earlier one can record nothing more. Each page of a
+long list has a group of its own, GROUP:PAGE.
 """
 
 from __future__ import annotations
@@ -15,7 +15,13 @@ from partitions import wire
 from partitions.client import Client, ClientError, Coordinator, TopicPartition, offsets
 from partitions.errors import ErrorCode
 from partitions.records.dead_letters import REPLAY_GROUP
-from partitions.tools.admin.queues.unsent import Note, Unsent, decode_note, page_name, surviving
+from partitions.tools.admin.queues.unsent import (
+    JournalEntry,
+    Unsent,
+    decode_entry,
+    page_name,
+    surviving,
+)
 from partitions.tools.admin.topic_partitions import PartitionSelection, existing, positions
 from partitions.tools.errors import Denied, Failed
 
@@ -42,7 +48,7 @@ def _denied(topic: str) -> Denied:
 
 
 async def _texts(client: Client, group: str) -> dict[TopicPartition, offsets.Committed] | None:
-    """Return the offsets of a group that have notes, or None if the user may not describe it."""
+    """Return the offsets of a group that have entries, or None if the user may not describe it."""
     try:
         committed = await offsets.committed(client, group)
     except ClientError as error:
@@ -54,46 +60,46 @@ async def _texts(client: Client, group: str) -> dict[TopicPartition, offsets.Com
 
 async def _chain(
     client: Client, partition: TopicPartition, text: str, *, exact: bool
-) -> list[Note]:
-    """Return the pages to which this note leads, and the note, oldest first."""
-    group, notes = REPLAY_GROUP + partition.topic, list[Note]()
-    while note := decode_note(text):
-        notes.insert(0, note)
-        if not note.previous_page:
-            return notes
-        texts = await _texts(client, f"{group}:{note.previous_page}")
+) -> list[JournalEntry]:
+    """Return the pages to which this entry leads, and the entry, oldest first."""
+    group, entries = REPLAY_GROUP + partition.topic, list[JournalEntry]()
+    while entry := decode_entry(text):
+        entries.insert(0, entry)
+        if not entry.previous_page:
+            return entries
+        texts = await _texts(client, f"{group}:{entry.previous_page}")
         if texts is None and exact:
             raise _denied(partition.topic)
         text = texts[partition].metadata or "" if texts and partition in texts else ""
-        if page_name(text) != note.previous_page:
+        if page_name(text) != entry.previous_page:
             break
     if exact:
         raise Failed(
             f"the offsets of the groups {group}* are not as a replay has left them",
             "delete these groups; then all dead letters count as not sent",
         )
-    return notes
+    return entries
 
 
 async def unsent_dead_letters(
     client: Client, topic: str, *, exact: bool = False
 ) -> dict[TopicPartition, Unsent]:
-    """Dead letters count as not sent if their notes cannot be read. With `exact`, a journal of
+    """Dead letters count as not sent if their entries cannot be read. With `exact`, a journal of
     which only a part can be read is an error."""
     partitions = await existing(client, [PartitionSelection(topic, ())])
     texts = await _texts(client, REPLAY_GROUP + topic) or {}
-    notes = {
+    entries = {
         at: surviving(await _chain(client, at, each.metadata or "", exact=exact), each.offset)
         for at, each in texts.items()
         if at in partitions
     }
     firsts = (await positions(client, dict.fromkeys(partitions, offsets.EARLIEST))).required()
     ends = (await positions(client, dict.fromkeys(partitions, offsets.LATEST))).required()
-    return {at: Unsent(firsts[at], ends[at], notes.get(at, ())) for at in partitions}
+    return {at: Unsent(firsts[at], ends[at], entries.get(at, ())) for at in partitions}
 
 
 class Journal:
-    """Writes the notes about one topic of dead letters."""
+    """Writes the entries about one topic of dead letters."""
 
     def __init__(self, client: Client, topic: str) -> None:
         self._client = client
@@ -123,9 +129,10 @@ class Journal:
         await self._ask(self._group, syncing, range(3, 5))
 
     async def write(self, partition: TopicPartition, unsent: Unsent) -> None:
-        """Commit a note. Its pages are stored before it, and needless ones are cleared after it."""
+        """Commit an entry. Its pages are stored before it, and needless ones are cleared after
+        it."""
         former_pages = set(unsent.pages)
-        *pages, newest = unsent.take_notes()
+        *pages, newest = unsent.take_entries()
         for text in pages:
             await self._commit(partition, unsent.end, text, page_name(text))
         await self._commit(partition, unsent.reach, newest)
@@ -133,7 +140,7 @@ class Journal:
             await self.clear(partition, page)
 
     async def clear(self, partition: TopicPartition, page: str = "") -> None:
-        """Remove a note. Brokers let a group without notes expire."""
+        """Remove an entry. Brokers let a group without entries expire."""
         await self._commit(partition, -1, "", page)
 
     async def _commit(

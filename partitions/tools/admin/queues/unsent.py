@@ -1,7 +1,7 @@
-"""The dead letters that were not sent back, and the notes that store them.
+"""The dead letters that were not sent back, and the journal entries that store them.
 
-A note has a limited length. What does not fit goes to a chain of pages: notes that never change,
-and are named by their content. A dead letter was sent if any note of the chain says so.
+An entry has a limited length. What does not fit goes to a chain of pages: entries that never
+change, and are named by their content. A dead letter was sent if any entry of the chain says so.
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-NOTE_CHARACTERS_MAX: Final = 4096
+ENTRY_CHARACTERS_MAX: Final = 4096
 """This is the default of offset.metadata.max.bytes."""
-NOTE_BOUNDS_MAX: Final = 8000
-"""A note is encoded for each batch, so it must be small also before compression."""
+ENTRY_BOUNDS_MAX: Final = 8000
+"""An entry is encoded for each batch, so it must be small also before compression."""
 POSTPONED_MAX: Final = 4
-"""A note has space for so many postponed batches, whatever their offsets are."""
+"""An entry has space for so many postponed batches, whatever their offsets are."""
 
 
 class Intent(NamedTuple):
@@ -33,7 +33,7 @@ class Intent(NamedTuple):
     sequence: int
 
 
-class Note(NamedTuple):
+class JournalEntry(NamedTuple):
     """The content of one committed offset's metadata."""
 
     bounds: list[int]
@@ -44,24 +44,24 @@ class Note(NamedTuple):
     """Earlier replays have ended at these batches, whose topics were out of reach since."""
 
     def encode(self) -> str | None:
-        """Return the text that is committed, or None if the note is too large."""
-        if len(self.bounds) > NOTE_BOUNDS_MAX:
+        """Return the text that is committed, or None if the entry is too large."""
+        if len(self.bounds) > ENTRY_BOUNDS_MAX:
             return None
         steps = [after - before for before, after in pairwise([0, *self.bounds])]
         data = msgspec.msgpack.encode(self._replace(bounds=steps))
         text = b85encode(zlib.compress(data)).decode()
-        return text if len(text) <= NOTE_CHARACTERS_MAX else None
+        return text if len(text) <= ENTRY_CHARACTERS_MAX else None
 
 
-def decode_note(text: str) -> Note | None:
+def decode_entry(text: str) -> JournalEntry | None:
     """Return None for a text that no replay has written."""
     try:
-        note = msgspec.msgpack.decode(zlib.decompress(b85decode(text)), type=Note)
+        entry = msgspec.msgpack.decode(zlib.decompress(b85decode(text)), type=JournalEntry)
     except (ValueError, zlib.error, msgspec.DecodeError):
         return None
-    if len(note.bounds) % 2 == 0 or min(note.bounds) < 0:
+    if len(entry.bounds) % 2 == 0 or min(entry.bounds) < 0:
         return None
-    return note._replace(bounds=list(accumulate(note.bounds)))
+    return entry._replace(bounds=list(accumulate(entry.bounds)))
 
 
 def page_name(text: str) -> str:
@@ -72,19 +72,19 @@ def page_name(text: str) -> str:
 class Unsent:
     """The offsets of one partition whose dead letters were not sent back."""
 
-    def __init__(self, first: int, end: int, notes: Sequence[Note] = ()) -> None:
-        """The partition has the offsets from `first` to `end`. The oldest note comes first."""
-        if any(note.bounds[-1] > end for note in notes):
-            notes = ()  # The log was cut or replaced, so its offsets mean other dead letters.
+    def __init__(self, first: int, end: int, entries: Sequence[JournalEntry] = ()) -> None:
+        """The partition has the offsets from `first` to `end`. The oldest entry comes first."""
+        if any(entry.bounds[-1] > end for entry in entries):
+            entries = ()  # The log was cut or replaced, so its offsets mean other dead letters.
         self.end = end
-        self.intent = notes[-1].intent if notes else None
-        self.postponed = notes[-1].postponed if notes else ()
-        self.pages = [note.previous_page for note in notes[1:]]
+        self.intent = entries[-1].intent if entries else None
+        self.postponed = entries[-1].postponed if entries else ()
+        self.pages = [entry.previous_page for entry in entries[1:]]
         self.bounds = [0]
-        for note in notes:
-            for sent in zip([0, *note.bounds[1::2]], note.bounds[::2], strict=True):
+        for entry in entries:
+            for sent in zip([0, *entry.bounds[1::2]], entry.bounds[::2], strict=True):
                 _cut_out(self.bounds, *sent)
-        self._recent = list(notes[-1].bounds) if notes else [0]
+        self._recent = list(entries[-1].bounds) if entries else [0]
         """These bounds have the removals that are in no page."""
         self.remove(0, first)
 
@@ -98,7 +98,7 @@ class Unsent:
 
     @property
     def reach(self) -> int:
-        """The notes say nothing about this offset and later ones."""
+        """The entries say nothing about this offset and later ones."""
         return max(
             [self.bounds[-1], *[at + 1 for each in self.intents for at in each.dead_letters]]
         )
@@ -117,14 +117,14 @@ class Unsent:
             _cut_out(self.bounds, first, end)
             _cut_out(self._recent, first, end)
 
-    def take_notes(self) -> list[str]:
-        """Return the texts of any new pages, and then that of the newest note."""
-        if whole := Note(self.bounds, self.intent, postponed=self.postponed).encode():
+    def take_entries(self) -> list[str]:
+        """Return the texts of any new pages, and then that of the newest entry."""
+        if whole := JournalEntry(self.bounds, self.intent, postponed=self.postponed).encode():
             self.pages, self._recent = [], list(self.bounds)
             return [whole]
         texts = []
         while not (newest := self._chained(self._recent, self.intent, self.postponed)):
-            spans = min(len(self._recent), NOTE_BOUNDS_MAX - 1) // 2
+            spans = min(len(self._recent), ENTRY_BOUNDS_MAX - 1) // 2
             while not (page := self._chained(self._recent[: 2 * spans + 1])):
                 spans = spans * 3 // 4
             self._recent[: 2 * spans + 1] = [0]
@@ -135,21 +135,23 @@ class Unsent:
     def _chained(
         self, bounds: list[int], intent: Intent | None = None, postponed: tuple[Intent, ...] = ()
     ) -> str | None:
-        return Note(bounds, intent, self.pages[-1] if self.pages else "", postponed).encode()
+        return JournalEntry(
+            bounds, intent, self.pages[-1] if self.pages else "", postponed
+        ).encode()
 
 
-def surviving(notes: Sequence[Note], committed: int) -> Sequence[Note]:
-    """Return the notes that go with this committed offset. Brokers lower it after a rewind of the
-    partition: from there on, the notes' offsets are those of other dead letters."""
-    whole = Unsent(0, max([note.bounds[-1] for note in notes], default=0), notes)
+def surviving(entries: Sequence[JournalEntry], committed: int) -> Sequence[JournalEntry]:
+    """Return the entries that go with this committed offset. Brokers lower it after a rewind of the
+    partition: from there on, the entries' offsets are those of other dead letters."""
+    whole = Unsent(0, max([entry.bounds[-1] for entry in entries], default=0), entries)
     if committed >= whole.reach or committed == whole.bounds[-1]:
-        return notes
+        return entries
     bounds = [each for each in whole.bounds if each < committed]
     if len(bounds) % 2 == 0:
         bounds.append(committed)
     intents = [each for each in whole.intents if max(each.dead_letters) < committed]
     last = intents.pop() if intents else None
-    return [Note(bounds, last, postponed=tuple(intents))]
+    return [JournalEntry(bounds, last, postponed=tuple(intents))]
 
 
 def _cut_out(bounds: list[int], first: int, end: int) -> None:

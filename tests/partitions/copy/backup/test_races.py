@@ -32,7 +32,7 @@ MUTANTS = {
         "lost records",
     ),
     "files outlive their point": (BackupCycles._check, "if has_old_files", "if False", "lost file"),
-    "cycles are not announced": (BackupCycles.announce, "*notes, ", "", "stale"),
+    "cycles are not announced": (BackupCycles.announce, "*markers, ", "", "stale"),
     "a replaced copy is continued": (BackupTarget._is_usable, "max(full,", "max(0,", "full"),
     "a full copy is not handed over": (
         BackupCycles.hand_over,

@@ -23,9 +23,9 @@ from partitions.tools.admin.queues.lookup import DEAD_LETTER_SETTING, Queue, fin
 from partitions.tools.admin.queues.replay import Replay
 from partitions.tools.admin.queues.unsent import (
     Intent,
-    Note,
+    JournalEntry,
     Unsent,
-    decode_note,
+    decode_entry,
     page_name,
     surviving,
 )
@@ -241,7 +241,7 @@ def test_a_replay_that_is_killed_at_any_call_sends_each_dead_letter_once(
     if forgets_intent:
         monkeypatch.setattr(Replay, "_resume", nothing)
     monkeypatch.setattr("partitions.tools.admin.queues.replay.BATCH_RECORDS", 2)
-    monkeypatch.setattr("partitions.tools.admin.queues.unsent.NOTE_BOUNDS_MAX", 4)
+    monkeypatch.setattr("partitions.tools.admin.queues.unsent.ENTRY_BOUNDS_MAX", 4)
     shop.reject("orders", Record(value=b"first"))
     wanted = [b"first"] * 2
     for call in count(1):
@@ -265,7 +265,7 @@ def test_scattered_dead_letters_that_stay_hold_up_no_other(shop, monkeypatch):
         for _ in range(9):
             shop.run(shop.client.network.sleep(10))
 
-    monkeypatch.setattr("partitions.tools.admin.queues.unsent.NOTE_BOUNDS_MAX", 20)
+    monkeypatch.setattr("partitions.tools.admin.queues.unsent.ENTRY_BOUNDS_MAX", 20)
     shop.reject("orders", Record(value=b"first"))
     shop.write(DEAD, *[dead_letter(b"orders", b"good"), dead_letter(b"refunds", b"bad")] * 60)
     assert shop.replay()[0] == {"orders": 61}
@@ -278,7 +278,7 @@ def test_scattered_dead_letters_that_stay_hold_up_no_other(shop, monkeypatch):
 
 
 def test_a_journal_with_a_hidden_page_sends_nothing_again(shop, monkeypatch):
-    monkeypatch.setattr("partitions.tools.admin.queues.unsent.NOTE_BOUNDS_MAX", 4)
+    monkeypatch.setattr("partitions.tools.admin.queues.unsent.ENTRY_BOUNDS_MAX", 4)
     shop.reject("orders", Record(value=b"first"))
     shop.write(DEAD, *[dead_letter(b"gone", b"bad"), dead_letter(b"orders", b"good")] * 5)
     shop.replay()
@@ -326,18 +326,18 @@ def test_a_named_queue_that_visibly_has_no_group_gets_nothing(shop):
     assert shop.replay()[0] == {}
 
 
-def test_notes_hold_any_number_of_scattered_dead_letters():
+def test_the_journal_holds_any_number_of_scattered_dead_letters():
     random, unsent, pages = Random(1), Unsent(0, 10**6), {}
     for count_sent in (10, 20_000, 1, 3000):
         for offset in random.sample(range(10**6), count_sent):
             unsent.remove(offset, offset + 1)
-        texts = unsent.take_notes()
+        texts = unsent.take_entries()
         assert max(map(len, texts)) <= 4096
         pages |= {page_name(text): text for text in texts[:-1]}
-        notes = [decode_note(texts[-1])]
-        while notes[0].previous_page:
-            notes.insert(0, decode_note(pages[notes[0].previous_page]))
-        before, unsent = unsent, Unsent(0, 10**6, notes)
+        entries = [decode_entry(texts[-1])]
+        while entries[0].previous_page:
+            entries.insert(0, decode_entry(pages[entries[0].previous_page]))
+        before, unsent = unsent, Unsent(0, 10**6, entries)
         assert (unsent.bounds, unsent.pages) == (before.bounds, before.pages)
     assert 5 < len(pages) < 20
 
@@ -354,8 +354,11 @@ def test_notes_hold_any_number_of_scattered_dead_letters():
     ],
 )
 def test_after_a_rewind_no_new_dead_letter_counts_as_sent(committed, unsent, has_intent):
-    notes = [Note([2, 3, 8]), Note([0, 8, 10], Intent([10, 11], bytes(16), 1, 0), "page")]
-    found = Unsent(0, 12, surviving(notes, committed))
+    entries = [
+        JournalEntry([2, 3, 8]),
+        JournalEntry([0, 8, 10], Intent([10, 11], bytes(16), 1, 0), "page"),
+    ]
+    found = Unsent(0, 12, surviving(entries, committed))
     assert [offset for span in found.spans() for offset in span] == unsent
     assert (found.intent is not None, found.pages) == (has_intent, ["page"] * has_intent)
 

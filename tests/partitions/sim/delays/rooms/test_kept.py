@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 from partitions.client import ClientError, delays
-from partitions.delays import notes, replicas, state
+from partitions.delays import control_entries, replicas, state
 from partitions.delays.delivery import Delivery
 from partitions.delays.kept import FirstKept
 from partitions.records import Record
@@ -98,7 +98,9 @@ def test_the_refusals_of_the_former_release_are_kept_too():
     scene = refusing()
     rows = [[each.offset, each.due_time, each.reason] for each in scene.state().refused]
     drop(scene, 0, 1, 2)
-    scene.leading("r").write_note(notes.REFUSED, notes.cbor2.dumps([3, rows]), None)
+    scene.leading("r").write_state_control(
+        control_entries.REFUSED, control_entries.cbor2.dumps([3, rows]), None
+    )
     scene.wait(1)
     scene.restart()
     assert drop(scene, 1) == [1]

@@ -26,7 +26,7 @@ def test_a_cancelled_record_does_not_hold_retention_back(monkeypatch, run_offset
         assert found.waiting == len(found.records) == waiting
 
 
-def test_notes_count_for_size_and_retention():
+def test_control_entries_count_for_size_and_retention():
     scene = Scene(delay_topic={"retention.bytes": "6000", "segment.bytes": "2000"})
     for _ in range(60):
         scene.cancel(scene.send(after("1d", b"")))

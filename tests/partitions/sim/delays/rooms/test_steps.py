@@ -12,7 +12,7 @@ from partitions.api.admin.delays import request
 from partitions.api.data.deliveries import Deliveries
 from partitions.api.share_groups import dead_letters
 from partitions.client import ClientError
-from partitions.delays import delivery, notes
+from partitions.delays import control_entries, delivery
 from partitions.delays.delivery import Delivery
 from partitions.delays.index import limits
 from partitions.records import Codec, Record, split_batches
@@ -147,7 +147,10 @@ def test_what_a_delay_topic_holds_at_level_8_arrives_once_at_level_9(monkeypatch
     assert scene.cancel(1) == [1]
     scene.wait(2)
     assert forms(scene) == [(1, Codec.NONE), (2, Codec.NONE)]
-    assert scene.leading("r").log.states.notes.keys() == {notes.STEP, notes.CANCELLED}
+    assert scene.leading("r").log.states.state_controls.keys() == {
+        control_entries.STEP,
+        control_entries.CANCELLED,
+    }
     scene.run(scene.client.update_features(LEVEL_FEATURE, 9))
     scene.wait(0.5)
     assert scene.cancel(2) == [2]

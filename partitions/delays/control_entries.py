@@ -1,7 +1,7 @@
 """What a delay topic writes into its own log, as entries without offsets.
 
-The latest note of each kind counts. A note only concerns records before it, so it may go with its
-segment: by then they are all below the log's start.
+The latest control entry of each kind counts. It only concerns records before it, so it may go with
+its segment: by then they are all below the log's start.
 """
 
 from __future__ import annotations
@@ -25,7 +25,8 @@ from raftlog.cbor_schema import BOOL, Bytes, Int, Items, Maybe, tuple_of
 from raftlog.untrusted_cbor import decode_stored
 
 STEP, CANCELLED, REFUSED = 1, 2, 3
-"""These are the kinds of notes of feature level 8. A leader of that level ignores others."""
+"""These are the kinds of control entries of feature level 8. A leader of that level ignores
+others."""
 CANCELLED_TIERS: Final = range(4, 7)
 CANCELLED_PAGES: Final = range(64, 128)
 CANCELLED_KINDS: Final = frozenset([CANCELLED, *CANCELLED_TIERS, *CANCELLED_PAGES])
@@ -78,7 +79,7 @@ class Refusal(NamedTuple):
 
 
 def encode_step(step: DeliveryStep) -> bytes:
-    """The note STEP."""
+    """The content of the control entry STEP."""
     plan, fields, extension = step.plan, None, list[object]()
     if plan is not None:
         fields = [plan.group, plan.time_ms, encode_progress(plan.after), plan.refused]
@@ -88,7 +89,7 @@ def encode_step(step: DeliveryStep) -> bytes:
 
 
 def decode_step(data: bytes | None) -> DeliveryStep:
-    """None stands for a log without this note, here and below."""
+    """None stands for a log without this control entry, here and below."""
     if data is None:
         return DeliveryStep()
     items = _decoded(data)
@@ -113,7 +114,7 @@ def decode_layout(data: bytes) -> list[list[int]]:
 
 
 def encode_cancelled(kind: int, due_by_offset: Mapping[int, int]) -> bytes:
-    """Encode a note of one of the CANCELLED_KINDS."""
+    """Encode a control entry of one of the CANCELLED_KINDS."""
     if kind == CANCELLED:
         return b"".join([_KEY.pack(*each) for each in due_by_offset.items()])
     offsets = sorted(due_by_offset)
@@ -135,7 +136,7 @@ def encode_kept(rows: Iterable[Refusal]) -> bytes:
 
 
 def decode_kept(kind: int, data: bytes | None) -> list[Refusal]:
-    """Decode a note of one of the KEPT_KINDS."""
+    """Decode a control entry of one of the KEPT_KINDS."""
     if data is None:
         return []
     if kind == REFUSED:
