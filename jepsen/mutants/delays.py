@@ -1,4 +1,4 @@
-"""Mutants: delay topics, and the marks of their targets."""
+"""Mutants: delay topics, and the last sequence numbers of their targets."""
 
 from __future__ import annotations
 

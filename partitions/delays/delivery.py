@@ -3,7 +3,7 @@
 1. It takes the records that are due, and finds those that the target would refuse.
 2. It commits a *plan* to the delay topic's log: these records are the batches number m to n.
 3. It sends the batches, until the target's leader has committed them. That leader appends no batch
-   whose number is not above its log's mark.
+   whose number is not above its log's last sequence number.
 4. The next control entry says that they are done. Usually that is the plan of the next step.
 
 A new leader finds the last plan in the log, and sends the same records with the same numbers. So
@@ -93,8 +93,9 @@ class Delivery:
         """These are the plan's batches, by number."""
         self._may_have_arrived = True
         """Unless this is set, no call has appended anything of the plan, or ever will."""
-        self._marks: dict[int, int] = {}
-        """This has the target's mark by its group, if no call has failed since it was asked."""
+        self._last_sequences: dict[int, int] = {}
+        """This has the target's last sequence number by its group, if no call has failed since it
+        was asked."""
         self._retries: dict[int, Retry] = {}
         self._was_retry = False
         self._began_us = self._not_before_us = self._failed_us = 0
@@ -157,11 +158,11 @@ class Delivery:
             return
         if self._batches is None:
             self._batches = await self._batches_of(plan, number)
-        mark = await self._send(plan, self._batches) if self._batches else number
-        if mark > number:
+        last_sequence = await self._send(plan, self._batches) if self._batches else number
+        if last_sequence > number:
             # Either another leader has gone on, and no control entry of this one is committed any
             # more, or a forced recovery has taken entries from the delay topic's log.
-            await self._abandon(mark)
+            await self._abandon(last_sequence)
             return
         retried = _offsets_in(plan) if plan.is_retry else []
         if retried:
@@ -175,7 +176,7 @@ class Delivery:
 
     def _failed(self, reason: str) -> int:
         """Return the pause before the next attempt."""
-        self._marks.clear()
+        self._last_sequences.clear()
         if self._unsent is None:
             self._end_retries(dict.fromkeys(self._retries, reason))
         now_us = self._reactor.now_us()
@@ -223,7 +224,7 @@ class Delivery:
         """Retries take turns with the records that are due."""
         is_due = await self._until_work()
         target = self._targets.find(self._replica)
-        await self._learn_mark(target.group)
+        await self._learn_last_sequence(target.group)
         self._was_retry = bool(self._retries) and not (is_due and self._was_retry)
         if self._was_retry:
             await self._plan_retries(target)
@@ -235,12 +236,12 @@ class Delivery:
         reasons = await self._targets.screen(target.group, self._not_cancelled(due.records))
         await self._commit(self._plan(target, due, now_ms, reasons))
 
-    async def _learn_mark(self, group: int) -> None:
+    async def _learn_last_sequence(self, group: int) -> None:
         """After a forced recovery, the target may have numbers that the delay topic's log has lost.
         It would take a new batch with such a number for a repetition."""
-        if group not in self._marks:
+        if group not in self._last_sequences:
             ask = partial(self._targets.send, group, self._replica.topic_id, {}, 0)
-            self._marks = {group: await Call[int](ask)}
+            self._last_sequences = {group: await Call[int](ask)}
 
     def _take_due(self, target: Target, now_ms: int) -> Due | None:
         # One further record shows whether the last batch is whole.
@@ -298,7 +299,9 @@ class Delivery:
     def _numbered(self, step: DeliveryStep, batches: list[Packed]) -> DeliveryStep:
         """Complete a step, and make these batches the ones to send."""
         # The log may have lost all control entries to retention, but its indices never begin anew.
-        last = max(self.state.step.number, self._replica.log.last().index, *self._marks.values())
+        last = max(
+            self.state.step.number, self._replica.log.last().index, *self._last_sequences.values()
+        )
         self._batches, self._may_have_arrived = dict(enumerate(batches, last + 1)), False
         plan = step.plan
         if plan is not None and self.state.has_new_formats:
@@ -382,7 +385,7 @@ class Delivery:
         }
 
     async def _send(self, plan: DeliveryPlan, batches: dict[int, Packed]) -> int:
-        """Return the target's mark."""
+        """Return the target's last sequence number."""
         delay_topic_id, time_ms = self._replica.topic_id, max(plan.time_ms, self._reactor.wall_ms())
         data = {number: batch.data for number, batch in batches.items()}
         is_first, self._may_have_arrived = not self._may_have_arrived, True

@@ -55,5 +55,6 @@ class Targets(Protocol):
         time_ms: int,
         done: Callable[[int | KafkaError], None],
     ) -> None:
-        """Append those batches whose numbers are above the target's mark, and give `done` the
-        committed mark. Without batches, this also finds out whether the target would take any."""
+        """Append those batches whose numbers are above the target's last sequence number, and give
+        `done` the new one when it is committed. Without batches, this also finds out whether the
+        target would take any."""

@@ -1,6 +1,6 @@
 """The targets of delay topics: what they would refuse, and appending to them.
 
-    deliver  [topic id, partition, batches]  ->  [error, message, mark]
+    deliver  [topic id, partition, batches]  ->  [error, message, last sequence number]
 
 The delay topic's leader applies the target's rules before it commits a step, so that every
 repetition of the step has the same records. The target's leader only compares the batches' numbers

@@ -10,7 +10,7 @@ from partitions.client import Client, ClientError, TopicPartition, results
 from partitions.client.groups import descriptions
 from partitions.copy.backup.accidents import some_of
 from partitions.copy.backup.plan import RestorePlan
-from partitions.copy.cluster import delay_topics, marks, survey
+from partitions.copy.cluster import copy_states, delay_topics, survey
 from partitions.copy.cluster.groups import positions_of
 from partitions.copy.model import Group, Refused, Topic, pages
 from partitions.errors import ErrorCode
@@ -100,5 +100,5 @@ def delay_topics_left_unbound(
         delay_topics.unbound_text(name, target, "its target was deleted, and is a new topic now")
         for name, entries in sorted(present.items())
         if (target := survey.delay_target(entries)) in names and name not in names
-        if not marks.text_in(entries)
+        if not copy_states.text_in(entries)
     ]

@@ -26,7 +26,7 @@ from partitions.copy.backup.packed import Packed, batched
 from partitions.copy.backup.plan import Choice, Origin, RestorePlan, copy_in, make_plan
 from partitions.copy.backup.repository import Repository, cover
 from partitions.copy.backup.source import BackupSource, read_segment
-from partitions.copy.cluster import delay_topics, marks, registry_topic, schemas, settings
+from partitions.copy.cluster import copy_states, delay_topics, registry_topic, schemas, settings
 from partitions.copy.cluster.survey import Entries
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.comparison import Comparison, Verdict
@@ -192,12 +192,12 @@ class Restore:
             self.target.differs(text)
 
     async def open(self, last_step: Callable[[], Awaitable[None]] | None = None) -> None:
-        """Let producers write to the topics. An open topic has no mark, so the last one tells
+        """Let producers write to the topics. An open topic has no copy state, so the last one tells
         until the end that the others are this restore's. `last_step` is done once it does."""
         names = [topic.name for topic in self._closed]
         if names:
-            mark = self.target.mark(self.plan.survey, self._closed[-1])
-            text = marks.encode(mark._replace(opening=self._checksum_of_names()))
+            copy_state = self.target.copy_state(self.plan.survey, self._closed[-1])
+            text = copy_states.encode(copy_state._replace(opening=self._checksum_of_names()))
             changes = {names[-1]: {imports.SOURCE: text}}
             await configs.alter(self._client, configs.ResourceType.TOPIC, changes)
         if last_step is not None:
@@ -215,7 +215,7 @@ class Restore:
             self._client,
             replication_factor=options.replication_factor,
             acting={*options.acting, *options.settings},
-            restore=marks.RestoreScope(point_ms, choice.time_ms, choice.all_records),
+            restore=copy_states.RestoreScope(point_ms, choice.time_ms, choice.all_records),
         )
         for text in self.plan.differences:
             self.target.differs(text)
@@ -225,11 +225,15 @@ class Restore:
         choice = self._choice
         wanted = {new or old for old, new in choice.topics.items()}
         for name, entries in present.items():
-            mark = marks.decode(marks.text_in(entries))
-            if mark and mark.restore and (not wanted or wanted & {name, mark.topic_id}):
+            copy_state = copy_states.decode(copy_states.text_in(entries))
+            if (
+                copy_state
+                and copy_state.restore
+                and (not wanted or wanted & {name, copy_state.topic_id})
+            ):
                 return (
                     self._repository.packed(
-                        str, islice(keys, index_at(keys, mark.restore.point_ms) + 1)
+                        str, islice(keys, index_at(keys, copy_state.restore.point_ms) + 1)
                     )
                     or keys
                 )
@@ -240,8 +244,12 @@ class Restore:
         return layout.checksum(" ".join(sorted(names)).encode())
 
     def _not_opened(self, topics: list[Topic], present: Mapping[str, Entries]) -> list[Topic]:
-        texts = {t.name: marks.text_in(present[t.name]) for t in topics if t.name in present}
-        openings = [mark.opening for text in texts.values() if (mark := marks.decode(text))]
+        texts = {t.name: copy_states.text_in(present[t.name]) for t in topics if t.name in present}
+        openings = [
+            copy_state.opening
+            for text in texts.values()
+            if (copy_state := copy_states.decode(text))
+        ]
         self.is_opening = self._checksum_of_names() in openings
         closed = [topic for topic in topics if not self.is_opening or texts.get(topic.name) != ""]
         return sorted(closed, key=lambda topic: (topic.name != self._registry_name, topic.name))

@@ -2,5 +2,5 @@
 
 `source` and `target` move the records. `survey` reads all else that a cluster has, `settings`
 decides which settings a target gets, `state` writes groups, rules, quotas and users, and `schemas`
-adds schemas to a registry that has some already. `marks` says of what a topic is the copy.
+adds schemas to a registry that has some already. `copy_states` says of what a topic is the copy.
 """

@@ -1,7 +1,8 @@
 """A cluster of quorate as the target of a copy.
 
-A topic is created as one that is being filled, with a mark that names its source. Only a topic with
-this mark is ever written to, so nothing is overwritten, and a copy goes on where it has ended.
+A topic is created as one that is being filled, with a copy state that names its source. Only a
+topic with this copy state is ever written to, so nothing is overwritten, and a copy goes on where
+it has ended.
 """
 
 from __future__ import annotations
@@ -30,10 +31,10 @@ from partitions.client import (
 )
 from partitions.client.configs import ResourceType
 from partitions.copy.batches import fetched_chunk
-from partitions.copy.cluster import delay_topics, marks, settings, survey
+from partitions.copy.cluster import copy_states, delay_topics, settings, survey
+from partitions.copy.cluster.copy_states import CopyState, RestoreScope
 from partitions.copy.cluster.groups import GroupWriter, Offsets
 from partitions.copy.cluster.journal import Journal
-from partitions.copy.cluster.marks import CopyMark, RestoreScope
 from partitions.copy.cluster.state import StateWriter
 from partitions.copy.comparison import Comparison, compare
 from partitions.copy.in_use import InUse
@@ -79,8 +80,8 @@ class ClusterTarget:
         in_use: Callable[[Survey, Subject], Awaitable[InUse]] | None = None,
     ) -> None:
         """With a `journal`, what this has made follows the source, unless it is `in_use`. `acting`:
-        the settings to copy although they act. `restore` goes into the marks, which tells copies of
-        one topic apart."""
+        the settings to copy although they act. `restore` goes into the copy states, which tells
+        copies of one topic apart."""
         self.differences: dict[str, None] = {}
         """A sentence for each thing that is not as in the source, in order."""
         self._client = client
@@ -105,9 +106,9 @@ class ClusterTarget:
         """Note that something is not as in the source."""
         self.differences[text] = None
 
-    def mark(self, source: Survey, topic: Topic) -> CopyMark:
-        """Return the mark that the copy of a topic has."""
-        return CopyMark(source.cluster_id, topic.id, self._restore)
+    def copy_state(self, source: Survey, topic: Topic) -> CopyState:
+        """Return the state that the copy of a topic has."""
+        return CopyState(source.cluster_id, topic.id, self._restore)
 
     async def open(self, names: Collection[str]) -> None:
         """End the filling of these topics: producers may write to them."""
@@ -146,9 +147,9 @@ class ClusterTarget:
 
     def obstacle(self, source: Survey, topic: Topic, entries: survey.Entries) -> Cause | None:
         """Why the topic with these settings, which has the name of `topic`, cannot be filled."""
-        found = marks.text_in(entries)
-        mark = marks.decode(found)
-        if mark and mark._replace(opening="") == self.mark(source, topic):
+        found = copy_states.text_in(entries)
+        copy_state = copy_states.decode(found)
+        if copy_state and copy_state._replace(opening="") == self.copy_state(source, topic):
             return None
         text = (
             f"it is being filled from {found}" if found else "the target has a topic of this name"
@@ -188,8 +189,11 @@ class ClusterTarget:
 
     def _is_other(self, source: Survey, entries: survey.Entries) -> bool:
         """Is the topic with these settings open, or filled from elsewhere?"""
-        mark = marks.decode(marks.text_in(entries))
-        return not mark or (mark.cluster_id, mark.restore) != (source.cluster_id, self._restore)
+        copy_state = copy_states.decode(copy_states.text_in(entries))
+        return not copy_state or (copy_state.cluster_id, copy_state.restore) != (
+            source.cluster_id,
+            self._restore,
+        )
 
     async def held(self) -> Collection[str]:
         """See `Target`. A restore has one cycle only."""
@@ -240,8 +244,8 @@ class ClusterTarget:
         validate_only: bool = False,
     ) -> Cause | None:
         """Create a topic's copy, unless there is a topic of its name. Returns why it is refused."""
-        mark = marks.encode(self.mark(source, topic))
-        given = self.settings_of(topic, defaults) | {imports.SOURCE: mark}
+        copy_state = copy_states.encode(self.copy_state(source, topic))
+        given = self.settings_of(topic, defaults) | {imports.SOURCE: copy_state}
         sizes = len(topic.partitions), self.replicas_of(topic, brokers)
         await self._creating(topic, given)
         try:

@@ -10,7 +10,8 @@ from msgspec import json
 
 from partitions.client import Client, ClientError, TopicPartition, configs, imports, offsets
 from partitions.client.configs import ResourceType
-from partitions.copy.cluster import marks, survey
+from partitions.copy.cluster import copy_states, survey
+from partitions.copy.cluster.copy_states import CopyState
 from partitions.copy.cluster.journal import (
     COPIES,
     CURRENT,
@@ -23,7 +24,6 @@ from partitions.copy.cluster.journal import (
     STATELESS,
     Journal,
 )
-from partitions.copy.cluster.marks import CopyMark
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.copier import Copier, CopyCycle, Task, may_lack_tombstones
@@ -89,15 +89,21 @@ class MirrorTarget(ClusterTarget):
         """Remembers whether an open topic was promoted, by its ids in the source and here."""
 
     def obstacle(self, source: Survey, topic: Topic, entries: survey.Entries) -> Cause | None:
-        """Refuse a topic whose mark says that it was stopped. A source that was truncated may grow
-        again, so a stop has to outlast the process."""
-        mark = marks.decode(marks.text_in(entries))
-        if mark is not None and mark.stopped and mark[:2] == (source.cluster_id, topic.id):
-            return Cause(Kind.DAMAGED, 0, -1, f"{mark.stopped}; delete the copy to begin again")
+        """Refuse a topic whose copy state says that it was stopped. A source that was truncated may
+        grow again, so a stop has to outlast the process."""
+        copy_state = copy_states.decode(copy_states.text_in(entries))
         if (
-            mark
-            and mark.topic_id != topic.id
-            and mark == CopyMark(source.cluster_id, mark.topic_id)
+            copy_state is not None
+            and copy_state.stopped
+            and copy_state[:2] == (source.cluster_id, topic.id)
+        ):
+            return Cause(
+                Kind.DAMAGED, 0, -1, f"{copy_state.stopped}; delete the copy to begin again"
+            )
+        if (
+            copy_state
+            and copy_state.topic_id != topic.id
+            and copy_state == CopyState(source.cluster_id, copy_state.topic_id)
         ):
             text = "the source's topic was deleted and made anew; delete the copy to begin again"
             return Cause(Kind.RECREATED, 0, -1, text)
@@ -113,9 +119,11 @@ class MirrorTarget(ClusterTarget):
         filled = await imports.sources(
             self._client, [n for n in present if n not in INTERNAL_TOPICS and n != JOURNAL]
         )
-        copies = {name: marks.decode(text) for name, text in filled.items()}
+        copies = {name: copy_states.decode(text) for name, text in filled.items()}
         own = {
-            n: mark for n, mark in copies.items() if mark and mark.cluster_id == source.cluster_id
+            n: copy_state
+            for n, copy_state in copies.items()
+            if copy_state and copy_state.cluster_id == source.cluster_id
         }
         if await self._has_ended(source, present.keys() - filled.keys(), own):
             raise NothingToMirror(
@@ -125,8 +133,12 @@ class MirrorTarget(ClusterTarget):
         self._held = {*await survey.hidden(self._client, self._held - present.keys()), *own}
         await self._load_journal(source, has_copies=bool(own))
         for topic in source.topics:
-            mark = own.get(topic.name)
-            if mark and mark.stopped_by is Kind.OVERTAKEN and mark.topic_id == topic.id:
+            copy_state = own.get(topic.name)
+            if (
+                copy_state
+                and copy_state.stopped_by is Kind.OVERTAKEN
+                and copy_state.topic_id == topic.id
+            ):
                 await self._go_on_if_purged(source, topic)
         self.state.refusals = 0
         refused = await super().begin(source, positions)
@@ -189,7 +201,7 @@ class MirrorTarget(ClusterTarget):
                 return
             if end.offset < span.start and not is_purged(source, topic, topic_partition.partition):
                 return
-        change = {imports.SOURCE: marks.encode(self.mark(source, topic))}
+        change = {imports.SOURCE: copy_states.encode(self.copy_state(source, topic))}
         await configs.alter(self._client, ResourceType.TOPIC, {topic.name: change})
 
     async def _position(self, topic_partition: SourcePartition, filled: imports.Filled) -> Position:
@@ -325,11 +337,11 @@ class MirrorTarget(ClusterTarget):
             await self._record_times(positions)
 
     async def stop(self, source: Survey, topic_id: str, fault: Fault) -> None:
-        """Write to a topic's mark why it is not continued."""
+        """Write to a topic's copy state why it is not continued."""
         if await imports.sources(self._client, [fault.topic]):
             reason = f"partition {fault.partition}: {fault.text}"
-            mark = CopyMark(source.cluster_id, topic_id, stopped=reason)
-            change = {imports.SOURCE: marks.encode(mark)}
+            copy_state = CopyState(source.cluster_id, topic_id, stopped=reason)
+            change = {imports.SOURCE: copy_states.encode(copy_state)}
             await configs.alter(self._client, ResourceType.TOPIC, {fault.topic: change})
 
 
@@ -380,7 +392,7 @@ class Mirror(Copier):
 
     async def cycle(self) -> CopyCycle:
         """Copy all that the source has now. The reason why a topic is stopped is written to its
-        mark, so the stop ends when the copy is deleted."""
+        copy state, so the stop ends when the copy is deleted."""
         if not self.progress.cycles and await _is_one_cluster(*self._clients):
             raise Refused("a cluster cannot be mirrored onto itself: the source is this cluster")
         done = await super().cycle()

@@ -6,9 +6,9 @@ from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
 
 from partitions.client import Client, ClientError, TopicPartition, delays, offsets, results
-from partitions.copy.cluster import delay_topics, marks, survey
+from partitions.copy.cluster import copy_states, delay_topics, survey
+from partitions.copy.cluster.copy_states import CopyState
 from partitions.copy.cluster.journal import DELAY_TOPICS, OPENED, PROMOTED, STATELESS, Journal
-from partitions.copy.cluster.marks import CopyMark
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.mirror import groups
 from partitions.copy.mirror.status import Partition
@@ -19,7 +19,9 @@ from partitions.copy.model import JOURNAL, CopyError, Survey
 async def _delay_topic_targets(target: Client) -> dict[str, str]:
     """Return the target of each delay topic that is being filled, by name."""
     present = await ClusterTarget(target).existing()
-    found = {n: survey.delay_target(own) for n, (_, own) in present.items() if marks.text_in(own)}
+    found = {
+        n: survey.delay_target(own) for n, (_, own) in present.items() if copy_states.text_in(own)
+    }
     return {name: topic for name, topic in found.items() if topic}
 
 
@@ -76,7 +78,9 @@ class Opening:
 
     async def run(self, *, redelivers: bool, is_forced: bool) -> None:
         """`is_forced` means that the comparison has found something, or was not possible."""
-        copies = {n: m for n, m in (await marks.mirrored(self._target)).items() if n in self._ends}
+        copies = {
+            n: m for n, m in (await copy_states.mirrored(self._target)).items() if n in self._ends
+        }
         with self._unless_forced(f"the promotion is not recorded in {JOURNAL}", is_forced):
             await self._update_journal(copies)
         with self._unless_forced("the offsets of idle groups may expire early", is_forced):
@@ -106,13 +110,13 @@ class Opening:
                 raise
             self.differences.append(f"{effect}: {error}")
 
-    async def _update_journal(self, copies: Mapping[str, CopyMark]) -> None:
+    async def _update_journal(self, copies: Mapping[str, CopyState]) -> None:
         """Learn what the journal knows about delay topics and tombstones, and record the
         promotion."""
         journal = Journal(self._target)
         listed = (await survey.latest_metadata(self._target)).topics
         ids = {topic.name: topic.topic_id.hex() for topic in listed}
-        for cluster_id in sorted({mark.cluster_id for mark in copies.values()}):
+        for cluster_id in sorted({copy_state.cluster_id for copy_state in copies.values()}):
             await journal.load(cluster_id)
             names = {m.topic_id: name for name, m in copies.items() if m.cluster_id == cluster_id}
             for topic_id, value in journal.section(DELAY_TOPICS).items():

@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
 from partitions.client import Client
-from partitions.copy.cluster import marks, survey
+from partitions.copy.cluster import copy_states, survey
 from partitions.copy.cluster.journal import COPIES, INHERITED, OPENED, Journal
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.in_use import InUse
@@ -29,13 +29,14 @@ async def open_topics(target: Client, journal: Journal, source: Survey) -> OpenT
     happened after a promotion. The promoted topics of all sources count."""
     present = await ClusterTarget(target).existing()
     await journal.catch_up()
-    texts = {name: marks.text_in(entries) for name, (_, entries) in present.items()}
+    texts = {name: copy_states.text_in(entries) for name, (_, entries) in present.items()}
     ids = {listed.topic_id.hex(): name for name, (listed, _) in present.items()}
     opened = dict(journal.of_all_sources(OPENED))
     copies = {*opened, *[id for _, own in journal.of_all_sources(COPIES) for id in own]}
     others = {id for id, name in ids.items() if not texts[name] and name != source.registry}
     if not journal.section(INHERITED) and any(
-        mark and mark.cluster_id == source.cluster_id for mark in map(marks.decode, texts.values())
+        copy_state and copy_state.cluster_id == source.cluster_id
+        for copy_state in map(copy_states.decode, texts.values())
     ):
         copies |= others  # A mirror has run without a journal, and may have promoted any of them.
     promoted = {id: name for id, name in ids.items() if id in copies and not texts[name]}

@@ -13,8 +13,8 @@ from partitions.client import (
     results,
 )
 from partitions.client.groups import descriptions
-from partitions.copy.cluster import delay_topics, marks
-from partitions.copy.cluster.marks import CopyMark
+from partitions.copy.cluster import copy_states, delay_topics
+from partitions.copy.cluster.copy_states import CopyState
 from partitions.copy.mirror import tails
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.opening import Opening, delay_topic_obstacles, split_delay_topics
@@ -71,7 +71,7 @@ class Promotion:
     async def run(self, wait_s: float, *, force: bool = False, dry_run: bool = False) -> Outcome:
         """Open the topics once nothing stands against it, within `wait_s`; with `force`, after one
         attempt in any case. A `dry_run` only compares. Raises ClientError and CopyError."""
-        mirrored = await marks.mirrored(self._target)
+        mirrored = await copy_states.mirrored(self._target)
         names = set(filter(self._wanted, mirrored))
         if not names:
             raise Missing(
@@ -95,7 +95,7 @@ class Promotion:
         return outcome._replace(is_open=True, obstacles=outcome.obstacles + opening.differences)
 
     async def _wait(
-        self, mirrored: Mapping[str, CopyMark], wait_s: float, dry_run: bool
+        self, mirrored: Mapping[str, CopyState], wait_s: float, dry_run: bool
     ) -> Outcome:
         source = self._source
         if source is None:

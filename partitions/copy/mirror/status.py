@@ -11,9 +11,9 @@ from msgspec import json
 from msgspec.structs import replace
 
 from partitions.client import Client, ClientError, TopicPartition, offsets
-from partitions.copy.cluster import marks, registry_topic
+from partitions.copy.cluster import copy_states, registry_topic
+from partitions.copy.cluster.copy_states import CopyState
 from partitions.copy.cluster.journal import COPIES, PROMOTED, PURGED, SELECTIONS, Journal
-from partitions.copy.cluster.marks import CopyMark
 from partitions.copy.cluster.survey import HIDDEN_GROUPS, survey, user_names
 from partitions.copy.comparison import (
     Comparison,
@@ -69,8 +69,8 @@ class Status(NamedTuple):
 async def status(target: Client, source: Client | None, wanted: Callable[[str], bool]) -> Status:
     """Compare the target with what is `wanted` of the source. The target is asked first, so a copy
     that is ahead has a source that lost records."""
-    mirrored = await marks.mirrored(target)
-    own = {name: mark for name, mark in mirrored.items() if wanted(name)}
+    mirrored = await copy_states.mirrored(target)
+    own = {name: copy_state for name, copy_state in mirrored.items() if wanted(name)}
     listed = (await target.metadata(own)).topics if own else []
     topic_partitions = [
         TopicPartition(t.name or "", n) for t in listed for n in range(len(t.partitions))
@@ -78,7 +78,7 @@ async def status(target: Client, source: Client | None, wanted: Callable[[str], 
     found = await offsets.list_offsets(target, dict.fromkeys(topic_partitions, offsets.LATEST))
     ends = {p: None if isinstance(at, ClientError) else at.offset for p, at in found.items()}
     there, findings = None, list[Finding]()
-    reasons = {name: mark.stopped for name, mark in own.items()}
+    reasons = {name: copy_state.stopped for name, copy_state in own.items()}
     if source is not None:
         audit = _Audit(source, target, wanted, mirrored)
         there, findings = await audit.run()
@@ -121,7 +121,7 @@ class _Audit:
         source: Client,
         target: Client,
         wanted: Callable[[str], bool],
-        mirrored: Mapping[str, CopyMark],
+        mirrored: Mapping[str, CopyState],
     ) -> None:
         self.reasons: dict[str, str | None] = {}
         """Why topics are stopped, by name."""
@@ -140,9 +140,9 @@ class _Audit:
         there = self._as_asked_for(there)
         findings = [*_of_registry(there, here), *await self._of_unexported_users(there)]
         topics, copies = ({topic.name: topic for topic in each.topics} for each in (there, here))
-        for name, mark in self._mirrored.items():
+        for name, copy_state in self._mirrored.items():
             if self._wanted(name) or name in topics:
-                self.reasons[name] = _why_stopped(mark, there, topics.get(name))
+                self.reasons[name] = _why_stopped(copy_state, there, topics.get(name))
         presumed: list[Topic] = []
         for topic in there.topics:
             if (copy := copies.get(topic.name)) is None:
@@ -287,14 +287,16 @@ def _of_registry(there: Survey, here: Survey) -> Iterator[Finding]:
         yield Finding(Subject.TOPIC, Verdict.DIFFERENT if has_others else Verdict.NOTICE, text)
 
 
-def _why_stopped(mark: CopyMark, source: Survey, topic: Topic | None) -> str | None:
-    if mark.stopped:
-        return mark.stopped
-    if source.cluster_id != mark.cluster_id:
-        return f"it is the mirror of cluster {mark.cluster_id}, not of {source.cluster_id}"
+def _why_stopped(copy_state: CopyState, source: Survey, topic: Topic | None) -> str | None:
+    if copy_state.stopped:
+        return copy_state.stopped
+    if source.cluster_id != copy_state.cluster_id:
+        return f"it is the mirror of cluster {copy_state.cluster_id}, not of {source.cluster_id}"
     if topic is None:
         return "the source has no such topic any more, or this user may not see it"
-    return None if topic.id == mark.topic_id else "the source's topic was deleted and made anew"
+    return (
+        None if topic.id == copy_state.topic_id else "the source's topic was deleted and made anew"
+    )
 
 
 def _partition(

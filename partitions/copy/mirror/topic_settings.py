@@ -96,7 +96,7 @@ class TopicSettings:
 
 
 def _is_copied(key: str) -> bool:
-    """The others are a topic's state, such as the mark."""
+    """The others are a topic's state, such as `import.source`."""
     return key not in TOPIC_CONFIGS or TOPIC_CONFIGS[key].copied
 
 

@@ -1,4 +1,4 @@
-"""The last sequences by which a target's log knows how far each delay topic has delivered.
+"""The sequence numbers by which a target's log knows how far each delay topic has delivered.
 
 A delay topic gives rising numbers to the batches that it delivers. A batch's producer id stands for
 the delay topic, and its epoch and sequence are the number. So the table of producers has the last

@@ -354,7 +354,7 @@ MUTANTS = [
     (StateWriter._reconcile, "claims | settled", "claims", "a_default_that", (MONTH,)),
     (InUse.kept, "was_removed and subject", "False and subject", "a_default_that", (None,)),
     (InUse.kept, "self._has_open_topics", "False", "no_default", ("own",)),
-    (ClusterTarget._is_other, "not mark or", "mark and", "no_default", ("taken",)),
+    (ClusterTarget._is_other, "not copy_state or", "copy_state and", "no_default", ("taken",)),
     (MirrorTarget._has_ended, "any(map(self._wanted, names))", "False", "a_finished", ()),
     (promoted.open_topics, "copies |= others", "pass", "a_promotion_without", ()),
     (promoted.open_topics, "hidden(target, unlisted)", "hidden(target, [])", "a_hidden", ()),

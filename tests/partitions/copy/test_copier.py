@@ -63,12 +63,12 @@ MUTANTS = [
     (Restore._check_names, "topic.name in present", "False", "nothing_is_overwritten"),
     (Restore._exceeded, "age_ms >= 0 and is_old", "False", "old_records"),
     (Restore._history, "is_later and", "False and", "a_time_keeps"),
-    (Restore._begun_with, "if mark and", "if False and", "an_interrupted_restore"),
+    (Restore._begun_with, "if copy_state and", "if False and", "an_interrupted_restore"),
     (schemas.Additions.check, "not is_same(first, each.schema)", "False", "schemas_are_added"),
     (Restore._plan_schemas, "history.clashes_with(self._registry)", "False", "the_id_of"),
     (settings.accepted, "known.side_effects", "False", "inherited_settings"),
     (settings.of_topic, "differing | ", "", "inherited_settings"),
-    (ClusterTarget.obstacle, "if mark and", "if True or", "nothing_is_overwritten"),
+    (ClusterTarget.obstacle, "if copy_state and", "if True or", "nothing_is_overwritten"),
     (ClusterTarget._offsets, "min(each.offset,", "max(each.offset,", "a_mirror_follows"),
 ]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from partitions.client import ClientError, TopicPartition, imports, offsets, topics
-from partitions.copy.cluster import marks
+from partitions.copy.cluster import copy_states
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.mirror import tails
 from partitions.copy.mirror.following import Mirror, NothingToMirror
@@ -129,7 +129,7 @@ def test_a_stop_outlasts_the_process_and_ends_with_the_copy():
     pair.run(pair.old.delete_records("t", 0, 5))
     for mirror in (pair.mirror, pair.new_mirror()):
         assert "deleted offset 4 before" in str(pair.run(mirror.cycle()).faults[0])
-    assert "offset 4" in pair.run(marks.mirrored(pair.new))["t"].stopped
+    assert "offset 4" in pair.run(copy_states.mirrored(pair.new))["t"].stopped
     assert pair.status()[0].state == "stopped"
     assert pair.promote(600).is_stopped and not pair.is_open()
     pair.run(topics.delete(pair.new, "t"))

@@ -256,7 +256,7 @@ def through_a_crash(monkeypatch, moment: str, topic: str, seed: int = 1) -> list
     reached, original = [], getattr(owner, moment)
 
     def noting(*args):
-        if moment != "send" or args[3]:  # The first call only asks for the mark.
+        if moment != "send" or args[3]:  # The first call only asks for the last sequence number.
             reached.append(moment)
         if moment == "_sent" and len(reached) == 1 and topic == "r":
             return None  # the answer comes too late for this leader
@@ -288,7 +288,7 @@ def test_a_crash_between_steps_delivers_once(monkeypatch, moment, topic, seed) -
     assert through_a_crash(monkeypatch, moment, topic, seed) == [b"a", b"b", b"c"]
 
 
-def test_mutant_a_target_without_marks_gets_records_twice(monkeypatch) -> None:
+def test_mutant_a_target_that_ignores_sequences_gets_records_twice(monkeypatch) -> None:
     monkeypatch.setattr(producers.ProducerTable, "delivered", lambda table, producer: 0)
     assert through_a_crash(monkeypatch, "_sent", "r") == [b"a", b"b", b"a", b"b", b"c"]
 

@@ -1,4 +1,4 @@
-"""The state of a topic that is being filled, and its form in the setting `import.source`.
+"""The *copy state* of a topic that is being filled, and its form in the setting `import.source`.
 
     mirror    CLUSTER/TOPIC_ID [stopped: REASON]
     restore   CLUSTER/TOPIC_ID restore of POINT_MS [until TIME_MS] [with all records] [opening CRC]
@@ -33,7 +33,7 @@ class RestoreScope(NamedTuple):
     all_records: bool = False
 
 
-class CopyMark(NamedTuple):
+class CopyState(NamedTuple):
     """Names the cluster and the topic of which a topic is the copy."""
 
     cluster_id: str
@@ -48,18 +48,18 @@ class CopyMark(NamedTuple):
     """`decode` sets this if the stored reason tells its kind, which only OVERTAKEN does."""
 
 
-def encode(mark: CopyMark) -> str:
+def encode(copy_state: CopyState) -> str:
     """Return the setting's value. A reason is cut to one line of limited length."""
-    text = f"{mark.cluster_id}/{mark.topic_id}"
-    if (scope := mark.restore) is not None:
+    text = f"{copy_state.cluster_id}/{copy_state.topic_id}"
+    if (scope := copy_state.restore) is not None:
         until = "" if scope.until_ms is None else f"{_UNTIL}{scope.until_ms}"
         text += f"{_RESTORE}{scope.point_ms}{until}{_ALL_RECORDS * scope.all_records}"
-        return f"{text}{_OPENING}{mark.opening}" if mark.opening else text
-    words = (mark.stopped or "").translate(dict.fromkeys(range(32), " ")).split()
+        return f"{text}{_OPENING}{copy_state.opening}" if copy_state.opening else text
+    words = (copy_state.stopped or "").translate(dict.fromkeys(range(32), " ")).split()
     return text + _STOPPED + " ".join(words)[:_REASON_CHARACTERS_MAX] if words else text
 
 
-def decode(text: str) -> CopyMark | None:
+def decode(text: str) -> CopyState | None:
     """Read the setting's value. Returns None if the topic is open, or another tool fills it."""
     head, _, reason = text.partition(_STOPPED)
     source, is_restore, scope = head.partition(_RESTORE)
@@ -68,14 +68,14 @@ def decode(text: str) -> CopyMark | None:
         return None
     if not is_restore:
         kind = Kind.OVERTAKEN if reason.endswith(OVERTAKEN_ENDING) else None
-        return CopyMark(cluster_id, topic_id, stopped=reason or None, stopped_by=kind)
+        return CopyState(cluster_id, topic_id, stopped=reason or None, stopped_by=kind)
     scope, _, opening = scope.partition(_OPENING)
     point, _, until = scope.removesuffix(_ALL_RECORDS).partition(_UNTIL)
     try:
         times = int(point), int(until) if until else None
     except ValueError:
         return None
-    return CopyMark(
+    return CopyState(
         cluster_id, topic_id, RestoreScope(*times, scope.endswith(_ALL_RECORDS)), opening=opening
     )
 
@@ -86,9 +86,13 @@ def text_in(entries: Entries) -> str:
     return "" if entry is None else entry.value or ""
 
 
-async def mirrored(client: Client) -> dict[str, CopyMark]:
-    """Return the marks of a cluster's mirrored topics, by name."""
+async def mirrored(client: Client) -> dict[str, CopyState]:
+    """Return the copy states of a cluster's mirrored topics, by name."""
     names = [topic.name for topic in (await latest_metadata(client)).topics if topic.name]
     settings = await client.retrying(lambda: described(client, ResourceType.TOPIC, names))
-    marks = {name: decode(text_in(entries)) for name, entries in settings.items()}
-    return {name: mark for name, mark in sorted(marks.items()) if mark and mark.restore is None}
+    copy_states = {name: decode(text_in(entries)) for name, entries in settings.items()}
+    return {
+        name: copy_state
+        for name, copy_state in sorted(copy_states.items())
+        if copy_state and copy_state.restore is None
+    }

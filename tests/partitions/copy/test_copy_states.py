@@ -1,10 +1,10 @@
-"""Marks keep the texts that earlier releases have stored."""
+"""Copy states keep the texts that earlier releases have stored."""
 
 from __future__ import annotations
 
 import pytest
 
-from partitions.copy.cluster.marks import CopyMark, RestoreScope, decode, encode
+from partitions.copy.cluster.copy_states import CopyState, RestoreScope, decode, encode
 from partitions.copy.comparison import overtaken_text
 from partitions.copy.model import Kind
 
@@ -23,22 +23,22 @@ ID = "0f" * 16
     ],
 )
 def test_released_texts(ending, fields):
-    text, mark = f"a/b/{ID}{ending}", CopyMark("a/b", ID, **fields)
-    assert (encode(mark), decode(text)) == (text, mark)
+    text, copy_state = f"a/b/{ID}{ending}", CopyState("a/b", ID, **fields)
+    assert (encode(copy_state), decode(text)) == (text, copy_state)
 
 
 @pytest.mark.parametrize("text", ["", "a tool", ID, "c/0f", f"c/{ID} x", f"c/{ID} restore of x"])
-def test_other_texts_are_no_marks(text):
+def test_other_texts_are_not_copy_states(text):
     assert decode(text) is None
 
 
 def test_a_mirror_that_retention_has_overtaken_is_recognized_by_the_released_sentence():
     text = f"c/{ID} stopped: the source has deleted offset 4 before they were copied"
-    assert encode(CopyMark("c", ID, stopped=overtaken_text(4, 5))) == text
+    assert encode(CopyState("c", ID, stopped=overtaken_text(4, 5))) == text
     assert decode(text).stopped_by is Kind.OVERTAKEN
 
 
 def test_a_reason_fits_into_the_setting():
-    text = encode(CopyMark("c", ID, stopped="a\n\0b" * 1000))
+    text = encode(CopyState("c", ID, stopped="a\n\0b" * 1000))
     assert text.isprintable()
     assert len(text) < 1000
