@@ -233,7 +233,7 @@ groups:
         labels:
           severity: "warning"
         annotations:
-          summary: "The target of a waiting room of {{ $labels.job }} has refused records."
+          summary: "The target of a delay topic of {{ $labels.job }} has refused records."
           runbook_url: "@RUNBOOK@#delayed-records-do-not-arrive"
       - alert: "QuorateDeadLettersStuck"
         expr: "quorate_dead_letters_stuck_seconds{job=\"@JOB@\"} > 300"
