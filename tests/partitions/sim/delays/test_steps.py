@@ -59,7 +59,7 @@ def test_the_rest_of_a_step_arrives_once_after_a_trim_and_a_new_leader(monkeypat
 
     def only_two(self, group, delay_topic_id, batches, time_ms, done):
         first = dict(list(batches.items())[:2])
-        send(self, group, delay_topic_id, first, time_ms, (lambda mark: None) if first else done)
+        send(self, group, delay_topic_id, first, time_ms, (lambda _: None) if first else done)
 
     due_ms = scene.client.network.wall_ms() + 1000
     with monkeypatch.context() as patch:
@@ -99,13 +99,13 @@ def test_a_new_record_is_no_repetition_of_a_step_that_the_log_has_lost(monkeypat
         pass
 
     if is_mutant:
-        monkeypatch.setattr(Delivery, "_learn_mark", not_asking)
+        monkeypatch.setattr(Delivery, "_learn_last_sequence", not_asking)
     scene = Scene()
     scene.send(after("1s", b"new"))
     replica, targets = scene.leading("r"), scene.cluster.brokers[1].broker.services.deliveries
     lost = {replica.log.last().index + 1: bytearray(scene.batch(Record(value=b"old")))}
     now_ms = scene.client.network.wall_ms()
-    targets.send(scene.leading("t").group, replica.topic_id, lost, now_ms, lambda mark: None)
+    targets.send(scene.leading("t").group, replica.topic_id, lost, now_ms, lambda _: None)
     scene.wait(2)
     assert scene.values() == ([b"old"] if is_mutant else [b"old", b"new"])
 
