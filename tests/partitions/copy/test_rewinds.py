@@ -287,7 +287,7 @@ MUTANTS = [
     (Copier._leave_out_idle, "_check(known,", "_check({},", (same_values_again, "backup", True, 2)),
     (
         ClusterSource.read,
-        "self._is_checked(place, at, connections[partition])",
+        "self._is_checked(topic_partition, at, connections[partition])",
         "True",
         (rewound_during_a_cycle,),
     ),

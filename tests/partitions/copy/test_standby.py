@@ -357,11 +357,11 @@ def test_a_mistyped_topic_is_named():
 
 MUTANTS = [
     (groups._own_offset, "return present.offset", "return -1", "a_group_follows"),
-    (groups.GroupFollower._update, "latest.get(place, here)", "each", "a_slow_copier"),
+    (groups.GroupFollower._update, "latest.get(partition, here)", "each", "a_slow_copier"),
     (groups.renew, "p.topic in topics", "False", "offsets_last"),
     (entries.foreign, "each.value not in made.get(key, ())", "False", "only_copied"),
     (StateWriter._reconcile, "subject in source.unseen", "False", "what_the_mirror_may"),
-    (ClusterTarget._recheck, "del positions[place]", "pass", "what_the_target"),
+    (ClusterTarget._recheck, "del positions[partition]", "pass", "what_the_target"),
     (comparison.is_purge, "min(", "max(", "a_purge"),
     (tombstones.deleted_keys, "return len(keys)", "return 0", "future_timestamps"),
 ]
