@@ -102,7 +102,7 @@ endif
 bench: $(VENV)/.installed-dev       ## the table beside Apache Kafka and etcd (PARTS=goals ROWS= BUILDS= ROUNDS=5 ROUND_S=2), then other PARTS, which `python -m bench.run --help` lists
 	@$(BIN)/python -m bench.run $(PARTS)
 
-endurance: $(VENV)/.installed-dev   ## all features at once on slow disks; nothing may be lost or grow: MINUTES=60 PARTITIONS=1000 RATE=200, LEAK=heap plants a leak
+endurance: $(VENV)/.installed-dev   ## all features at once on slow disks; nothing may be lost, grow or slow down: MINUTES=60 PARTITIONS=200 RATE=50, LEAK=heap plants a leak
 	@$(BIN)/python -m bench.endurance
 
 clean:                              ## remove what the tools left behind, .venv included

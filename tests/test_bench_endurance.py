@@ -11,12 +11,13 @@ from random import Random
 
 import pytest
 
-from bench.endurance import growth, report
-from bench.endurance.growth import BYTES, FILES, HEAP, Series
+from bench.endurance import drift, growth, report
+from bench.endurance.growth import BYTES, CORES, FILES, HEAP, LATENCY, Series
 from bench.endurance.ledger import Ledger
 from bench.endurance.plan import Plan
 from bench.endurance.samples import descriptors_of, kind_of
 from jepsen.checkers.verdict import Verdict
+from jepsen.reports.fault_windows import Window
 from tests.releases import ROOT
 
 PLAN = Plan(900, 1000, 300)
@@ -27,6 +28,15 @@ def sampled(shape, seed=0):
     random = Random(seed)
     times = [n * PLAN.sample_s for n in range(int(PLAN.seconds / PLAN.sample_s))]
     return [(at, 100 + shape(at) + random.uniform(-1, 1)) for at in times]
+
+
+def result_of(series=(), idle=40, stolen=1, **more):
+    machine = {drift.IDLE: level(lambda at: idle), drift.STOLEN: level(lambda at: stolen)}
+    return report.Result(PLAN, machine | dict(series), **more)
+
+
+def level(shape):
+    return [(at, shape(at)) for at, _ in sampled(float)]
 
 
 SHAPES = {
@@ -81,8 +91,69 @@ def test_files_may_return_to_their_level_after_a_dip(measure, sixths, status):
     ],
 )
 def test_only_named_kinds_of_files_may_grow(measure, folder, status):
-    kind = kind_of(tuple(folder.split("/")), {"aa": "checked-queue-0", "bb": "archive"})
+    file = "1.wal" if folder.endswith("wal") else "0.log"
+    kind = kind_of((*folder.split("/"), file), {"aa": "checked-queue-0", "bb": "archive"})
     assert growth.judge(Series(measure, kind), sampled(float), 900).status == status
+
+
+@pytest.mark.parametrize(
+    ("folder", "segment"), [("1/wal", "1.wal"), ("1/partitions/7-events-12", "0.log")]
+)
+def test_a_small_disk_leak_does_not_hide_among_segments(folder, segment):
+    leaking, large = (kind_of((*folder.split("/"), name), {}) for name in ("leak", segment))
+    assert leaking != large
+    assert growth.judge(Series(BYTES, leaking), level(lambda at: 2 + at / 200), 900).fails
+
+
+P50, BROKER_TIME = Series(LATENCY, "p50"), Series(CORES, "broker 2")
+RESTARTS = [
+    Window("restart", 2, round(at * 1e9), round((at + 3) * 1e9)) for at in PLAN.restarts_s()
+]
+
+
+def after_restarts(at):
+    return 5000 * (at > 700 and any(0 <= at - begin < 20 for begin in PLAN.restarts_s()))
+
+
+@pytest.mark.parametrize(
+    ("series", "shape", "outcome"),
+    [
+        (P50, lambda at: 0, "passed"),
+        (P50, lambda at: 20 * (at > 700), "passed"),
+        (P50, lambda at: 30 * (at > 700), "failed"),
+        (P50, lambda at: at / 7, "failed"),
+        (BROKER_TIME, lambda at: min(at, PLAN.filling_s), "passed"),
+        (BROKER_TIME, lambda at: 30 * (at > 500), "failed"),
+        (drift.P99, lambda at: 80 * (at > 700), "passed"),
+        (drift.P99, lambda at: 120 * (at > 700), "failed"),
+    ],
+)
+def test_a_slowdown_fails_the_run(series, shape, outcome):
+    assert result_of({series: sampled(shape)}, restarts=RESTARTS).outcome() == outcome
+
+
+def test_latency_near_a_restart_does_not_count():
+    series = {drift.P99: sampled(lambda at: after_restarts(at) + after_restarts(at - 8))}
+    early = {drift.P99: [(at, value) for at, value in series[drift.P99] if not 750 < at < 815]}
+    assert result_of(early).outcome() == "failed"
+    assert result_of(early, restarts=RESTARTS).outcome() == "passed"
+
+
+@pytest.mark.parametrize("machine", [{"idle": 10}, {"stolen": 15}])
+@pytest.mark.parametrize("rise", [0, 200])
+def test_a_saturated_run_neither_passes_nor_blames_the_brokers(machine, rise):
+    result = result_of({P50: sampled(lambda at: rise * (at > 700))}, **machine)
+    assert (result.outcome(), len(result.failures())) == ("inconclusive", 1)
+    assert b"inconclusive" in report.html(result)
+
+
+def test_one_saturated_sixth_or_an_unmeasured_machine_is_inconclusive():
+    assert result_of({drift.IDLE: level(lambda at: 40 * (at < 750))}).outcome() == "inconclusive"
+    assert report.Result(PLAN).outcome() == "inconclusive"
+
+
+def test_a_leak_fails_a_saturated_run():
+    assert result_of({LASTING: sampled(float)}, idle=0).outcome() == "failed"
 
 
 def test_one_sample_above_a_limit_fails_and_none_below_it():
@@ -92,7 +163,7 @@ def test_one_sample_above_a_limit_fails_and_none_below_it():
 
 
 def test_growth_with_a_cause_is_shown_and_fails_nothing(monkeypatch):
-    result = report.Result(PLAN, {LASTING: sampled(float)})
+    result = result_of({LASTING: sampled(float)})
     assert len(result.failures()) == 1
     monkeypatch.setitem(growth.CAUSES, "heap*: broker 1", "a <known> cause")
     assert not result.failures()
@@ -103,13 +174,14 @@ def test_growth_with_a_cause_is_shown_and_fails_nothing(monkeypatch):
     "lack",
     [
         {"series": {LASTING: sampled(lambda at: 0)[:60]}},
+        {"series": {P50: sampled(lambda at: 0)[:60]}},
         {"periodic_tasks": Counter(compactions=0)},
         {"verdicts": {"queue": Verdict(None)}},
         {"verdicts": {"keyed": Ledger().verdict()}},
     ],
 )
 def test_what_was_not_shown_does_not_pass(lack):
-    assert len(report.Result(PLAN, **lack).failures()) == 1
+    assert len(result_of(**lack).failures()) == 1
 
 
 @pytest.mark.parametrize("reads_first", [False, True])
@@ -134,13 +206,16 @@ def test_each_acknowledged_record_is_read_at_its_offset(reads_first, reads, anom
 
 @pytest.mark.live
 @pytest.mark.soak
-def test_a_planted_leak_fails_a_run_that_loses_nothing(tmp_path):
-    options = ["--minutes=1.5", "--partitions=8", "--rate=300", "--leak=heap", "--build=plain"]
+@pytest.mark.parametrize(
+    ("leak", "series"), [("heap", LASTING), ("disk", Series(BYTES, "brokers, other"))]
+)
+def test_a_planted_leak_fails_a_run_that_loses_nothing(tmp_path, leak, series):
+    options = ["--minutes=1.5", "--partitions=8", "--rate=300", f"--leak={leak}", "--build=plain"]
     command = [sys.executable, "-m", "bench.endurance", *options, f"--results={tmp_path}", "-ojson"]
     done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, check=False)
     found = json.loads(done.stdout)
     assert done.returncode == 1
-    assert any(each.startswith(f"{LASTING} grows") for each in found["failures"])
+    assert any(each.startswith(f"{series} grows") for each in found["failures"])
     assert all(verdict["valid"] for verdict in found["verdicts"].values())
 
 

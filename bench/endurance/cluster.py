@@ -68,7 +68,7 @@ class Cluster(Quorate):
     def quorate(self, node: int, *arguments: str) -> list[str]:
         command = launcher.quorate(*arguments)
         if self._plan.leak:
-            leak = self._plan.leak, str(self.directory / str(node))
+            leak = self._plan.leak, str(self.directory / str(node)), str(self._plan.seconds)
             command = launcher.command("bench.endurance.leak", *leak, *arguments)
         return ["env", f"LD_PRELOAD={self._library}", *command]
 
@@ -86,7 +86,7 @@ class Cluster(Quorate):
             "wal.part.bytes": WAL_SEGMENT_MIB * MIB,
             "wal.max.bytes": WAL_MIB * MIB,
             "metadata.log.max.record.bytes.between.snapshots": 4096,
-            "leader.imbalance.check.interval.seconds": round(cycle_s / 4),
+            "leader.imbalance.check.interval.seconds": self._plan.imbalance_check_s,
             "log.cleaner.backoff.ms": often,
             "log.cleaner.min.cleanable.ratio": "0.1",
             "log.retention.check.interval.ms": often,

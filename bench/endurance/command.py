@@ -22,11 +22,13 @@ from bench.goals.run import option
 from jepsen.clients.client import Unsuitable
 
 
-@click.command(epilog="Example: make endurance MINUTES=2 PARTITIONS=40 LEAK=heap")
+@click.command(epilog="Example: make endurance MINUTES=2 PARTITIONS=20 LEAK=heap")
 @option("minutes", "How long the load lasts.", type=click.FloatRange(1, 600), default=60.0)
-@option("partitions", "Those with keyed records.", type=click.IntRange(4, 10_000), default=1000)
-@option("rate", "Keyed records a second.", type=click.IntRange(10, 10_000), default=200)
-@option("leak", "Plant a leak, which must fail the run.", type=click.Choice(list(LEAKS)))
+@option("partitions", "Those with keyed records.", type=click.IntRange(4, 10_000), default=200)
+@option("rate", "Keyed records a second.", type=click.IntRange(10, 10_000), default=50)
+@option(
+    "leak", "Plant a leak or a slowdown, which must fail the run.", type=click.Choice(list(LEAKS))
+)
 @click.option("--build", type=click.Choice(BUILDS), default=builds.COMPILED, show_default=True)
 @option(
     "results",
@@ -48,8 +50,8 @@ def main(
     """Use all features of three brokers at once, on disks whose syncs take 2 ms longer.
 
     It needs Linux and a C compiler. The exit code is 1 if a record is lost, a process ends, a
-    periodic task never runs, or something grows without cause in the second half. The data is then
-    kept.
+    periodic task never runs, something grows without cause, or the brokers become slower. It is 1
+    too if the machine was saturated, which makes the run inconclusive. The data is then kept.
     """
     plan = Plan(60 * minutes, partitions, rate, leak or "")
     if not plan.filling_s <= plan.seconds / 2:
@@ -71,8 +73,9 @@ def main(
         {
             "plan": plan._asdict(),
             "page": str(page),
+            "outcome": result.outcome(),
             "failures": failures,
-            "periodic_tasks": result.periodic_tasks,
+            "duties": result.periodic_tasks,
             "verdicts": result.verdicts,
             "series": {str(name): points for name, points in result.series.items()},
         }
@@ -80,8 +83,9 @@ def main(
     (folder / "results.json").write_bytes(document)
     lines = [
         ", ".join(f"{count:,} {task}" for task, count in result.periodic_tasks.items()),
+        *(f"{name}: {course}" for name, course in result.overview().items()),
         *(f"failure: {each}" for each in failures),
-        f"{'failed' if failures else 'passed'}: {page}",
+        f"{result.outcome()}: {page}",
     ]
     click.echo(document if output == "json" else "\n".join(lines))
     sys.exit(1 if failures else 0)

@@ -16,7 +16,7 @@ from typing import Literal, NamedTuple
 
 Points = list[tuple[float, float]]
 """Seconds since the start of the load, and values."""
-Status = Literal["steady", "has a cause", "grows", "too few samples"]
+Status = Literal["steady", "has a cause", "grows", "too few samples", "inconclusive"]
 
 WINDOWS, SAMPLES_MIN = 3, 3
 STEP_FACTOR = 1.5
@@ -24,7 +24,6 @@ LATENCY, CORES, HEAP = "latency (ms)", "processor (cores)", "heap (MiB)"
 DESCRIPTORS, THREADS, BYTES, FILES = "descriptors", "threads", "disk (MiB)", "files"
 CACHED_FILES = "open files of replicas"
 TOLERANCES = {
-    LATENCY: (1.0, 100.0),
     CORES: (0.5, 0.1),
     HEAP: (0.03, 4.0),
     DESCRIPTORS: (0.1, 30.0),
@@ -43,7 +42,6 @@ LIMITS = {
 """These come and go in large files. They may do anything below their limit, and never exceed it."""
 CAUSES = {
     "*: broker [23]": "it warms up after each restart",
-    "*: p99": "it follows the restarts",
     "*: object store, checked topics": "the checkers read these topics whole at the end",
     "*: backup, checked topics": "the checkers read these topics whole at the end",
     "*, dead letters": "the checkers read this topic whole at the end",
@@ -79,8 +77,12 @@ class Trend(NamedTuple):
 
     @property
     def course(self) -> str:
-        """The medians as text."""
-        return " → ".join(f"{each:,.{0 if each >= 100 else 2}f}" for each in self.medians)
+        return course(self.medians)
+
+
+def course(medians: tuple[float, ...]) -> str:
+    """Write the medians of successive periods as text."""
+    return " → ".join(f"{each:,.{0 if each >= 100 else 2}f}" for each in medians)
 
 
 def judge(series: Series, points: Points, seconds: float) -> Trend:

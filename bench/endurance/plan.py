@@ -44,6 +44,11 @@ class Plan(NamedTuple):
         """It is no simple fraction of a cycle, so that samples meet all its phases."""
         return self.cycle_s / 4.3
 
+    @property
+    def imbalance_check_s(self) -> int:
+        """A restarted broker gets its leaderships back within this time."""
+        return round(self.cycle_s / 4)
+
     def restarts_s(self) -> list[float]:
         """The times of the restarts. The first one is in the first half."""
         count = max(1, min(RESTARTS_MAX, int(self.seconds / RESTART_S_MIN)))

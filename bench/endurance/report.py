@@ -6,9 +6,10 @@ from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from itertools import cycle
+from typing import Literal
 from xml.etree.ElementTree import Element
 
-from bench.endurance import growth
+from bench.endurance import drift, growth
 from bench.endurance.growth import Points, Series, Trend
 from bench.endurance.plan import RECORD_BYTES, Plan
 from jepsen.checkers.verdict import Verdict
@@ -34,11 +35,37 @@ class Result:
     errors: list[str] = field(default_factory=list)
 
     def trends(self) -> dict[Series, Trend]:
-        seconds = self.plan.seconds
-        return {it: growth.judge(it, self.series[it], seconds) for it in sorted(self.series)}
+        """Judge every series, except latency and processor time on a saturated machine."""
+        plan, found = self.plan, {}
+        is_conclusive = not drift.why_inconclusive(self.series, plan.seconds)
+        for name, points in sorted(self.series.items()):
+            if drift.applies_to(name):
+                trend = drift.judge(name, points, plan, self.restarts)
+                found[name] = trend if is_conclusive else trend._replace(status="inconclusive")
+            elif name.measure != drift.MACHINE:
+                found[name] = growth.judge(name, points, plan.seconds)
+        return found
+
+    def overview(self) -> dict[Series, str]:
+        """Return the machine's load, the latency and the brokers' time in each sixth of the run."""
+        shown = [it for it in self.series if it.measure == drift.MACHINE or drift.applies_to(it)]
+        return {
+            it: growth.course(drift.medians_of_periods(self.series[it], self.plan.seconds))
+            for it in sorted(shown)
+        }
+
+    def outcome(self) -> Literal["passed", "failed", "inconclusive"]:
+        """A fault that was found fails the run, however busy the machine was."""
+        if self._faults():
+            return "failed"
+        return "inconclusive" if self.failures() else "passed"
 
     def failures(self) -> list[str]:
         """The run has passed if there are none."""
+        doubt = drift.why_inconclusive(self.series, self.plan.seconds)
+        return self._faults() + ([f"drift cannot be judged: {doubt}"] if doubt else [])
+
+    def _faults(self) -> list[str]:
         found = [*self.errors]
         for name, verdict in self.verdicts.items():
             if not verdict.valid:
@@ -57,7 +84,8 @@ class Result:
 def html(result: Result) -> bytes:
     """The verdict, the plots, and then the figures behind the verdict."""
     plan, failures = result.plan, result.failures()
-    word, style = ("failed", "INVALID") if failures else ("passed", "valid")
+    word = result.outcome()
+    style = {"passed": "valid", "failed": "INVALID", "inconclusive": "unknown"}[word]
     about = (
         f"{plan.seconds / 60:g} minutes of {plan.rate:,} records of {RECORD_BYTES:,} B a second to "
         f"{plan.partitions:,} partitions. Growth is judged to the right of the vertical line."
@@ -67,6 +95,7 @@ def html(result: Result) -> bytes:
         for name, it in result.verdicts.items()
     ]
     trends = [(str(name), it.course, it.status, it.reason) for name, it in result.trends().items()]
+    overview = [(str(name), course) for name, course in result.overview().items()]
     return page(
         "Endurance",
         element("h1", "Endurance ", element("span", word, class_=f"word {style}")),
@@ -77,14 +106,16 @@ def html(result: Result) -> bytes:
         table(("Workload", "Valid", "Operations that succeeded"), verdicts),
         element("h2", "Periodic tasks"),
         table(("Task", "Count"), [(task, f"{n:,}") for task, n in result.periodic_tasks.items()]),
+        element("h2", "Load and speed"),
+        table(("Series", "Medians in each sixth of the run"), overview),
         element("h2", "Growth"),
-        table(("Series", "Medians in the second half", "Verdict", "Reason"), trends),
+        table(("Series", "Medians that are compared", "Verdict", "Reason"), trends),
     )
 
 
 def _plots(result: Result) -> Iterator[Element]:
     peaks = {name: max(value for _, value in it) for name, it in result.series.items() if it}
-    for measure in growth.TOLERANCES:
+    for measure in (drift.MACHINE, growth.LATENCY, *growth.TOLERANCES):
         yield element("h2", measure[0].upper() + measure[1:])
         left = sorted((it for it in peaks if it.measure == measure), key=lambda it: -peaks[it])
         while left:

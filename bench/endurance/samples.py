@@ -11,21 +11,24 @@ from pathlib import Path
 
 from bench import frames
 from bench.cluster import cpu_of
-from bench.endurance import growth
+from bench.endurance import drift, growth
 from bench.endurance.cluster import CHECKED, LASTING, MIB, Cluster
 from bench.endurance.growth import Points, Series
 from bench.endurance.plan import STATES
+from bench.large.machine import core_ticks, idle_and_stolen
 from jepsen.clients.delays import DELAY_TOPIC, TARGET
 from jepsen.workloads import delay
 from partitions import wire
 from partitions.client import ANY, ClientError
 from partitions.client.sockets import run
+from raftlog.wal.recovery import SUFFIX as WAL_SUFFIX
 
 BACKUP = "backup"
 _VERSION_WITH_IDS = 12
 _PLAIN = "topics with retention"
 _FOLDERS = {"wal": "write-ahead log", "metadata": "metadata", "store": "store"}
 _REPLICA = re.compile(r"\d+-(.+)-(\d+)")
+_SEGMENT_SUFFIXES = (".log", ".raft", ".producers")
 _FILE_OF_REPLICA = re.compile(r"/partitions/\d+-[^/]+/[^/]+$")
 
 
@@ -42,8 +45,13 @@ def _kind_of_partition(topic: str, partition: str) -> str:
     return "checked topics" if topic.startswith((CHECKED, TARGET)) else _PLAIN
 
 
-def kind_of(folder: tuple[str, ...], topics: Mapping[str, str]) -> str:
-    """The kind of the files in a folder of a run. `topics` has the names by hexadecimal id."""
+def kind_of(path: tuple[str, ...], topics: Mapping[str, str]) -> str:
+    """Return the kind of a run's file. `topics` has the names by hexadecimal id.
+
+    Segments come and go in large numbers. The other files in their folders count apart, because a
+    small leak among them would not show beside the segments.
+    """
+    folder, file = path[:-1], path[-1]
     match folder:
         case ("backup", "records", topic, part, *_):
             return f"backup, {_kind_of_partition(topics.get(topic, ''), part.partition('_')[0])}"
@@ -53,6 +61,10 @@ def kind_of(folder: tuple[str, ...], topics: Mapping[str, str]) -> str:
             return f"object store, {_kind_of_partition(topics.get(topic, ''), part)}"
         case ("bucket", *_):
             return "object store, other"
+        case (_, "wal") if not file.endswith(WAL_SUFFIX):
+            return "brokers, other"
+        case (_, "partitions", _) if not file.endswith(_SEGMENT_SUFFIXES):
+            return "brokers, other files of replicas"
         case (_, "partitions", name, *_) if replica := _REPLICA.fullmatch(name):
             return f"brokers, {_kind_of_partition(replica[1], replica[2])}"
         case (_, name, *_) if name in _FOLDERS:
@@ -60,18 +72,16 @@ def kind_of(folder: tuple[str, ...], topics: Mapping[str, str]) -> str:
     return "brokers, other"
 
 
-def _walk(path: str, folder: tuple[str, ...]) -> Iterator[tuple[tuple[str, ...], int, int]]:
-    """Each folder with its number of entries and their allocated bytes. Any may go meanwhile."""
-    count = size = 0
+def _walk(path: str, folder: tuple[str, ...]) -> Iterator[tuple[tuple[str, ...], int]]:
+    """Yield each file and folder with its allocated bytes. Any of them may go meanwhile."""
     with suppress(FileNotFoundError), os.scandir(path) as entries:
         for entry in entries:
-            count += 1
             if entry.is_dir():
+                yield (*folder, entry.name), 0
                 yield from _walk(entry.path, (*folder, entry.name))
             else:
                 with suppress(FileNotFoundError):
-                    size += 512 * entry.stat().st_blocks
-    yield folder, count, size
+                    yield (*folder, entry.name), 512 * entry.stat().st_blocks
 
 
 def descriptors_of(pid: int) -> dict[str, int]:
@@ -97,9 +107,15 @@ class Sampler:
         self._kinds: set[str] = set()
         self._times_s: list[float] = []
         self._cpu: dict[int, tuple[float, float]] = {}
+        self._ticks: list[int] = []
 
     def sample_processes(self, at_s: float, processes: Mapping[str, int]) -> None:
-        """`processes` has the pids by name."""
+        """Sample the machine, and the processes whose pids are given by name."""
+        before, self._ticks = self._ticks, core_ticks()
+        if before:
+            shares = idle_and_stolen(before, self._ticks)
+            for series, share in zip((drift.IDLE, drift.STOLEN), shares, strict=True):
+                self._series.setdefault(series, []).append((at_s, 100 * share))
         for name, pid in processes.items():
             with suppress(OSError, KeyError):  # The process has ended.
                 for measure, value in self._of_process(at_s, pid):
@@ -134,9 +150,9 @@ class Sampler:
             topics = run(client.send(ANY, request, version=_VERSION_WITH_IDS)).topics
             self._topics |= {each.topic_id.hex(): each.name or "" for each in topics}
         files, sizes = Counter[str](), Counter[str]()
-        for folder, count, size in _walk(str(self._cluster.directory), ()):
-            if folder:  # The run's own logs and histories are at the top.
-                kind = kind_of(folder, self._topics)
-                files[kind] += count
+        for path, size in _walk(str(self._cluster.directory), ()):
+            if len(path) > 1:  # The run's own logs and histories are at the top.
+                kind = kind_of(path, self._topics)
+                files[kind] += 1
                 sizes[kind] += size
         return files, sizes

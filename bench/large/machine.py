@@ -47,18 +47,25 @@ def core_shares(pids: Sequence[int]) -> Iterator[dict[str, float]]:
     by the hypervisor, and in which the first thread of these processes, on average, ran and waited
     for a core."""
     found: dict[str, float] = {}
-    begin_ns, ticks, threads = time.monotonic_ns(), _ticks(), _scheduled_ns(pids)
+    begin_ns, ticks, threads = time.monotonic_ns(), core_ticks(), _scheduled_ns(pids)
     yield found
-    ticks = [after - before for before, after in zip(ticks, _ticks(), strict=True)]
-    found["cores_busy"] = 1 - (ticks[_IDLE] + ticks[_IOWAIT]) / max(1, sum(ticks))
-    found["cores_stolen"] = ticks[_STEAL] / max(1, sum(ticks))
+    idle, stolen = idle_and_stolen(ticks, core_ticks())
+    found["cores_busy"], found["cores_stolen"] = 1 - idle, stolen
     all_ns = (time.monotonic_ns() - begin_ns) * len(pids)
     names = "loop_runs", "loop_waits_for_core"
     for name, before, after in zip(names, threads, _scheduled_ns(pids), strict=True):
         found[name] = (after - before) / all_ns
 
 
-def _ticks() -> list[int]:
+def idle_and_stolen(before: Sequence[int], after: Sequence[int]) -> tuple[float, float]:
+    """Return both as shares of all cores' time between two results of `core_ticks`."""
+    ticks = [last - first for first, last in zip(before, after, strict=True)]
+    total = max(1, sum(ticks))
+    return (ticks[_IDLE] + ticks[_IOWAIT]) / total, ticks[_STEAL] / total
+
+
+def core_ticks() -> list[int]:
+    """Read how the cores have spent their time since the machine started."""
     return [int(word) for word in Path("/proc/stat").read_text().split()[1 : _STEAL + 2]]
 
 
