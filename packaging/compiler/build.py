@@ -36,11 +36,17 @@ CHECKOUT: Final = Path(compiled.FOLDER).resolve()
 PACKAGES: Final = ("raftlog", "metadata", "partitions", "jepsen")
 TOOLS: Final = ROOT / "partitions" / "tools"
 """No compiled module imports these, so a build neither copies nor hashes them."""
-RECIPE: Final = ("build.py", "loader.c", "lookups.h", "modules.txt", "translate.py")
+C_FILES: Final = ("loader.c", "lookups.c", "lookups.h", "quick.h")
+RECIPE: Final = ("build.py", "modules.txt", "translate.py", *C_FILES)
 FLAGS: Final = (
-    *("-O1", "-fPIC", "-fwrapv", "-fvisibility=hidden", "-DNDEBUG"),
+    *("-fPIC", "-fwrapv", "-fvisibility=hidden", "-DNDEBUG"),
     "-Werror=implicit-function-declaration",
 )
+GENERATED_FLAGS: Final = ("-Og", "-include", "quick.h")
+"""The modules' code mostly calls Python's functions, so `-O1` would double the time of the build
+for little gain."""
+RUNTIME_FLAGS: Final = ("-O1",)
+"""These few files have the small functions that all modules call."""
 UNIT_BYTES: Final = 3_000_000
 """C for one run of the compiler. Each run reads all declarations."""
 JOBS_MAX: Final = 16
@@ -149,17 +155,19 @@ def _recipe() -> str:
     return importlib.util.source_hash(os.fsencode(text)).hex()
 
 
-def _units(folder: Path) -> list[str]:
-    """Write files that include several modules each; returns their names, the slowest first."""
+def _units(folder: Path) -> dict[str, tuple[str, ...]]:
+    """Write files that include several modules each. Return all files to compile with their
+    options, the slowest first."""
     main = folder / f"__native_{compiled.GROUP}.c"
     parts = sorted(set(folder.glob("*.c")) - {main}, key=lambda path: -path.stat().st_size)
     count = -(-sum(path.stat().st_size for path in parts) // UNIT_BYTES)
     for number in range(count):
         lines = [f'#include "{path.name}"\n' for path in parts[number::count]]
         (folder / f"unit{number}.c").write_text("".join(lines))
-    for name in ("loader.c", "lookups.h"):
+    for name in C_FILES:
         shutil.copy(HERE / name, folder)
-    return [*(f"unit{number}.c" for number in range(count)), main.name, "loader.c"]
+    generated = {f"unit{number}.c": GENERATED_FLAGS for number in range(count)}
+    return generated | dict.fromkeys((main.name, "lookups.c", "loader.c"), RUNTIME_FLAGS)
 
 
 def _cores() -> int:
@@ -171,17 +179,19 @@ def link(folder: Path, library: Path) -> None:
     """Compile the C files of `folder` to `library`."""
     units, began = _units(folder), time.monotonic()
     headers = {sysconfig.get_path("include"), sysconfig.get_path("platinclude")}
-    command = [*c_compiler(), *FLAGS, *shlex.split(os.environ.get("CFLAGS", ""))]
+    own_flags = shlex.split(os.environ.get("CFLAGS", ""))  # They come last, so that they win.
+    command = [*c_compiler(), *FLAGS]
     command += ["-I.", "-Iruntime", *(f"-I{path}" for path in headers), "-include", "definitions.h"]
-    pool = ThreadPoolExecutor(_cores())
+    pool, reason = ThreadPoolExecutor(_cores()), "the C compiler fails"
     try:
         jobs = [
-            pool.submit(_run, [*command, "-c", u], folder, "the C compiler fails") for u in units
+            pool.submit(_run, [*command, *flags, *own_flags, "-c", unit], folder, reason)
+            for unit, flags in units.items()
         ]
         for done, job in enumerate(jobs, start=1):
             job.result()
-            if done % max(_cores(), len(jobs) // 4) == 0 and done < len(jobs) - 2:
-                left_s = (time.monotonic() - began) * (len(jobs) - 1 - done) / done
+            if done % max(_cores(), len(jobs) // 4) == 0 and done < len(jobs) - 3:
+                left_s = (time.monotonic() - began) * (len(jobs) - 2 - done) / done
                 say(f"  C compiler: {done} of {len(jobs)} files, about {left_s:.0f} s left")
     finally:
         pool.shutdown(cancel_futures=True)

@@ -8,6 +8,8 @@ mypyc is an error here: it says that the compiled code would behave differently.
 from __future__ import annotations
 
 import ast
+import gc
+import os
 import re
 import shutil
 import sys
@@ -55,6 +57,10 @@ _LOOKUPS: Final = {
     "seen_method": r"(= )PyObject_VectorcallMethod\(",
 }
 """The functions of `lookups.h`, and the calls with a constant name that they replace."""
+_TRACEBACK: Final = re.compile(
+    r'CPy_AddTraceback\(("[^"]*"), ("[^"]*"), (-?\d+), (\w+___globals)\)'
+)
+_INCLUDES: Final = re.compile(r"(?:#include .*\n)*")
 
 
 def subclassed(compiled: Sequence[Path]) -> set[str]:
@@ -179,6 +185,33 @@ def with_memory(text: str) -> str:
     return text
 
 
+def with_traceback_table(text: str) -> str:
+    """Move the arguments of a module's calls of `CPy_AddTraceback` into a table.
+
+    Almost every operation has such a call for the case that it fails. With one argument in place
+    of four, the module compiles in a sixth less time.
+    """
+    first, includes = _TRACEBACK.search(text), _INCLUDES.match(text)
+    if first is None or includes is None:
+        return text
+    file, module_globals = first[1], first[4]
+    name = f"{module_globals}_traceback"
+    rows: dict[str, int] = {}
+
+    def shorten(call: re.Match[str]) -> str:
+        if (call[1], call[4]) != (file, module_globals):
+            return call[0]
+        return f"{name}({rows.setdefault(f'{{{call[2]}, {call[3]}}}', len(rows))})"
+
+    body = _TRACEBACK.sub(shorten, text[includes.end() :])
+    return (
+        f"{includes[0]}static __attribute__((cold, noinline)) void {name}(int row) {{\n"
+        f"    static const struct {{ const char *name; int line; }} at[] = {{{', '.join(rows)}}};\n"
+        f"    CPy_AddTraceback({file}, at[row].name, at[row].line, {module_globals});\n"
+        f"}}\n{body}"
+    )
+
+
 def _check(
     paths: Sequence[Path], group: str, compiler: CompilerOptions
 ) -> tuple[BuildResult, emitmodule.Groups]:
@@ -216,8 +249,9 @@ def translate(group: str, modules: Sequence[str]) -> list[str]:
         return problems
     shutil.copytree(Path(mypyc.__file__).with_name("lib-rt"), "c/runtime")
     for name, text in texts[0]:
-        is_patched = _HAS_LOOKUPS and name.startswith("__native")
-        Path("c", name).write_text(with_memory(text) if is_patched else text, encoding="utf-8")
+        if name.startswith("__native"):
+            text = with_traceback_table(with_memory(text) if _HAS_LOOKUPS else text)
+        Path("c", name).write_text(text, encoding="utf-8")
     headers = sorted(each.get_header() for each in emitmodule.collect_source_dependencies(made))
     includes = "".join(f"#include <{header}>\n" for header in headers)  # mypyc's: in one file only
     lookups = '#include "lookups.h"\n' if _HAS_LOOKUPS else ""
@@ -230,4 +264,9 @@ def translate(group: str, modules: Sequence[str]) -> list[str]:
 
 
 if __name__ == "__main__":
-    sys.exit("\n".join(translate(sys.argv[1], sys.argv[2:])) or 0)
+    # Nearly all objects live until the end, so neither collecting nor freeing them is worth its
+    # time.
+    gc.disable()
+    found = translate(sys.argv[1], sys.argv[2:])
+    print(*found, sep="\n", file=sys.stderr, flush=True)
+    os._exit(bool(found))
