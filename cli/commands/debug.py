@@ -127,9 +127,9 @@ def bundle(
         _check(path)
     made = datetime.now(UTC)
     contents = Contents(int(limit_mib * 2**20))
-    wish = BundleRequest(target, admin, directories, configs, logs)
-    found = collect(contents, wish)
-    document = _write(path, contents, wish, found, made)
+    request = BundleRequest(target, admin, directories, configs, logs)
+    found = collect(contents, request)
+    document = _write(path, contents, request, found, made)
     if output == "json":
         emit_json(document)
     else:
@@ -152,14 +152,14 @@ def _there_already(path: Path) -> Failed:
 
 
 def _write(
-    path: Path | None, contents: Contents, wish: BundleRequest, found: Found, made: datetime
+    path: Path | None, contents: Contents, request: BundleRequest, found: Found, made: datetime
 ) -> dict[str, Any]:
     """Write the archive; returns the manifest with the archive's path and its length in bytes."""
     from cli.debug_bundle import contents as archive
     from cli.debug_bundle import manifest
 
     cluster = cluster_of(found)
-    document = manifest.build(contents, cluster, wish.row(), made)
+    document = manifest.build(contents, cluster, request.row(), made)
     root = f"quorate-debug-{cluster or 'unknown'}-{made:%Y%m%dT%H%M%SZ}".replace("/", "_")
     path = path or Path(f"{archive.safe_name(root)}.tar.gz")
     members = [manifest.member(document), *contents.members]

@@ -1,5 +1,5 @@
-"""Moves partitions: `quorate topic reassign`, `quorate broker decommission`, `replace`, `refill`,
-`remove`."""
+"""Moves partitions: `quorate topic reassign`, `quorate broker decommission`, `replace`,
+`re-replicate`, `remove`."""
 
 from __future__ import annotations
 
@@ -174,7 +174,7 @@ def _preview(
     cancel: bool,
 ) -> None:
     from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.reassignments import moving, wishes
+    from partitions.tools.admin.reassignments import moving, pending_operations
 
     if cancel:
         emit_rows(output, run(target, moving.list_moving, set(plan)), COLUMNS)
@@ -182,7 +182,7 @@ def _preview(
         _require_existing(plan, there, with_brokers=True)
         _show_moves(plan, there, output)
     gaining = _gaining(_changes(plan, there, cancel=cancel), there)
-    for broker, command in run(target, wishes.of_brokers).items() if gaining else ():
+    for broker, command in run(target, pending_operations.of_brokers).items() if gaining else ():
         if broker in gaining:
             note(f"quorate: warning: broker {broker} would get a replica, which ends `{command}`")
 
@@ -200,18 +200,18 @@ def _gaining(changes: Mapping[TopicAndPartition, Sequence[int] | None], there: L
 def _begin(
     changes: Mapping[TopicAndPartition, Sequence[int] | None], there: Layout, target: Target
 ) -> None:
-    """Send the reassignments, and say which of the brokers' wishes they have ended."""
+    """Send the reassignments, and say which of the brokers' pending operations they have ended."""
     from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.reassignments import moving, wishes
+    from partitions.tools.admin.reassignments import moving, pending_operations
 
     if not changes:
         note("quorate: none of these partitions is moving")
         return
-    before = run(target, wishes.of_brokers)
+    before = run(target, pending_operations.of_brokers)
     try:
         run(target, moving.reassign, changes)
     finally:
-        after = run(target, wishes.of_brokers) if before else {}
+        after = run(target, pending_operations.of_brokers) if before else {}
         for broker in sorted(before.keys() - after.keys()):
             note(
                 f"quorate: warning: broker {broker} is to have this replica, so `{before[broker]}` "
@@ -352,13 +352,13 @@ def _warn_of_lost_replicas(broker: int, there: Layout) -> None:
 def _fulfil(
     kind: str, broker: int, target: Target, wait_s: float, output: str, successor: int = -1
 ) -> None:
-    """State a wish and wait for it. A broker that leaves must also have left the store."""
+    """Request an operation and wait for it. A broker that leaves must also have left the store."""
     from partitions.tools.admin import voters
     from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.reassignments import wishes
+    from partitions.tools.admin.reassignments import pending_operations
 
-    left, failure = run(target, wishes.fulfil, kind, broker, wait_s, successor)
-    if failure is None and kind != wishes.REFILL:
+    left, failure = run(target, pending_operations.fulfil, kind, broker, wait_s, successor)
+    if failure is None and kind != pending_operations.RE_REPLICATE:
         run(target, voters.wait_for_store, broker, wait_s)
     _show_left(left, target, output)
     if failure is not None:
@@ -376,22 +376,24 @@ def decommission(broker: int, wait_s: float, dry_run: bool, output: str, target:
 
     Then it can be stopped, and removed with `quorate broker remove`. It may also be lost already.
     It gets nothing new from now on. The controller does the work, also if this command ends; to
-    keep the broker after all, run `quorate cluster wishes cancel`.
+    keep the broker after all, run `quorate cluster operations cancel`.
 
     Exits with 0 when the broker has no partitions and the brokers' store can do without it, and
     with 4 when that is not so after --wait: the partitions are printed.
     """
     from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.reassignments import balance, moving, wishes
+    from partitions.tools.admin.reassignments import balance, moving, pending_operations
 
     there = run(target, moving.layout_with, broker)
     _warn_of_lost_replicas(broker, there)
-    if dry_run or not run(target, wishes.is_stated, wishes.DECOMMISSION, broker):
+    if dry_run or not run(
+        target, pending_operations.is_pending, pending_operations.DECOMMISSION, broker
+    ):
         plan = balance.without(broker, there, run(target, balance.ask_all))
         if dry_run:
             _show_moves(plan, there, output)
             return
-    _fulfil(wishes.DECOMMISSION, broker, target, wait_s, output)
+    _fulfil(pending_operations.DECOMMISSION, broker, target, wait_s, output)
 
 
 @click.command(epilog="Example: quorate broker replace 3 --with 6")
@@ -422,9 +424,11 @@ def replace(
     --wait: they are printed. Repeat the command to go on waiting.
     """
     from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.reassignments import balance, moving, wishes
+    from partitions.tools.admin.reassignments import balance, moving, pending_operations
 
-    if dry_run or not run(target, wishes.is_stated, wishes.REPLACE, broker, [successor]):
+    if dry_run or not run(
+        target, pending_operations.is_pending, pending_operations.REPLACE, broker, [successor]
+    ):
         there = run(target, moving.layout_with, broker)
         plan = moving.replacing(broker, successor, there)
         _warn_of_lost_replicas(broker, there)
@@ -432,10 +436,10 @@ def replace(
         if dry_run:
             _show_moves(plan, there, output)
             return
-    _fulfil(wishes.REPLACE, broker, target, wait_s, output, successor)
+    _fulfil(pending_operations.REPLACE, broker, target, wait_s, output, successor)
 
 
-@click.command(epilog="Example: quorate broker refill 3")
+@click.command("re-replicate", epilog="Example: quorate broker re-replicate 3")
 @click.argument("broker", type=click.IntRange(0), metavar="ID", shell_complete=complete_brokers)
 @click.option(
     "--recreate-lost",
@@ -448,7 +452,7 @@ def replace(
 @dry_run_option("Only show the partitions that the broker is to have.")
 @output_option
 @target_options
-def refill(
+def re_replicate(
     broker: int, recreate_lost: bool, wait_s: float, dry_run: bool, output: str, target: Target
 ) -> None:
     """Copy lost partitions to a broker again.
@@ -462,13 +466,13 @@ def refill(
     Exits with 0 when the broker has all its partitions, and with 4 when some are missing after
     --wait: they are printed. It exits with 1 if these have no majority to copy from.
     """
-    from partitions.client.wishes import state
+    from partitions.client.pending_operations import request
     from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.reassignments import lost_replicas, moving, wishes
+    from partitions.tools.admin.reassignments import lost_replicas, moving, pending_operations
 
     there = run(target, moving.layout_with, broker)
     if advice := lost_replicas.advice(broker, there):
-        raise Unavailable(f"broker {broker} has to run for a refill", advice)
+        raise Unavailable(f"broker {broker} has to run to be re-replicated", advice)
     plan = {partition: nodes for partition, nodes in there.replicas.items() if broker in nodes}
     offline = run(target, moving.replicas_on, broker)
     for at in sorted(there.held_by(broker) - offline.keys()):
@@ -481,8 +485,8 @@ def refill(
             note(f"quorate: the files of the offline replica {topic}-{number} would be deleted")
         return
     if recreate_lost:
-        run(target, state, "recreate", broker)
-    _fulfil(wishes.REFILL, broker, target, wait_s, output)
+        run(target, request, "recreate", broker)
+    _fulfil(pending_operations.RE_REPLICATE, broker, target, wait_s, output)
 
 
 @click.command(epilog="Example: quorate broker remove 4")

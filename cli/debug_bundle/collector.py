@@ -51,13 +51,13 @@ class BundleRequest:
         }
 
 
-def collect(contents: Contents, wish: BundleRequest) -> Found:
+def collect(contents: Contents, request: BundleRequest) -> Found:
     """Fill `contents`; returns the brokers' answers over the Kafka protocol, by address."""
-    here = locations.find(wish.directories, wish.configs, wish.target.bootstrap)
-    note(f"quorate: querying {wish.target.servers}, and every broker that they know")
-    with connecting.connected(wish.target) as client:
+    here = locations.find(request.directories, request.configs, request.target.bootstrap)
+    note(f"quorate: querying {request.target.servers}, and every broker that they know")
+    with connecting.connected(request.target) as client:
         found = connecting.complete(_brokers(client, contents, here))
-    _admin_ports(contents, wish, here)
+    _admin_ports(contents, request, here)
     for broker in here:
         note(f"quorate: reading {broker.data or broker.config}")
         local.describe(contents, broker)
@@ -65,7 +65,7 @@ def collect(contents: Contents, wish: BundleRequest) -> Found:
     for broker in here:
         if broker.log is not None:
             local.add_log(contents, f"local/{broker.name}", broker.log)
-    for log in wish.logs:
+    for log in request.logs:
         local.add_log(contents, "local/logs", log)
     return found
 
@@ -142,11 +142,11 @@ def _miss_silent(contents: Contents, found: Found) -> None:
             contents.miss(f"broker at {address}", f"unreachable, {connecting.told(answer)}")
 
 
-def _admin_ports(contents: Contents, wish: BundleRequest, here: list[LocalBroker]) -> None:
+def _admin_ports(contents: Contents, request: BundleRequest, here: list[LocalBroker]) -> None:
     """Scrape the given admin ports, and those in settings files."""
-    named = [*wish.admin, *(broker.admin for broker in here if broker.admin is not None)]
-    tls = connecting.security(wish.target).tls
-    for page in scrape(dict.fromkeys(named), wish.target.timeout_s, tls):
+    named = [*request.admin, *(broker.admin for broker in here if broker.admin is not None)]
+    tls = connecting.security(request.target).tls
+    for page in scrape(dict.fromkeys(named), request.target.timeout_s, tls):
         name = f"admin/{page.address}/{page.path}.txt"
         if page.why is None:
             contents.add(name, page.text)

@@ -17,7 +17,8 @@ from partitions.tools.errors import TimedOut, Unreachable
 DESTRUCTIVE: Final = frozenset(
     (
         *("delete", "del", "delete-offsets", "remove", "unset", "revoke", "trim", "compact"),
-        *("reset-offsets", "abort", "decommission", "replace", "refill", "upgrade", "promote"),
+        *("reset-offsets", "abort", "decommission", "replace", "upgrade", "promote"),
+        *("re-replicate", "refill"),
     )
 )
 """The last words of commands that destroy something, or that cannot be undone."""

@@ -48,7 +48,7 @@ async def prepare(context: SimulatedContext) -> None:
 
 async def reassign(context: SimulatedContext, random: Random) -> None:
     """Take replicas away and bring them back, so that they begin with a snapshot. Not in a run that
-    loses a disk: it needs all replicas, and the controller refills them."""
+    loses a disk: it needs all replicas, and the controller re-replicates them."""
     client = context.cluster.client()
     while not context.healed and LOST_DISK not in context.planned:
         await context.pause(random.uniform(0, 0.4))

@@ -151,7 +151,7 @@ def draw(seed: int) -> Draw:
     steps = list(_storm(random, brokers, level))
     names = {step.fault.partition(" ")[0] for step in steps}
     if "operators" in activities and names & {"file-modes", "folder-modes"}:
-        # Operators refill unreadable replicas. Rot in a second one would take the majority.
+        # Operators re-replicate unreadable replicas. Rot in a second one would take the majority.
         steps = [step for step in steps if not step.fault.startswith("rot ")]
     if "operators" in activities and "rot" not in names and random.random() < 0.4:
         loss = random.choice(mistakes.LOSSES)

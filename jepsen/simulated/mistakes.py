@@ -2,7 +2,7 @@
 
 Raft is only safe while replicas keep their votes and acknowledgements. So a directory is lost, or
 goes back in time, only when all groups can do without what it has promised; otherwise the fault has
-no effect. A run has at most one of these faults, and needs `operator` to refill the broker.
+no effect. A run has at most one of these faults, and needs `operator` to re-replicate the broker.
 """
 
 from __future__ import annotations

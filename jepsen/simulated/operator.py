@@ -3,8 +3,9 @@ every second or so.
 
 They send what the commands send, and plan by one broker's image, which may be outdated. The cluster
 may refuse them, but only for a reason that fits the request. After the last fault they take back
-their drains and limits, and refill the brokers. Then no process may have ended itself, and nothing
-may be stranded: every move ends, the wanted brokers vote, and every partition takes a record.
+their drains and limits, and re-replicate the brokers. Then no process may have ended itself, and
+nothing may be stranded: every move ends, the wanted brokers vote, and every partition takes a
+record.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.mistakes import kept_down, until
 from metadata.cluster.decisions.balance import Load, Member, Share, balance, evacuate
 from metadata.cluster.image import MetadataImage, Partition
-from metadata.cluster.records import WishKind
+from metadata.cluster.records import OperationKind
 from metadata.settings.delays import DELAY_TARGET
 from partitions import wire
 from partitions.client import (
@@ -32,9 +33,9 @@ from partitions.client import (
     configs,
     delays,
     imports,
+    pending_operations,
     results,
     topics,
-    wishes,
 )
 from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch, stamp
@@ -166,10 +167,10 @@ class _Operators:
         self._operations: dict[str, tuple[int, Operation, Sequence[ErrorCode]]] = {
             "move": (6, self._move, UNPLACED),
             "cancel": (3, self._cancel, (ErrorCode.NO_REASSIGNMENT_IN_PROGRESS,)),
-            "refill": (3, self._refill, UNPLACED),
+            "refill": (3, self._re_replicate, UNPLACED),
             "balance": (1, self._balance, UNPLACED),
             "decommission": (1, self._decommission, (*UNPLACED, *invalid, *in_use)),
-            "wish": (2, self._wish, NO_SUBJECT),
+            "wish": (2, self._pending_operation, NO_SUBJECT),
             "drain": (2, self._drain, invalid),
             "change voters": (2, self._change_voters, invalid),
             "elect": (2, self._elect, ()),
@@ -245,7 +246,7 @@ class _Operators:
         moving = self._moving()
         return bool(moving) and await self._reassign(client, {self._random.choice(moving): None})
 
-    def _refills(self) -> Plan:
+    def _re_replications(self) -> Plan:
         """The partitions with a replica in a broker's former directory."""
         image = self._image
         present = {broker.replica for broker in image.brokers.values()}
@@ -254,10 +255,10 @@ class _Operators:
             partition: _nodes(each) for partition, each in found if not present >= {*each.replicas}
         }
 
-    async def _refill(self, client: SimClient) -> bool:
+    async def _re_replicate(self, client: SimClient) -> bool:
         """Copy the replicas of a lost directory again. Without one, take a replica from a broker,
         and give it back, as the command does with those that are offline."""
-        if await self._reassign(client, self._refills()):
+        if await self._reassign(client, self._re_replications()):
             return True
         found = _partitions(self._image).items()
         wide = [
@@ -321,14 +322,14 @@ class _Operators:
         finally:
             self._usable = sorted([*self._usable, node])
 
-    async def _wish(self, client: SimClient) -> bool:
-        """Have the controller refill or empty a broker, or take that back. Only a broker without a
-        vote is emptied, because the operators keep enough voters themselves."""
+    async def _pending_operation(self, client: SimClient) -> bool:
+        """Have the controller re-replicate or empty a broker, or take that back. Only a broker
+        without a vote is emptied, because the operators keep enough voters themselves."""
         node = self._random.choice(self._usable)
-        if any(each.broker_id == node for each in await wishes.listed(client)):
-            await wishes.cancel(client, node)
+        if any(each.broker_id == node for each in await pending_operations.listed(client)):
+            await pending_operations.cancel(client, node)
         else:
-            await wishes.state(
+            await pending_operations.request(
                 client, "refill" if node in self._image.voters else "decommission", node
             )
         return True
@@ -513,7 +514,8 @@ class _Operators:
     # --- the end
 
     async def tidy(self) -> None:
-        """Take back what slows the cluster down, and refill the brokers until nothing moves."""
+        """Take back what slows the cluster down, and re-replicate the brokers until nothing
+        moves."""
         cluster, client = self._cluster, self._cluster.client()
         await self._require("all brokers are registered", self._are_registered)
         own = dict.fromkeys(map(str, cluster.brokers), dict.fromkeys([*BROKER_CHOICES, DRAIN]))
@@ -523,22 +525,22 @@ class _Operators:
         await configs.alter(client, configs.ResourceType.TOPIC, any_number)
         due_us = cluster.reactor.now_us() + TIDY_US
         client.retry = client.retry._replace(codes=client.retry.codes.difference(GONE))
-        while await self._refill_rest(client) or self._moving() or self._is_refilling():
+        while await self._re_replicate_rest(client) or self._moving() or self._is_re_replicating():
             if cluster.reactor.now_us() > due_us:
                 raise Violation("unsettled", f"moves do not end: {self._moving()}")
             await self._context.pause(0.2)
 
-    async def _refill_rest(self, client: SimClient) -> bool:
+    async def _re_replicate_rest(self, client: SimClient) -> bool:
         """Returns False if nothing was left. A workload may still delete its topics."""
         try:
-            return await self._reassign(client, self._refills())
+            return await self._reassign(client, self._re_replications())
         except ClientError as error:
             if error.code not in GONE:
                 raise
             return True
 
-    def _is_refilling(self) -> bool:
-        return any(kind is WishKind.REPLICAS for kind, _ in self._image.wishes)
+    def _is_re_replicating(self) -> bool:
+        return any(kind is OperationKind.REPLICAS for kind, _ in self._image.wishes)
 
     def _are_registered(self) -> bool:
         brokers = self._cluster.brokers.values()

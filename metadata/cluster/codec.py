@@ -117,8 +117,8 @@ class Row(NamedTuple):
 
 
 _FENCING = (("node", NODE), ("epoch", EPOCH))
-WISH_FIELDS: tuple[tuple[str, Kind], ...] = (
-    ("kind", OneOf(r.WishKind)),
+OPERATION_FIELDS: tuple[tuple[str, Kind], ...] = (
+    ("kind", OneOf(r.OperationKind)),
     ("subject", EPOCH),
     ("nodes", Maybe(Items(NODE, REPLICAS_MAX))),
 )
@@ -216,7 +216,7 @@ ROWS: tuple[Row, ...] = (
     Row(18, 1, r.StoreFoundersSet, (("founders", Items(REPLICA, VOTERS_MAX)),)),
     Row(19, 1, r.RemoteTopicSet, (("topic_id", UUID), ("name", NAME), ("exists", BOOL))),
     Row(22, 1, r.OwnerTokenSet, OWNER_TOKEN_FIELDS),
-    Row(25, 1, r.WishSet, WISH_FIELDS),
+    Row(25, 1, r.WishSet, OPERATION_FIELDS),
     Row(
         26,
         1,

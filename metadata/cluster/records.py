@@ -231,7 +231,7 @@ class PartitionRecreated:
     first_term: int
 
 
-class WishKind(IntEnum):
+class OperationKind(IntEnum):
     """What is wanted of a broker or a partition."""
 
     DECOMMISSION = 1
@@ -239,20 +239,21 @@ class WishKind(IntEnum):
     REPLACE = 2
     """The broker's successor is to have them, and then the broker is removed."""
     REFILL = 3
+    """This is `broker re-replicate`. Clients get the name as the kind of the operation."""
     """The broker's lost and damaged replicas are to be made anew."""
     REPLICAS = 4
     """The partition is to have these brokers again, when a damaged replica has been deleted."""
 
 
-WishKey = tuple[WishKind, int]
-"""The kind of a wish, and its subject."""
+OperationKey = tuple[OperationKind, int]
+"""The kind of a pending operation, and its subject."""
 
 
 @dataclass(frozen=True, slots=True)
 class WishSet:
-    """A wish was stated, or has ended when `nodes` is None."""
+    """A operation begins, or ends if `nodes` is None. `log dump` prints the class's name."""
 
-    kind: WishKind
+    kind: OperationKind
     subject: int
     """A node id, or for REPLICAS the partition's group."""
     nodes: tuple[int, ...] | None

@@ -4,7 +4,8 @@
 - `members`: which brokers vote. The others are learners of the group.
 - `fetch`: serves the image to brokers of the previous release that have no replica.
 - `controller`: the leader of group 0, which serves operations and writes their records.
-- `reconciler`: moves replicas and votes, by the `wishes` and the brokers' `disk_reports`.
+- `reconciler`: moves replicas and votes, by the `pending_operations` and the brokers'
+  `disk_reports`.
 - `client`: a broker's connection to the controller: registration, heartbeats, forwarded requests.
 - `controller_placement`: moves the controller to a voter that is connected to more of the others.
 - `description`: the quorum as its leader sees it, for DescribeQuorum.

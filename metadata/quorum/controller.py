@@ -20,7 +20,7 @@ from metadata.cluster.decisions.space import Sizes
 from metadata.cluster.decisions.tiering import is_tiered, store_url
 from metadata.cluster.decisions.topics import CreatedTopic
 from metadata.cluster.errors import MetadataError
-from metadata.cluster.feature_levels import FORMER_FEATURES, LEVEL_MAX, WISHES
+from metadata.cluster.feature_levels import FORMER_FEATURES, LEVEL_MAX, PENDING_OPERATIONS
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.records import Acl, ConfigResource, FirstUser
 from metadata.quorum.client import NOT_CONTROLLER
@@ -55,11 +55,11 @@ from metadata.quorum.disk_reports import KnownDisks
 from metadata.quorum.feature_updates import FeatureUpdate
 from metadata.quorum.members import QuorumMembers
 from metadata.quorum.object_store_proofs import ObjectStoreProofs
+from metadata.quorum.pending_operations import PendingOperations
 from metadata.quorum.proposals import Proposals
 from metadata.quorum.replica import MetadataReplica
 from metadata.quorum.stop_reservations import StopReservations
 from metadata.quorum.targets_first import TargetsFirst
-from metadata.quorum.wishes import Wishes
 from metadata.rpc import UNREACHABLE, Answer, OnAnswer, Rpc, contain_call
 from metadata.settings import BrokerLayers
 from metadata.settings.tiering import URL
@@ -118,7 +118,7 @@ class Controller:
         self._hears = hears
         self._deciding = Proposals(reactor, app)
         self._members = QuorumMembers(reactor, app, self._deciding, hears)
-        self.wishes = Wishes(reactor, rpc, app, self._deciding)
+        self.pending_operations = PendingOperations(reactor, rpc, app, self._deciding)
         self.disks = KnownDisks(rpc)
         """The reconciler keeps these up to date."""
         self._proofs = ObjectStoreProofs(reactor, rpc, lambda: app.image, hears)
@@ -170,7 +170,7 @@ class Controller:
         """Serve an operation with one decision for each item, whose result is the outcome."""
 
         def work(item: Mapping[str, Any], gather: _ItemOutcome) -> None:
-            self.wishes.decide(partial(decision, item), gather.done, gather.failed)
+            self.pending_operations.decide(partial(decision, item), gather.done, gather.failed)
 
         def handle(arguments: Any, on_answer: OnAnswer) -> None:
             self._each(arguments["items"], on_answer, work)
@@ -370,7 +370,7 @@ class Controller:
             first = 0 if topic is None else len(topic.partitions)
             given = enumerate(item["assignments"] or (), start=first)
             request = decide.NewPartitions(item["name"], item["count"], dict(given))
-            self.wishes.decide(
+            self.pending_operations.decide(
                 lambda image: decide.create_partitions(
                     image,
                     request,
@@ -398,14 +398,15 @@ class Controller:
                 return
             for start in range(0, len(items), MOVES_PER_ENTRY):
                 some = items[start : start + MOVES_PER_ENTRY]
-                self.wishes.decide(
+                self.pending_operations.decide(
                     partial(decide.reassign_all, moves=some, full=self.disks.full, sizes=sizes),
                     partial(_tell_errors, outcomes, start),
                     partial(_fail_all, outcomes, start, len(some)),
                 )
 
-        if self._app.image.feature_level < WISHES:
-            measured(None)  # A refill without wishes must get its replica back during the deletion.
+        if self._app.image.feature_level < PENDING_OPERATIONS:
+            # A command that re-replicates by itself must get its replica back during the deletion.
+            measured(None)
         else:
             destinations = {node for _, _, nodes in items for node in nodes or ()}
             self.disks.measure(destinations, self._app.applied, measured)

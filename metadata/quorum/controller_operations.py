@@ -15,11 +15,11 @@ from metadata.cluster.decisions import ConfigOperation
 from metadata.cluster.records import (
     Acl,
     Listener,
+    OperationKind,
     OwnerTokenSet,
     QuotaEntity,
     ResourceType,
     ScramCredential,
-    WishKind,
 )
 from metadata.rpc import TEXT
 from raftlog.cbor_schema import (
@@ -81,10 +81,10 @@ FORGET_REMOTE_TOPIC: Final = "forget_remote_topic"
 SET_OWNER_TOKEN: Final = "set_owner_token"
 """-> whether the record has replaced the token `seen`"""
 ALTER_WISHES: Final = "alter_wishes"
-"""An item without a kind takes wishes back."""
+"""An item without a kind cancels pending operations."""
 RECREATE_LOST: Final = "recreate_lost_partitions"
 LIST_WISHES: Final = "list_wishes"
-"""Values of an outcome: wishes."""
+"""Values of an outcome: see `metadata.cluster.reconciling.listing.encode_rows`."""
 SETTLE: Final = "settle_partition"
 """A leader has completed a reassignment. -> null"""
 
@@ -142,7 +142,7 @@ ARGUMENTS: Final[dict[str, Kind]] = {
     REMOVE_VOTER: _items(validate_only=False, node=_INT, directory=_ID),
     ALTER_WISHES: _items(
         validate_only=False,
-        kind=Maybe(OneOf(WishKind)),
+        kind=Maybe(OneOf(OperationKind)),
         node=_INT,
         successor=_INT,
         topic=TEXT,

@@ -1,9 +1,10 @@
-"""Brings the cluster to what operators wish and automatic balancing wants, on the controller.
+"""Brings the cluster to what operators have requested and automatic balancing wants, on the
+controller.
 
 Every second it asks the brokers for their disks. While there may be work, its task repeats this:
 it takes a committed image, asks the brokers for their replicas, plans on a thread
-(`metadata.cluster.reconciling`), and proposes the steps. All that a plan needs is in the wishes and
-the reports, so the next controller simply goes on.
+(`metadata.cluster.reconciling`), and proposes the steps. All that a plan needs is in the pending
+operations and the reports, so the next controller simply goes on.
 """
 
 from __future__ import annotations
@@ -15,9 +16,13 @@ from typing import Any, TypeVar
 
 from metadata.cluster.decisions import Decision
 from metadata.cluster.decisions.balance import TopicAndPartition
+from metadata.cluster.decisions.pending_operations import (
+    cancel_for_broker,
+    cancel_for_partition,
+    request_operation,
+)
 from metadata.cluster.decisions.topics import is_draining
-from metadata.cluster.decisions.wishes import cancel_for_broker, cancel_for_partition, state_wish
-from metadata.cluster.feature_levels import REASSIGNMENTS, WISHES
+from metadata.cluster.feature_levels import PENDING_OPERATIONS, REASSIGNMENTS
 from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.cluster.reconciling.history import Durations, History
 from metadata.cluster.reconciling.listing import SPACE, encode_rows, listed, too_few_replicas
@@ -92,30 +97,33 @@ class Reconciler:
         app.watch_leadership(self._leadership)
 
     def stuck(self) -> dict[str, str]:
-        """A sentence for each wish or move that cannot end, with the topic that it names, if any.
-        It is empty except on the controller."""
+        """A sentence for each pending operation or move that cannot end, with the topic that it
+        names, if any. It is empty except on the controller."""
         return dict(sorted(self._problems.at_least(STUCK_US, self._reactor.now_us())))
 
     def incomplete(self) -> dict[str, str]:
         """The same for each partition that has fewer replicas than wanted."""
-        found = too_few_replicas(self._controller.wishes.image) if self._is_active else ()
+        found = (
+            too_few_replicas(self._controller.pending_operations.image) if self._is_active else ()
+        )
         return dict(islice(found, WARNINGS_MAX))
 
     def connected(self, node: int) -> None:
-        """Another broker has connected, which may have lost the wishes that it had in memory."""
-        self._controller.wishes.inform(node)
+        """Another broker has connected, which may have lost the pending operations that it had in
+        memory."""
+        self._controller.pending_operations.inform(node)
 
     # --- operators
 
     def _alter(self, item: Mapping[str, Any], image: MetadataImage) -> Decision[dict[str, Any]]:
         if item["kind"] is not None:
-            decision = state_wish(image, item["kind"], item["node"], item["successor"])
-            self._history.forget_refills()
+            decision = request_operation(image, item["kind"], item["node"], item["successor"])
+            self._history.forget_re_replications()
         elif item["topic"]:
             decision = cancel_for_partition(image, item["topic"], item["partition"])
         else:
             decision = cancel_for_broker(image, item["node"])
-        # Only reports from after the request may show that the wish is met.
+        # Only reports from after the request may show that the operation is done.
         self._restart()
         return Decision(decision.records, {})
 
@@ -167,8 +175,8 @@ class Reconciler:
         if not self._is_active:
             return
         self._looks.after(LOOK_US)
-        if self._app.image.feature_level < WISHES:
-            self._controller.wishes.share()
+        if self._app.image.feature_level < PENDING_OPERATIONS:
+            self._controller.pending_operations.share()
         collect(self._rpc, self._heard(), None, self._looks.later(self._looked))
 
     def _looked(self, reports: Mapping[int, Report], earlier: frozenset[int]) -> None:
@@ -178,7 +186,12 @@ class Reconciler:
         states = {
             node: (x.available_bytes(limit) < 0, x.offline_replicas) for node, x in disks.items()
         }
-        signs = (states, self._controller.disks.full, self._lost(), self._controller.wishes.learned)
+        signs = (
+            states,
+            self._controller.disks.full,
+            self._lost(),
+            self._controller.pending_operations.learned,
+        )
         if signs != self._signs:
             self._signs = signs
             self._news.set()
@@ -213,7 +226,7 @@ class Reconciler:
 
     async def _reconcile(self) -> bool:
         """Make one plan and propose it. Return whether another is needed if nothing changes."""
-        if not self._may_have_work(self._controller.wishes.image):
+        if not self._may_have_work(self._controller.pending_operations.image):
             self._plan, self._problems = None, Durations()
             return False
         # An empty decision returns the image once that is committed, so the brokers can report
@@ -233,13 +246,13 @@ class Reconciler:
     def _may_have_work(self, image: MetadataImage) -> bool:
         settings = self._settings()
         return image.feature_level >= REASSIGNMENTS and (
-            bool(image.wishes or settings.is_enabled or settings.refills_directories)
+            bool(image.wishes or settings.is_enabled or settings.re_replicates_directories)
             or any(each.former for topic in image.topics.values() for each in topic.partitions)
         )
 
     async def _decide(self, decide_on: Callable[[MetadataImage], Decision[T]]) -> T | None:
         """Return the result when the decision is final, or None if it was refused."""
-        decide = self._controller.wishes.decide
+        decide = self._controller.pending_operations.decide
         result = await Call[T | Answer](lambda done: decide(decide_on, done, done))
         if isinstance(result, Answer):
             log.warning("balancing refused", error=result.error, reason=result.message)
@@ -262,7 +275,7 @@ class Reconciler:
             absent=self._history.fenced.at_least(self._restart_us, now_us),
             lost=self._lost(),
             stalled=self._history.stalled(now_us),
-            recent_refills=self._history.recent_refills(now_us),
+            recent_re_replications=self._history.recent_re_replications(now_us),
             may_be_uneven=self._may_be_uneven,
         )
         plans: list[Plan] = []
@@ -277,11 +290,11 @@ class Reconciler:
         if changed:
             log.info("balancing", partitions=len(changed))
         for topic, number in sorted(set(changed).intersection(moves.deletions)):
-            log.warning("refilling a damaged replica", topic=topic, partition=number)
-            self._history.note_refills([moves.partitions[topic, number].group], now_us)
+            log.warning("re-replicating a damaged replica", topic=topic, partition=number)
+            self._history.note_re_replications([moves.partitions[topic, number].group], now_us)
         self._history.note_copies(moves.lacking, now_us)
         self._plan = plan
-        rows = listed(self._controller.wishes.image, plan)
+        rows = listed(self._controller.pending_operations.image, plan)
         stuck = (row for row in rows if row.problem and row.kind != SPACE)
         found = [(row.sentence(), row.named_topic()) for row in islice(stuck, WARNINGS_MAX)]
         self._problems.update(found, now_us)

@@ -691,7 +691,8 @@ BALANCE: tuple[ConfigDef, ...] = (
         Scope.BROKER,
         Boolean(),
         "When a broker returns with a new directory, copy its partitions back to it, as `quorate "
-        "broker refill` does. Use the same value on all brokers. The container image sets it.",
+        "broker re-replicate` does. Use the same value on all brokers. The container image sets "
+        "it.",
         dynamic=True,
         kafka=False,
     ),

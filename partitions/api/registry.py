@@ -27,11 +27,11 @@ from partitions.api.admin import (
     health,
     list_config_resources,
     members,
+    pending_operations,
     reassignments,
     tiering,
     topics,
     update_features,
-    wishes,
 )
 from partitions.api.admin.services import AdminServices
 from partitions.api.consumer_groups import (
@@ -291,8 +291,8 @@ ADMIN: list[Api[AdminServices]] = [
     _api(ApiKey.DESCRIBE_TIERS, 0, 0, tiering.describe),
     _api(ApiKey.RESUME_TIERING, 0, 0, tiering.resume),
     _api(ApiKey.TAKE_OVER_OBJECT_STORE, 0, 0, tiering.take_over),
-    _api(ApiKey.ALTER_WISHES, 0, 0, wishes.alter),
-    _api(ApiKey.LIST_WISHES, 0, 0, wishes.show),
+    _api(ApiKey.ALTER_WISHES, 0, 0, pending_operations.alter),
+    _api(ApiKey.LIST_WISHES, 0, 0, pending_operations.show),
     _api(ApiKey.COMPACT_TOPIC, 0, 0, compaction.compact),
     _api(ApiKey.DESCRIBE_COMPACTION, 0, 0, compaction.describe),
     _api(ApiKey.DESCRIBE_DELAYS, 0, 0, delays.describe),

@@ -37,7 +37,7 @@ log = structlog.get_logger()
 WAL_DIRECTORY = "wal"
 STALE_DIRECTORY_CURE = (
     "Move it away, format a new one with `quorate storage format --directory-id new`, start the "
-    "broker, and run `quorate broker refill {node}`. But if all brokers were restored from "
+    "broker, and run `quorate broker re-replicate {node}`. But if all brokers were restored from "
     "snapshots, keep it, and see `quorate cluster recover --restored-as` in "
     "docs/operate/recovery.md"
 )

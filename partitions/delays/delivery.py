@@ -63,7 +63,7 @@ class Totals:
 
 @dataclass(slots=True)
 class Retry:
-    """Somebody's wish that a kept record be delivered."""
+    """Somebody's request that a kept record be delivered."""
 
     obstacle: str | None = None
     """This is None until it was tried, and then empty if the record has arrived."""

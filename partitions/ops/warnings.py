@@ -9,7 +9,7 @@ from heapq import nsmallest
 
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.reconciling.situation import Disk
-from metadata.cluster.records import WishKind
+from metadata.cluster.records import OperationKind
 from metadata.input.text import shell_word
 from partitions.coordinators.groups.share import bounds
 from partitions.coordinators.groups.share.leader import ShareLeader
@@ -90,12 +90,13 @@ def of_space(node: int, disk: Disk, percent_max: int) -> Iterator[HealthWarning]
 
 
 def of_two_replicas(image: MetadataImage) -> Iterator[HealthWarning]:
-    """For the topics that are meant to have two replicas, unlike those that are being refilled."""
+    """For the topics that are meant to have two replicas, unlike those that are being
+    re-replicated."""
     topics = [
         topic.name
         for topic in image.topics.values()
         if any(
-            len(image.wishes.get((WishKind.REPLICAS, each.group)) or each.replicas) == 2
+            len(image.wishes.get((OperationKind.REPLICAS, each.group)) or each.replicas) == 2
             for each in topic.partitions
             if len(each.replicas) <= 2
         )
@@ -159,7 +160,7 @@ def of_refusals(refusals: Iterable[tuple[int, Refusal]]) -> Iterator[HealthWarni
             yield HealthWarning(
                 Cause.STALE_DIRECTORY,
                 f"broker {node} was started on a stale copy of its directory, which counts as a "
-                f"lost disk; format a new one, and run `quorate broker refill {node:d}`",
+                f"lost disk; format a new one, and run `quorate broker re-replicate {node:d}`",
             )
         elif refusal is Refusal.FORK:
             yield HealthWarning(

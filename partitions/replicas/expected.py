@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from metadata.cluster.image import MetadataImage
-from metadata.cluster.records import WishKind
+from metadata.cluster.records import OperationKind
 from raftlog.types import ReplicaId
 
 
@@ -21,6 +21,6 @@ def expected_replicas(
     partition = assigned[2]
     if not partition.former:
         return partition.replicas
-    wish = image.wishes.get((WishKind.REPLICAS, group))
-    needed = len(wish) if wish else min(len(partition.former), len(partition.replicas))
+    wanted = image.wishes.get((OperationKind.REPLICAS, group))
+    needed = len(wanted) if wanted else min(len(partition.former), len(partition.replicas))
     return voters if len(voters) >= needed else sorted({*voters, *partition.replicas})

@@ -64,7 +64,7 @@ log = structlog.get_logger()
 
 _UNMOUNTED = (
     "the disk of the partitions seems not to be mounted, and would hide this replica later. Mount "
-    "it and restart. If it is lost, remove the offline replicas with `quorate broker refill`"
+    "it and restart. If it is lost, remove the offline replicas with `quorate broker re-replicate`"
 )
 _NEARLY_FULL = "the disk is nearly full (log.dirs.free.bytes.min)"
 _FEW_INODES = "the disk has too few free inodes (`df -i`)"

@@ -63,7 +63,7 @@ def report(replica: OfflineReplica, data_directory: str) -> None:
         reason=replica.reason,
         action="The files are kept, and the replica returns at the next start if they are whole "
         "and within reach. If they are damaged, check this machine's disk and memory: `quorate "
-        "broker refill` replaces them from another replica, and without one `quorate cluster "
+        "broker re-replicate` replaces them from another replica, and without one `quorate cluster "
         "recover` saves the intact records",
     )
 

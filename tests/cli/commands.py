@@ -30,6 +30,8 @@ ARGUMENTS = {
 """For commands whose example in the help names other machines, or files that do not exist."""
 
 FORMER_NAMES = {
+    "broker": {"refill": "re-replicate"},
+    "cluster": {"wishes": "operations"},
     "acl": {"add": "create", "remove": "delete"},
     "config": {"get": "describe"},
     "profile": {"set": "alter", "show": "describe"},

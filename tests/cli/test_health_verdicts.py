@@ -7,11 +7,11 @@ import json
 import pytest
 
 from metadata.input.partition_names import some_of
-from partitions.client import Client, configs, wishes
+from partitions.client import Client, configs, pending_operations
 from partitions.health_causes import Cause, HealthWarning, of_partitions, told
 from raftlog.boundary import watching
 from tests.cli.test_failures import RULES
-from tests.cli.test_wishes import level, scene
+from tests.cli.test_pending_operations import level, scene
 from tests.partitions.kit import batch_of
 
 __all__ = ["level", "scene"]
@@ -64,10 +64,10 @@ def test_a_move_is_healthy_while_the_former_replicas_are(scene, quorate):
     assert health(quorate)["verdict"] == "degraded"
 
 
-def test_a_refill_is_degraded_until_its_copy_is_complete(scene, quorate):
+def test_a_re_replication_is_degraded_until_its_copy_is_complete(scene, quorate):
     slow_down_copies(scene)
     scene.damage(3)
-    scene.cluster.run(wishes.state(scene.client, "refill", 3))
+    scene.cluster.run(pending_operations.request(scene.client, "refill", 3))
     scene.until(lambda: [each.node for each in scene.partition().adding] == [3])
     scene.wait(2)
     assert "broker 3 has not caught up with 1 partition" in health(quorate)["reasons"]
@@ -112,7 +112,7 @@ def test_hidden_topics_count_without_their_names(quorate, simulated):
     assert refusal.code == 1 and "1 partition that you may not describe" in refusal.out
     simulated.brokers[3].kill()
     simulated.run(simulated.network().sleep(12))
-    simulated.run(wishes.state(client, "decommission", 3))
+    simulated.run(pending_operations.request(client, "decommission", 3))
     simulated.run(simulated.network().sleep(6))
 
     simulated.run(client.reassign("payroll", 0, [1]))
@@ -122,7 +122,12 @@ def test_hidden_topics_count_without_their_names(quorate, simulated):
     assert {"broker 3: down", "1 partition without a leader"} <= set(found["reasons"])
     assert "move_stuck for 1 topic that you may not describe" in " ".join(found["reasons"])
     said = ""
-    for words in ("cluster health", "cluster status", "cluster wishes list", "broker can-stop 1"):
+    for words in (
+        "cluster health",
+        "cluster status",
+        "cluster operations list",
+        "broker can-stop 1",
+    ):
         for output in ("table", "json"):
             result = quorate(*words.split(), "-o", output)
             said += result.out + result.err

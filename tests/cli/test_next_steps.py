@@ -10,7 +10,7 @@ from cli.input import pointers
 from cli.main import cli
 from metadata.cluster.decisions import stops
 from tests.cli.test_health_verdicts import slow_down_copies
-from tests.cli.test_wishes import level, scene
+from tests.cli.test_pending_operations import level, scene
 from tests.partitions.storage.kit import batch
 
 __all__ = ["level", "scene"]
@@ -89,7 +89,7 @@ def test_a_lost_machine_with_an_only_replica_can_be_removed(scene, was_reassigne
     for words, code in [
         ("broker decommission 4 --wait 1", 4),
         ("broker remove 4", 1),
-        ("broker refill 4 --recreate-lost", 1),
+        ("broker re-replicate 4 --recreate-lost", 1),
     ]:
         last = scene.ask(words, code).err.splitlines()[-1]
         assert "only replica of single-0" in last and "node.id=4 on a new directory" in last
@@ -102,7 +102,7 @@ def test_a_lost_machine_with_an_only_replica_can_be_removed(scene, was_reassigne
     broker.format([scene.brokers[node] for node in (1, 2, 3)])
     broker.start()
     scene.cluster.run(scene.cluster.all_alive())
-    scene.ask("broker refill 4 --recreate-lost --wait 30")
+    scene.ask("broker re-replicate 4 --recreate-lost --wait 30")
     scene.ask("broker decommission 4 --wait 30")
     scene.lose(4)
     scene.ask("broker remove 4")
@@ -111,7 +111,9 @@ def test_a_lost_machine_with_an_only_replica_can_be_removed(scene, was_reassigne
 
 def test_a_reservation_for_stopping_is_listed(scene):
     controller = scene.cluster.controller().broker.control.reconciler._controller
-    controller.wishes.decide(lambda image: stops.reserve_stop(image, [2], 0), print, print)
+    controller.pending_operations.decide(
+        lambda image: stops.reserve_stop(image, [2], 0), print, print
+    )
     scene.wait(1)
     assert [(row["kind"], row["broker"]) for row in scene.listed()] == [("stop", 2)]
-    assert "ends when it has restarted" in scene.ask("cluster wishes cancel 2", 1).err
+    assert "ends when it has restarted" in scene.ask("cluster operations cancel 2", 1).err

@@ -35,7 +35,7 @@ PREVIEWS = {
     "cluster voters remove 1": '"voters_afterwards": [2, 3, 4]',
     "broker decommission 1": '"before": [1, 2, 3]',
     "broker drain 1": '"leads"',
-    "broker refill 1": '"after": [1, 2, 3]',
+    "broker re-replicate 1": '"after": [1, 2, 3]',
 }
 READS = ("Describe", "List", "Metadata", "ApiVersions", "FindCoordinator", "OffsetFetch")
 

@@ -178,7 +178,7 @@ def test_lost_volumes_found_no_second_cluster(pods):
     pods.restart(2)
     pods.wait_until_ready(0, 1, 2)
     for index in (0, 1):
-        pods[2].run(f"quorate broker refill {index}")
+        pods[2].run(f"quorate broker re-replicate {index}")
     assert wait_until_healthy(pods[2])["cluster_id"] == cluster
     assert pods[0].run(READ) == WORDS
 

@@ -45,7 +45,7 @@ def test_consumers_read_everything_from_another_broker(tmp_path: Path) -> None:
 
         quorate = Command(cluster)
         assert quorate("log", "dirs").code == 1
-        quorate.succeeds("broker", "refill", str(leader))
+        quorate.succeeds("broker", "re-replicate", str(leader))
         quorate.succeeds("log", "dirs")
         cluster.kill(leader % 3 + 1)
         (content,) = read_to_end(cluster.bootstrap, TOPIC, 1)

@@ -79,7 +79,7 @@ def test_every_first_voter_is_replaced_under_load(cluster: Cluster, quorate: Com
         lose_disk(cluster, 3, another=4)
         wait_for(lambda: voters(quorate).get(3) not in (None, before[3]), PATIENCE_S, "its vote")
         assert voters(quorate).keys() == ALL - {1, 2}
-        quorate.succeeds("broker", "refill", "3")
+        quorate.succeeds("broker", "re-replicate", "3")
         assert assigned(quorate) == ALL - {1, 2}
         quorate.succeeds("topic", "reassign", "orders", "--brokers", "5")
         load.wait_for_progress("at last", PARTITIONS)

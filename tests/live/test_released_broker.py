@@ -85,7 +85,9 @@ def test_a_delay_topic_of_857b1237_delivers_what_it_holds_once(tmp_path):
 @pytest.mark.live
 @pytest.mark.guard
 @pytest.mark.usefixtures("short_sessions")
-def test_brokers_are_refilled_and_leave_under_a_controller_without_wishes(tmp_path, monkeypatch):
+def test_brokers_are_re_replicated_and_leave_under_a_controller_without_pending_operations(
+    tmp_path, monkeypatch
+):
     monkeypatch.setattr(live, "ROOT", released_code("857b1237", tmp_path / "former"))
     with live.running(tmp_path / "cluster", nodes=4) as cluster:
         cluster.wait_ready()
@@ -110,7 +112,7 @@ def test_brokers_are_refilled_and_leave_under_a_controller_without_wishes(tmp_pa
             file.seek(62)
             file.write(b"rot")
         wait_for(lambda: quorate("log", "dirs").code, PATIENCE_S, "the scrub")
-        assert replicas_after("broker refill 3") == {1, 2, 3}
+        assert replicas_after("broker re-replicate 3") == {1, 2, 3}
         quorate.succeeds("log", "dirs")
 
         cluster.kill(3)

@@ -21,7 +21,7 @@ from partitions.tools import errors
 from partitions.tools.admin import health, survey
 from partitions.tools.admin.queues.lookup import Queue
 from partitions.tools.admin.queues.replay import Replay
-from partitions.tools.admin.reassignments import moving, wishes
+from partitions.tools.admin.reassignments import moving, pending_operations
 
 T = TypeVar("T")
 _FAILURES: Final = (ClientError, CopyError, errors.Failed, errors.TimedOut, errors.Unavailable)
@@ -97,9 +97,9 @@ async def move(context: SimulatedContext, random: Random) -> None:
     await throttle(None)
 
 
-async def refill(cluster: SimCluster, topic: str, random: Random, findings: Findings) -> None:
-    """A replica of a healthy partition goes offline. `refill` is killed at later and later points,
-    and repeated until it succeeds. Then the partition must be as it was."""
+async def re_replicate(cluster: SimCluster, topic: str, random: Random, findings: Findings) -> None:
+    """A replica of a healthy partition goes offline. `re-replicate` is killed at later and later
+    points, and repeated until it succeeds. Then the partition must be as it was."""
     before = cluster.replicas(topic, 0)
     if len(before) < 3:
         return
@@ -109,7 +109,9 @@ async def refill(cluster: SimCluster, topic: str, random: Random, findings: Find
     await cluster.sleep(US // 2)
 
     async def work(command: SimCommand) -> bool:
-        left, failure = await wishes.fulfil(command.client(cluster), wishes.REFILL, node, 10)
+        left, failure = await pending_operations.fulfil(
+            command.client(cluster), pending_operations.RE_REPLICATE, node, 10
+        )
         # The storm may have damaged a replica that has no other copy.
         return failure is None or (bool(left) and all(name != topic for name, _ in left))
 
@@ -117,8 +119,10 @@ async def refill(cluster: SimCluster, topic: str, random: Random, findings: Find
     while not await attempt(SimCommand(cluster), work, killed_at):
         killed_at += random.randint(1, 1 + killed_at // 3)
         if killed_at > 1000:
-            raise Violation("refused-command", f"the refill of broker {node} never succeeds")
+            raise Violation(
+                "refused-command", f"the re-replication of broker {node} never succeeds"
+            )
     findings.checked["refills"] += 1
     if node not in cluster.replicas(topic, 0):
-        findings.add("false-success", f"after its refill, broker {node} lacks {topic}-0")
+        findings.add("false-success", f"after its re-replication, broker {node} lacks {topic}-0")
     await settle(cluster, topic, 1)

@@ -187,7 +187,9 @@ class SwarmRun(Run):
         if draw.has_late_retry:
             await retries.retry_after_truncation(cluster, self._plan.random("retry"), findings)
         if "refill" in draw.activities:
-            await commands.refill(cluster, lone_faults.TOPIC, self._plan.random("refill"), findings)
+            await commands.re_replicate(
+                cluster, lone_faults.TOPIC, self._plan.random("refill"), findings
+            )
         if "staging" in draw.activities:
             await staging.run_beside(cluster, self._plan.random("staging"), findings)
         await check_rest(cluster)

@@ -41,6 +41,7 @@ from metadata.cluster.decisions.partitions import (
     reassign,
     settle,
 )
+from metadata.cluster.decisions.pending_operations import reassign_all
 from metadata.cluster.decisions.placement import Candidate, place
 from metadata.cluster.decisions.producer_ids import BLOCK_SIZE, ProducerIdBlock, allot_producer_ids
 from metadata.cluster.decisions.quotas import alter_quotas
@@ -64,12 +65,12 @@ from metadata.cluster.decisions.voters import (
     remove_voter,
     replace_voter,
 )
-from metadata.cluster.decisions.wishes import reassign_all
 
 __all__ = [
     "BLOCK_SIZE",
     "BrokerRegistration",
     "Candidate",
+    "Capacity",
     "ConfigChange",
     "ConfigOperation",
     "CreatedTopic",
@@ -83,7 +84,6 @@ __all__ = [
     "ProducerIdBlock",
     "Registered",
     "Sessions",
-    "Capacity",
     "TopicDefaults",
     "add_voter",
     "allot_producer_ids",

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from metadata.cluster.decisions.decision import Decision
 from metadata.cluster.errors import ErrorCode, MetadataError
-from metadata.cluster.feature_levels import WISHES, require_level
+from metadata.cluster.feature_levels import PENDING_OPERATIONS, require_level
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.records import PartitionAssigned, PartitionHistory, PartitionRecreated, Record
 from raftlog.disk.forced_recovery import TERM_JUMP
@@ -25,7 +25,7 @@ def recreate_lost(image: MetadataImage, node: int) -> Decision[None]:
     """The broker's present directory founds these partitions again. Those that are moving or were
     ever tiered are left out, because their records may be elsewhere. A move that was
     cancelled does not count: without a leader it would never end."""
-    require_level(image, WISHES, "new beginnings of lost partitions")
+    require_level(image, PENDING_OPERATIONS, "new beginnings of lost partitions")
     broker = image.brokers.get(node)
     if broker is None or broker.fenced:
         raise MetadataError(ErrorCode.POLICY_VIOLATION, f"broker {node} is not running")

@@ -25,9 +25,9 @@ from metadata.cluster.feature_levels import (
     DELAY_TOPICS,
     IMPORTS,
     KAFKAS_VALUES,
+    PENDING_OPERATIONS,
     SCHEMA_CHECKS,
     SHARE_BACKOFF,
-    WISHES,
     require_level,
 )
 from metadata.cluster.image import MetadataImage, Topic
@@ -422,7 +422,7 @@ def require_readable(
 
 def _require_space_level(image: MetadataImage, configs: Mapping[str, str | None]) -> None:
     if any(configs.get(name) is not None for name in _SPACE_SETTINGS):
-        require_level(image, WISHES, "the dynamic settings of moves for space")
+        require_level(image, PENDING_OPERATIONS, "the dynamic settings of moves for space")
 
 
 def _layout(

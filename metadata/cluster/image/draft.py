@@ -85,7 +85,7 @@ class _Draft:
         self._acls = _DraftMap(image.acls)
         self._credentials = _DraftMap(image.credentials)
         self._quotas = _DraftMap(image.quotas)
-        self._wishes = _DraftMap(image.wishes)
+        self._pending_operations = _DraftMap(image.wishes)
         self._remote_topics = _DraftMap(image.remote_topics)
         self._partitions: dict[bytes, list[Partition]] = {}
         """Partitions of topics touched; folded into tuples once, at the end."""
@@ -128,7 +128,7 @@ class _Draft:
             acls=self._acls.result(),
             credentials=self._credentials.result(),
             quotas=self._quotas.result(),
-            wishes=self._wishes.result(),
+            wishes=self._pending_operations.result(),
             remote_topics=self._remote_topics.result(),
             owner_token=self._owner_token,
             users_bytes=self._users_bytes,
@@ -271,8 +271,8 @@ class _Draft:
         present = partitions[record.partition]
         partitions[record.partition] = replace(present, first_term=record.first_term)
 
-    def wish_set(self, record: r.WishSet) -> None:
-        _set(self._wishes, (record.kind, record.subject), record.nodes)
+    def operation_set(self, record: r.WishSet) -> None:
+        _set(self._pending_operations, (record.kind, record.subject), record.nodes)
 
     def _add_partition(
         self, record: r.PartitionAssigned, partitions: list[Partition], assigned: Partition
@@ -378,7 +378,7 @@ _APPLY: Mapping[type[Any], Callable[[_Draft, Any], None]] = {
     r.PartitionAssigned: _Draft.partition_assigned,
     r.PartitionHistory: _Draft.partition_history,
     r.PartitionRecreated: _Draft.partition_recreated,
-    r.WishSet: _Draft.wish_set,
+    r.WishSet: _Draft.operation_set,
     r.ConfigSet: _Draft.config_set,
     r.AclSet: _Draft.acl_set,
     r.ScramCredentialSet: _Draft.scram_credential_set,

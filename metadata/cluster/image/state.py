@@ -11,13 +11,13 @@ from metadata.cluster.records import (
     Acl,
     BrokerRegistered,
     ConfigResource,
+    OperationKey,
+    OperationKind,
     OwnerTokenSet,
     QuotaEntity,
     ResourceType,
     ScramCredential,
     StopReserved,
-    WishKey,
-    WishKind,
 )
 from metadata.settings.internal_topics import COMPACTED_TOPICS
 from raftlog.types import ZERO_POSITION, LogPosition, ReplicaId
@@ -153,8 +153,8 @@ class MetadataImage:
     users_bytes: int = 0
     """Bytes of the text and keys in `configs`, `acls`, `credentials` and `quotas`; derived, for
     their limit."""
-    wishes: Mapping[WishKey, tuple[int, ...]] = field(default_factory=dict)
-    """The `nodes` of each wish that the controller works towards."""
+    wishes: Mapping[OperationKey, tuple[int, ...]] = field(default_factory=dict)
+    """The `nodes` of each pending operation of the controller. The field's name is released."""
     stop_reservation: StopReserved = field(default_factory=StopReserved)
     owner_token: OwnerTokenSet | None = None
 
@@ -185,7 +185,7 @@ class MetadataImage:
 
     def wanted_replicas(self, partition: Partition) -> int:
         """How many replicas it is to have. It has fewer while a damaged one is replaced."""
-        return len(self.wishes.get((WishKind.REPLICAS, partition.group), partition.replicas))
+        return len(self.wishes.get((OperationKind.REPLICAS, partition.group), partition.replicas))
 
     def config(self, resource: ConfigResource) -> Mapping[str, str]:
         """The resource's dynamic configuration, possibly empty."""

@@ -2,10 +2,10 @@
 
 - `situation`: the metadata, the brokers' reports and the settings that a plan is based on.
 - `moves`: the next changes of the partitions' replicas, and why others cannot be made.
-- `plan`: these with the votes and the ends of wishes, as one decision.
+- `plan`: these with the votes and the ends of pending operations, as one decision.
 - `history`: what the controller remembers between plans.
 - `problems`: why a move cannot end, as a text with its cause.
-- `listing`: the wishes and their problems, for operators.
+- `listing`: the pending operations and their problems, for operators.
 
 `metadata.quorum.reconciler` collects the reports, and proposes the decisions.
 """

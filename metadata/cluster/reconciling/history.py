@@ -11,7 +11,7 @@ K = TypeVar("K", bound=Hashable)
 STALLED_US = 120_000_000
 """Copies that have not come closer to their end for so long are stalled."""
 RECENT_US = 600_000_000
-"""A refill counts as recent for so long."""
+"""A re-replication counts as recent for so long."""
 
 
 class Durations(Generic[K]):
@@ -30,15 +30,15 @@ class Durations(Generic[K]):
 
 
 class History:
-    """Remembers fenced brokers, the pace of copies, and refills."""
+    """Remembers fenced brokers, the pace of copies, and re-replications."""
 
     def __init__(self) -> None:
         self.fenced = Durations[int]()
         self._standing = Durations[int]()
         self._least: dict[int, dict[int, int]] = {}
         """The fewest bytes that each broker has ever lacked of each group."""
-        self._refills = deque[tuple[int, int]]()
-        """The time and the group of each recent refill."""
+        self._re_replications = deque[tuple[int, int]]()
+        """The time and the group of each recent re-replication."""
 
     def note_copies(self, lacking: Mapping[int, Mapping[int, int]], now_us: int) -> None:
         """A broker receives a few partitions at a time, so the progress of any of them counts."""
@@ -58,16 +58,16 @@ class History:
         """The brokers whose copies do not come closer to their end."""
         return self._standing.at_least(STALLED_US, now_us)
 
-    def note_refills(self, groups: Iterable[int], now_us: int) -> None:
+    def note_re_replications(self, groups: Iterable[int], now_us: int) -> None:
         """Damaged replicas of these groups are being deleted."""
-        self._refills.extend([(now_us, group) for group in groups])
+        self._re_replications.extend([(now_us, group) for group in groups])
 
-    def forget_refills(self) -> None:
-        """An operator has asked for a refill, so it is tried again."""
-        self._refills.clear()
+    def forget_re_replications(self) -> None:
+        """An operator has asked for a re-replication, so it is tried again."""
+        self._re_replications.clear()
 
-    def recent_refills(self, now_us: int) -> Counter[int]:
-        """How often each group was refilled lately."""
-        while self._refills and self._refills[0][0] + RECENT_US <= now_us:
-            self._refills.popleft()
-        return Counter(group for _, group in self._refills)
+    def recent_re_replications(self, now_us: int) -> Counter[int]:
+        """How often each group was re-replicated lately."""
+        while self._re_replications and self._re_replications[0][0] + RECENT_US <= now_us:
+            self._re_replications.popleft()
+        return Counter(group for _, group in self._re_replications)

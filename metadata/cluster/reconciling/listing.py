@@ -1,4 +1,4 @@
-"""The wishes, and the moves that cannot end, as operators see them."""
+"""The pending operations, and the moves that cannot end, as operators see them."""
 
 from __future__ import annotations
 
@@ -7,16 +7,21 @@ from itertools import zip_longest
 from typing import Any, NamedTuple
 
 from metadata.cluster.decisions.balance import Nodes
-from metadata.cluster.decisions.wishes import is_void
+from metadata.cluster.decisions.pending_operations import is_void
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.reconciling.plan import Plan, Progress
 from metadata.cluster.reconciling.problems import Cause, Problem, problem_of_earlier_release
-from metadata.cluster.records import WishKind
+from metadata.cluster.records import OperationKind
 
 MOVE, SPACE = "move", "space"
-"""These kinds are no wishes. They are only listed while they have a problem."""
+"""These kinds are no pending operations. They are only listed while they have a problem."""
 STOP = "stop"
 """A broker holds the reservation for stopping."""
+
+
+def command_of(kind: str) -> str:
+    """Return the subcommand of `quorate broker` that requests this kind of operation."""
+    return "re-replicate" if kind == "refill" else kind
 
 
 class Listed(NamedTuple):
@@ -43,7 +48,7 @@ class Listed(NamedTuple):
         why = self.fields()["problem"]
         if self.topic:
             return f"{self.topic}-{self.partition} cannot move: {why}"
-        return f"`broker {self.kind} {self.broker_id}` cannot end: {why}"
+        return f"`broker {command_of(self.kind)} {self.broker_id}` cannot end: {why}"
 
     def fields(self) -> dict[str, Any]:
         """Return the row as 0.4.0 knows it, with the problem as a sentence."""
@@ -82,9 +87,9 @@ def listed(image: MetadataImage, plan: Plan | None) -> Iterator[Listed]:
     for (kind, subject), nodes in sorted(image.wishes.items()):
         if is_void(image, kind, subject):
             continue
-        if kind is not WishKind.REPLICAS:
+        if kind is not OperationKind.REPLICAS:
             progress = plan.progress.get((kind, subject), Progress()) if plan else Progress()
-            if kind is WishKind.REPLACE:
+            if kind is OperationKind.REPLACE:
                 progress = progress._replace(is_done=subject not in image.brokers)
             yield Listed(kind.name.lower(), subject, "", -1, nodes, *progress)
         elif found := image.group(subject):
@@ -99,7 +104,7 @@ def listed(image: MetadataImage, plan: Plan | None) -> Iterator[Listed]:
 def too_few_replicas(image: MetadataImage) -> Iterator[tuple[str, str]]:
     """A sentence and the topic for each partition whose damaged replica has no successor yet."""
     for (kind, group), nodes in image.wishes.items():
-        if kind is WishKind.REPLICAS and (found := image.group(group)):
+        if kind is OperationKind.REPLICAS and (found := image.group(group)):
             topic, number, partition = found
             if (count := len(partition.replicas)) < len(nodes):
                 yield f"{topic.name}-{number} has {count} of {len(nodes)} replicas", topic.name

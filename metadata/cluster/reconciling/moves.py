@@ -6,7 +6,7 @@
 3. When nothing else moves, the brokers get equally many replicas and preferred leaders.
 
 A broker holds one replica of a partition, so a damaged one has to go before the new one can come.
-The entry that removes it also records the partition's brokers as a wish.
+The entry that removes it also records the partition's brokers as a pending operation.
 
 A move that cannot end has a problem, and takes none of the MOVES_MAX slots. One that no operator
 has asked for stays within `repair_space`.
@@ -28,12 +28,12 @@ from metadata.cluster.decisions.balance import (
     balance,
     has_majority,
 )
-from metadata.cluster.decisions.wishes import leaving_brokers
+from metadata.cluster.decisions.pending_operations import leaving_brokers
 from metadata.cluster.image import Partition
 from metadata.cluster.reconciling.problems import NO_MAJORITY, Problem
 from metadata.cluster.reconciling.repair_space import TO_BEGIN, TO_GO_ON, RepairSpace
 from metadata.cluster.reconciling.situation import LedPartition, Situation
-from metadata.cluster.records import WishKind
+from metadata.cluster.records import OperationKind
 from raftlog.thresholds import threshold
 from raftlog.types import ReplicaId
 
@@ -44,8 +44,9 @@ CHANGES_MAX = threshold(1_000, tiny=(3,))
 GAP_PERCENT = 10
 """A move that is not urgent leaves its destination so far below the limit of the disks. Otherwise
 the replica would soon have to leave again."""
-REFILLS_MAX = 3
-"""After so many refills of a partition within a short time, the fault is not in the files."""
+RE_REPLICATIONS_MAX = 3
+"""After so many re-replications of a partition within a short time, the fault is not in the
+files."""
 NO_TAKER = "every other broker has a replica, or is down, drained or too full"
 BLOCKED = (
     f"automatic repair is blocked, as it fills no disk beyond {TO_GO_ON.percent}%: "
@@ -76,8 +77,8 @@ class Moves:
             for number, partition in enumerate(topic.partitions)
         }
         self.assignments: dict[TopicAndPartition, Nodes] = {}
-        self.wishes: dict[TopicAndPartition, Nodes | None] = {}
-        """The partitions' wishes that change. None ends one."""
+        self.pending_operations: dict[TopicAndPartition, Nodes | None] = {}
+        """The partitions' pending operations that change. None ends one."""
         self.problems: dict[TopicAndPartition, Problem] = {}
         self.disk_problems: dict[int, str] = {}
         self.deletions: list[TopicAndPartition] = []
@@ -97,14 +98,14 @@ class Moves:
         self._repair_all()
         for node in self._filling:
             self._make_space(node)
-        if not (self.is_even or self._copying or self.assignments or self.wishes):
+        if not (self.is_even or self._copying or self.assignments or self.pending_operations):
             self._even_out()
 
     # --- what is there
 
     def wanted(self, partition: Partition) -> Nodes:
         """The brokers that are to have the partition."""
-        return self._wish(partition) or nodes_of(partition.replicas)
+        return self._pending_operation(partition) or nodes_of(partition.replicas)
 
     def lacks(self, node: int, partition: Partition) -> bool:
         """Is this broker to have a replica, and has no complete and healthy one?"""
@@ -112,8 +113,8 @@ class Moves:
             node in self._damaged(partition) or not self._holds(node, partition)
         )
 
-    def _wish(self, partition: Partition) -> Nodes | None:
-        return self._image.wishes.get((WishKind.REPLICAS, partition.group))
+    def _pending_operation(self, partition: Partition) -> Nodes | None:
+        return self._image.wishes.get((OperationKind.REPLICAS, partition.group))
 
     def _damaged(self, partition: Partition) -> Collection[int]:
         return self._situation.damaged.get(partition.group, ())
@@ -122,8 +123,8 @@ class Moves:
         broker = self._image.brokers.get(node)
         return broker is not None and broker.replica in (partition.former or partition.replicas)
 
-    def _is_refilled(self, node: int) -> bool:
-        return (WishKind.REFILL, node) in self._image.wishes
+    def _is_re_replicated(self, node: int) -> bool:
+        return (OperationKind.REFILL, node) in self._image.wishes
 
     def _missing(self, partition: Partition) -> list[int]:
         """The brokers of its last complete assignment whose replicas do not serve."""
@@ -193,8 +194,9 @@ class Moves:
         return ""
 
     def _is_own(self, partition: Partition) -> bool:
-        """Does its move serve a wish or automatic balancing, so that any destination will do?"""
-        return self._wish(partition) is not None or any(
+        """Does its move serve a pending operation or automatic balancing, so that any destination
+        will do?"""
+        return self._pending_operation(partition) is not None or any(
             node in self._situation.leaving
             or node in self._filling
             or node in nodes_of(partition.adding)
@@ -202,11 +204,11 @@ class Moves:
         )
 
     def _is_asked(self, partition: Partition) -> bool:
-        """Does an operator want its replicas changed? An automatic move has a wish."""
-        if partition.former and self._wish(partition) is None:
+        """Does an operator want its replicas changed? An automatic move has a pending operation."""
+        if partition.former and self._pending_operation(partition) is None:
             return True
         return any(
-            node in self._emptied or (self._is_refilled(node) and self.lacks(node, partition))
+            node in self._emptied or (self._is_re_replicated(node) and self.lacks(node, partition))
             for node in (*self.wanted(partition), *nodes_of(partition.former))
         )
 
@@ -302,12 +304,12 @@ class Moves:
                 self.lacking[node].setdefault(partition.group, size)
 
     def _move_unasked(self, partition: TopicAndPartition, nodes: Nodes) -> None:
-        """A wish tells this move from an operator's, whose destination is never replaced. A
-        controller of an earlier release would not end that wish."""
+        """Mark the move as automatic by a operation, so that its destination can be replaced. A
+        controller of an earlier release would not end that operation."""
         self._assign(partition, nodes)
         is_copied = set(nodes) != set(nodes_of(self.partitions[partition].replicas))
         if is_copied and not self._situation.earlier:
-            self.wishes[partition] = nodes
+            self.pending_operations[partition] = nodes
 
     def _is_crowded(self, node: int) -> bool:
         """Stalled moves take no slots, so they have a limit of their own."""
@@ -318,7 +320,7 @@ class Moves:
     def _repair_all(self) -> None:
         def urgency(topic_partition: TopicAndPartition) -> tuple[bool, int]:
             partition = self.partitions[topic_partition]
-            return self._wish(partition) is None, -len(self._missing(partition))
+            return self._pending_operation(partition) is None, -len(self._missing(partition))
 
         needy = [
             topic_partition
@@ -327,16 +329,16 @@ class Moves:
         ]
         self.has_work = bool(needy or self._filling)
         for topic_partition in sorted(needy, key=urgency):
-            if len(self.assignments) + len(self.wishes) < CHANGES_MAX:
+            if len(self.assignments) + len(self.pending_operations) < CHANGES_MAX:
                 self._repair(topic_partition, self.partitions[topic_partition])
 
     def _needs_care(self, partition: Partition) -> bool:
         return bool(
             partition.former
-            or self._wish(partition)
+            or self._pending_operation(partition)
             or any(each.node in self._situation.leaving for each in partition.replicas)
             or self._to_delete(partition)
-            or self._has_directory_to_refill(partition)
+            or self._has_directory_to_re_replicate(partition)
         )
 
     def _to_delete(self, partition: Partition) -> set[int]:
@@ -346,18 +348,18 @@ class Moves:
             node
             for node in self._damaged(partition)
             if node in nodes_of(partition.replicas) and node not in situation.leaving
-            if self._is_refilled(node)
+            if self._is_re_replicated(node)
             or node in nodes_of(partition.adding)
-            or self._is_refilled_unasked(node)
+            or self._is_re_replicated_unasked(node)
         }
 
-    def _is_refilled_unasked(self, node: int) -> bool:
+    def _is_re_replicated_unasked(self, node: int) -> bool:
         return self._settings.is_enabled and not self._situation.disks[node].is_unmounted
 
-    def _has_directory_to_refill(self, partition: Partition) -> bool:
-        is_automatic = self._settings.is_enabled or self._settings.refills_directories
+    def _has_directory_to_re_replicate(self, partition: Partition) -> bool:
+        is_automatic = self._settings.is_enabled or self._settings.re_replicates_directories
         return any(
-            self._is_refilled(each.node)
+            self._is_re_replicated(each.node)
             or each in partition.adding
             or (is_automatic and self._has_majority(partition))
             for each in partition.replicas
@@ -374,26 +376,26 @@ class Moves:
             if topic_partition in self.problems and self._awaited(partition):
                 # Its voters have changed since.
                 self._delete_damaged(topic_partition, partition, set())
-        elif self._wish(partition) and not is_interim and not partition.former:
-            self.wishes[topic_partition] = None
+        elif self._pending_operation(partition) and not is_interim and not partition.former:
+            self.pending_operations[topic_partition] = None
         elif partition.former or len(self._own_copying) < MOVES_MAX:
             self._replace_brokers(topic_partition, partition)
 
     def _delete_damaged(
         self, topic_partition: TopicAndPartition, partition: Partition, damaged: set[int]
     ) -> None:
-        """Assign the partition to its other voters for now, and wish for the rest."""
+        """Assign the partition to its other voters for now, and leave the rest as a operation."""
         led = self._situation.led.get(partition.group)
         if led is None:
             self.problems[topic_partition] = Problem(
                 "its leader does not respond, or runs an earlier release"
             )
             return
-        is_asked = all(map(self._is_refilled, damaged))
+        is_asked = all(map(self._is_re_replicated, damaged))
         if text := self._why_kept(partition, led, damaged, is_asked=is_asked):
             self.problems[topic_partition] = Problem(text)
         elif is_asked or partition.former or len(self._own_copying) < MOVES_MAX:
-            wanted = self.wishes[topic_partition] = self.wanted(partition)
+            wanted = self.pending_operations[topic_partition] = self.wanted(partition)
             ordered = dict.fromkeys([*wanted, *led.voters])
             self._assign(
                 topic_partition, tuple([n for n in ordered if n in led.voters and n not in damaged])
@@ -412,9 +414,11 @@ class Moves:
             return "its damaged replica is kept until a majority is healthy and has caught up"
         for node in sorted(set(self._damaged(partition)) - damaged - set(led.voters)):
             if node in nodes_of(partition.replicas) and node not in self._situation.leaving:
-                return f"the replica on broker {node} is offline too: refill that broker as well"
-        if self._situation.recent_refills.get(partition.group, 0) >= REFILLS_MAX:
-            return "its new replicas are damaged again and again: check the disk, and refill"
+                return (
+                    f"the replica on broker {node} is offline too: re-replicate that broker as well"
+                )
+        if self._situation.recent_re_replications.get(partition.group, 0) >= RE_REPLICATIONS_MAX:
+            return "its new replicas are damaged again and again: check the disk, and re-replicate"
         return ""
 
     def _replace_brokers(self, topic_partition: TopicAndPartition, partition: Partition) -> None:
@@ -440,10 +444,12 @@ class Moves:
         ]
         if any(self._is_crowded(n) or not self._can_receive(n, partition) for n in fresh):
             return
-        if tuple(nodes) != nodes_of(partition.replicas) or self._has_directory_to_refill(partition):
+        if tuple(nodes) != nodes_of(partition.replicas) or self._has_directory_to_re_replicate(
+            partition
+        ):
             self._assign(topic_partition, tuple(nodes))
-            if self._wish(partition) or not (is_asked or self._situation.earlier):
-                self.wishes[topic_partition] = tuple(nodes)
+            if self._pending_operation(partition) or not (is_asked or self._situation.earlier):
+                self.pending_operations[topic_partition] = tuple(nodes)
 
     def _overfills(self, node: int, partition: Partition) -> bool:
         """Is an automatic copy under way that this disk has no space for any more?"""
@@ -452,7 +458,8 @@ class Moves:
 
     def _give_up(self, topic_partition: TopicAndPartition, node: int) -> None:
         """End the copy to `node`, which deletes what it has. The replica that was to leave stays
-        in its place. If there is none, the wish keeps the number of replicas for a later try."""
+        in its place. If there is none, the pending operation keeps the number of replicas for a
+        later try."""
         partition = self.partitions[topic_partition]
         nodes = list(nodes_of(partition.replicas))
         left = [
@@ -460,7 +467,7 @@ class Moves:
         ]
         if left:
             nodes[nodes.index(node)] = left[0]
-            self.wishes[topic_partition] = tuple(nodes)
+            self.pending_operations[topic_partition] = tuple(nodes)
         else:
             nodes.remove(node)
         if nodes:
@@ -511,10 +518,11 @@ class Moves:
         return chosen
 
     def _damaged_source(self, partition: Partition, takers: Iterable[int]) -> int | None:
-        """A move without a destination goes back to this broker, whose replica is then refilled."""
+        """A move without a destination goes back to this broker, whose replica is then
+        re-replicated."""
         for node in takers:
             is_damaged = node in self._damaged(partition) and self._holds(node, partition)
-            if is_damaged and self._is_refilled_unasked(node) and self._fits(node, partition):
+            if is_damaged and self._is_re_replicated_unasked(node) and self._fits(node, partition):
                 return node
         return None
 
@@ -522,7 +530,11 @@ class Moves:
 
     def _is_at_rest(self, topic_partition: TopicAndPartition) -> bool:
         partition = self.partitions[topic_partition]
-        is_busy = partition.former or self._wish(partition) or topic_partition in self.assignments
+        is_busy = (
+            partition.former
+            or self._pending_operation(partition)
+            or topic_partition in self.assignments
+        )
         return not is_busy and self._has_majority(partition)
 
     def _make_space(self, node: int) -> None:

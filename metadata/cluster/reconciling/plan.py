@@ -1,4 +1,4 @@
-"""One step towards all wishes: the moves, the votes, and the ends of the wishes that are met."""
+"""One step of all pending operations: the moves, the votes, and the ends of those that are done."""
 
 from __future__ import annotations
 
@@ -8,17 +8,24 @@ from typing import NamedTuple
 from metadata.cluster.decisions.balance import Nodes, TopicAndPartition, has_majority
 from metadata.cluster.decisions.decision import Decision
 from metadata.cluster.decisions.partitions import reassign
+from metadata.cluster.decisions.pending_operations import is_void, leaving_brokers
 from metadata.cluster.decisions.voters import Location, choose_voter
-from metadata.cluster.decisions.wishes import is_void, leaving_brokers
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.reconciling.moves import CHANGES_MAX, Moves, nodes_of
 from metadata.cluster.reconciling.problems import Problem
 from metadata.cluster.reconciling.situation import Situation
-from metadata.cluster.records import BrokerRemoved, Record, VotersSet, WishKey, WishKind, WishSet
+from metadata.cluster.records import (
+    BrokerRemoved,
+    OperationKey,
+    OperationKind,
+    Record,
+    VotersSet,
+    WishSet,
+)
 
 
 class Progress(NamedTuple):
-    """How far the wish for a broker is."""
+    """How far the pending operation for a broker is."""
 
     partitions_left: int = -1
     """It is -1 until a plan has counted them."""
@@ -35,11 +42,11 @@ class Plan:
         self.moves = Moves(situation)
         self.voters = next_voters(situation)
         self.progress = {
-            (kind, node): self._of_refill(node)
-            if kind is WishKind.REFILL
+            (kind, node): self._of_re_replication(node)
+            if kind is OperationKind.REFILL
             else self._of_leaving(node, kind)
             for kind, node in self._image.wishes
-            if kind is not WishKind.REPLICAS and not is_void(self._image, kind, node)
+            if kind is not OperationKind.REPLICAS and not is_void(self._image, kind, node)
         }
 
     @property
@@ -55,7 +62,7 @@ class Plan:
         first = problems[stuck[0]]._replace(partition=stuck[0]) if stuck else None
         return Progress(len(left), len(stuck), first, is_done=not left)
 
-    def _of_refill(self, node: int) -> Progress:
+    def _of_re_replication(self, node: int) -> Progress:
         moves = self.moves
         left = [
             partition for partition, each in moves.partitions.items() if moves.lacks(node, each)
@@ -65,7 +72,7 @@ class Plan:
             return Progress(len(left), problem=problem)
         return self._of_partitions(left)
 
-    def _of_leaving(self, node: int, kind: WishKind) -> Progress:
+    def _of_leaving(self, node: int, kind: OperationKind) -> Progress:
         left = [
             partition
             for partition, each in self.moves.partitions.items()
@@ -74,7 +81,7 @@ class Plan:
         progress, problem = self._of_partitions(left), None
         if node in self.voters:
             problem = Problem("too few other brokers are running to take its vote")
-        elif kind is WishKind.REPLACE and node in self._situation.live:
+        elif kind is OperationKind.REPLACE and node in self._situation.live:
             problem = Problem(f"broker {node} runs again, and is only removed when it has stopped")
         has_vote = node in self._situation.voters or node in self._image.voters
         return progress._replace(
@@ -90,26 +97,31 @@ class Plan:
         records = [*self._endings(image)]
         if self.voters != image.voters:
             records.append(VotersSet(self.voters))
-        for partition in sorted({*moves.assignments, *moves.wishes}):
+        for partition in sorted({*moves.assignments, *moves.pending_operations}):
             planned = moves.partitions[partition]
             present = image.group(planned.group)
             if present is None or present[2] != planned:
                 continue
-            if partition in moves.wishes:
-                records.append(WishSet(WishKind.REPLICAS, planned.group, moves.wishes[partition]))
+            if partition in moves.pending_operations:
+                records.append(
+                    WishSet(
+                        OperationKind.REPLICAS, planned.group, moves.pending_operations[partition]
+                    )
+                )
             if partition in moves.assignments:
                 records += reassign(image, *partition, moves.assignments[partition]).records
                 changed.append(partition)
         return Decision(tuple(records), changed)
 
     def _endings(self, image: MetadataImage) -> Iterator[Record]:
-        """The wish for a broker that has left stays, so that a repeated command finds it done."""
-        void: list[WishKey] = [key for key in image.wishes if is_void(image, *key)]
+        """The pending operation for a broker that has left stays, so that a repeated command finds
+        it done."""
+        void: list[OperationKey] = [key for key in image.wishes if is_void(image, *key)]
         yield from [WishSet(*key, None) for key in void[:CHANGES_MAX]]
         for (kind, node), progress in self.progress.items():
-            if progress.is_done and kind is WishKind.REFILL:
+            if progress.is_done and kind is OperationKind.REFILL:
                 yield WishSet(kind, node, None)
-            elif progress.is_done and kind is WishKind.REPLACE and node in image.brokers:
+            elif progress.is_done and kind is OperationKind.REPLACE and node in image.brokers:
                 if image.topics is self._image.topics:
                     yield BrokerRemoved(node, image.brokers[node].epoch)
 

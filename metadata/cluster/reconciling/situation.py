@@ -8,18 +8,18 @@ from functools import cached_property
 from typing import NamedTuple
 
 from metadata.cluster.decisions.balance import Nodes
+from metadata.cluster.decisions.pending_operations import leaving_brokers
 from metadata.cluster.decisions.topics import is_draining
-from metadata.cluster.decisions.wishes import leaving_brokers
 from metadata.cluster.image import MetadataImage
 
 
 class BalancingSettings(NamedTuple):
-    """What the controller may do without a wish."""
+    """What the controller may do without a pending operation."""
 
     is_enabled: bool = False
     failure_threshold_us: int = -1
     """If it is negative, the replicas of dead brokers stay where they are."""
-    refills_directories: bool = False
+    re_replicates_directories: bool = False
     disk_percent_max: int = 80
     missing_brokers_max: int = 1
 
@@ -90,7 +90,7 @@ class Situation:
     """These have been fenced for so long that automatic balancing replaces them."""
     stalled: frozenset[int] = frozenset()
     """The copies to these brokers do not come closer to their end."""
-    recent_refills: Mapping[int, int] = field(default_factory=dict)
+    recent_re_replications: Mapping[int, int] = field(default_factory=dict)
     """How often a damaged replica of each group was deleted lately."""
     may_be_uneven: bool = False
     """Brokers or settings have changed, and the replicas were not evened out since."""

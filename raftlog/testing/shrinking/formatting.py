@@ -143,8 +143,8 @@ def of_ready(ready: Ready, commit: int, name: Naming = by_node) -> list[str]:
         lines.append(f"writes [{', '.join(of_entry(item) for item in ready.entries)}]")
     if ready.commit != commit:
         lines.append(f"commits up to {ready.commit}")
-    for wish in ready.snapshot_wanted:
-        lines.append(f"needs snapshot for {name(wish.follower)} from byte {wish.cursor}")
+    for request in ready.snapshot_wanted:
+        lines.append(f"needs snapshot for {name(request.follower)} from byte {request.cursor}")
     for read in ready.reads:
         lines.append(f"read {read.context} at {read.index}")
     return lines

@@ -84,9 +84,9 @@ class SleepingBrokers(Quorate):
             assert not (self.directory / str(node)).exists()
             (self.directory / str(node)).mkdir()
 
-    def answer(self, addresses: Sequence[tuple[str, int]], wish: Callable[..., Any]) -> Any:
+    def answer(self, addresses: Sequence[tuple[str, int]], request: Callable[..., Any]) -> Any:
         """In place of `ask_any`."""
-        name = getattr(wish, "func", wish).__name__
+        name = getattr(request, "func", request).__name__
         node = next(node for node, port in self.clients.items() if port == addresses[0][1])
         if node not in self.running():
             raise Unknown("no broker responds")

@@ -38,7 +38,7 @@ SAMPLES: list[r.Record] = [
     r.PartitionAssigned(uuid(5), 0, 2**63 - 1, (replica(1), replica(2)), 3),
     r.PartitionHistory(uuid(5), 0, 3, (replica(1),), 7),
     r.PartitionRecreated(uuid(5), 0, 9),
-    r.WishSet(r.WishKind.REPLACE, 3, (4,)),
+    r.WishSet(r.OperationKind.REPLACE, 3, (4,)),
     r.ConfigSet(r.ResourceType.TOPIC, "t", "retention.ms", None),
     r.ConfigSet(r.ResourceType.BROKER, "", "log.retention.ms", "5"),
     r.AclSet(r.Acl(2, "t", 4, "User:a", "*", 3, 3), exists=False),

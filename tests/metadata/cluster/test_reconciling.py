@@ -7,11 +7,11 @@ from random import Random
 import pytest
 
 from metadata.cluster import records as r
-from metadata.cluster.decisions.wishes import state_wish
+from metadata.cluster.decisions.pending_operations import request_operation
 from metadata.cluster.image import apply_records
 from metadata.cluster.reconciling import moves
 from metadata.cluster.reconciling.history import STALLED_US, History
-from metadata.cluster.reconciling.moves import MOVES_MAX, REFILLS_MAX, nodes_of
+from metadata.cluster.reconciling.moves import MOVES_MAX, RE_REPLICATIONS_MAX, nodes_of
 from metadata.cluster.reconciling.plan import Plan
 from metadata.cluster.reconciling.situation import (
     BalancingSettings,
@@ -45,8 +45,8 @@ class Model:
     def apply(self, *records):
         self.image = apply_records(self.image, records, self.image.position)[0]
 
-    def wish(self, kind, node):
-        self.apply(*state_wish(self.image, kind, node, -1).records)
+    def operation(self, kind, node):
+        self.apply(*request_operation(self.image, kind, node, -1).records)
 
     @property
     def partitions(self):
@@ -91,8 +91,8 @@ def test_moves_fit_and_come_to_rest(seed):
     model = Model(layout, [random.choice((0, 5, 30, 90)) for _ in layout])
     model.used = {n: max(0, model.free(n) - random.choice((5, 150, 320, 900))) for n in range(1, 6)}
     for _ in range(12):
-        has_wishes = bool(model.image.wishes)
-        if not model.step(may_be_uneven=True) and not has_wishes:
+        has_operations = bool(model.image.wishes)
+        if not model.step(may_be_uneven=True) and not has_operations:
             return
         for node in range(1, 6):
             coming = [
@@ -115,7 +115,7 @@ def test_only_as_much_leaves_a_filling_disk_as_is_needed():
 def test_missing_brokers_stop_only_the_moves_for_space():
     model = Model([(1,), (2, 1, 4), (2,)], [100, 1, 1], down=(4, 5), used={1: 800})
     assert "2 brokers are down" in model.plan().moves.disk_problems[1]
-    model.wish(r.WishKind.DECOMMISSION, 2)
+    model.operation(r.OperationKind.DECOMMISSION, 2)
     assert model.step(lost=frozenset({4})).keys() == {("t", 1), ("t", 2)}
 
 
@@ -135,7 +135,7 @@ def test_automatic_repair_stops_below_90_percent_and_reports_the_rest(is_mutant,
     assert TOTAL - model.free(4) == (960 if is_mutant else 870)
     problems = model.plan(lost=frozenset({5})).moves.problems.values()
     assert sum(moves.BLOCKED in each.text for each in problems) == (0 if is_mutant else 6)
-    model.wish(r.WishKind.DECOMMISSION, 5)
+    model.operation(r.OperationKind.DECOMMISSION, 5)
     assert len(model.step()) == (0 if is_mutant else 3), "an operator may use the rest"
 
 
@@ -152,7 +152,7 @@ def test_copies_are_given_up_when_clients_have_taken_their_space(is_mutant, monk
     assert not model.step(lost=frozenset({5}))
 
 
-def test_a_refill_that_is_given_up_is_made_up_for():
+def test_a_re_replication_that_is_given_up_is_made_up_for():
     model = Model([(1, 2, 3)], [100], used={4: TOTAL, 5: TOTAL})
     model.damaged = {3}
     assert model.step() == {FIRST: (1, 2)}
@@ -175,14 +175,14 @@ def test_the_reassignment_of_an_operator_is_not_given_up():
 
 def test_a_lost_replica_is_replaced_before_one_that_is_only_to_leave():
     model = Model([(2, 1, 4)], down=(4, 5))
-    model.wish(r.WishKind.DECOMMISSION, 2)
+    model.operation(r.OperationKind.DECOMMISSION, 2)
     assert model.step(lost=frozenset({4})) == {FIRST: (2, 1, 3)}
 
 
 def test_the_moves_are_bounded_and_stuck_ones_do_not_count():
     model = Model([(4,)] * MOVES_MAX + [(1, 2, 3)] * (MOVES_MAX + 1), down=(4,))
     model.apply(*[r.PartitionAssigned(TOPIC, n, n + 1, (replica(5),), 1) for n in range(MOVES_MAX)])
-    model.wish(r.WishKind.DECOMMISSION, 3)
+    model.operation(r.OperationKind.DECOMMISSION, 3)
     assert len(model.step()) == MOVES_MAX
     assert not model.step()
     model.settle()
@@ -198,11 +198,11 @@ def test_a_damaged_replica_is_kept_until_a_majority_has_caught_up(is_mutant, mon
     assert bool(model.step()) is is_mutant
 
 
-def test_a_damaged_replica_is_refilled_but_not_for_ever():
+def test_a_damaged_replica_is_re_replicated_but_not_for_ever():
     model = Model([(1, 2, 3)])
     model.damaged = {3}
     assert not model.step(is_enabled=False)
-    problems = model.plan(recent_refills={1: REFILLS_MAX}).moves.problems
+    problems = model.plan(recent_re_replications={1: RE_REPLICATIONS_MAX}).moves.problems
     assert "again and again" in problems[FIRST].text
     assert model.step() == {FIRST: (1, 2)}
     assert model.image.wanted_replicas(model.partitions[0]) == 3
@@ -220,7 +220,7 @@ def moving_from_a_damaged_replica():
 
 
 @pytest.mark.parametrize("fate", ["lost", "full"])
-def test_a_damaged_source_is_refilled_if_its_move_has_no_destination_left(fate):
+def test_a_damaged_source_is_re_replicated_if_its_move_has_no_destination_left(fate):
     model = moving_from_a_damaged_replica()
     lost = frozenset({4} if fate == "lost" else ())
     if lost:
@@ -237,13 +237,13 @@ def test_a_damaged_source_is_refilled_if_its_move_has_no_destination_left(fate):
 
 def test_a_damaged_source_does_not_replace_a_healthy_replica():
     model = moving_from_a_damaged_replica()
-    model.wish(r.WishKind.DECOMMISSION, 2)
+    model.operation(r.OperationKind.DECOMMISSION, 2)
     assert not model.step()
 
 
 def test_a_plan_does_not_undo_what_an_operator_has_done_since():
     model = Model([(1, 2, 4)])
-    model.wish(r.WishKind.DECOMMISSION, 4)
+    model.operation(r.OperationKind.DECOMMISSION, 4)
     plan = model.plan()
     assert plan.decision(model.image).records
     model.apply(r.PartitionAssigned(TOPIC, 0, 1, (replica(1),), 1))

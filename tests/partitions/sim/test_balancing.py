@@ -123,7 +123,7 @@ def test_it_is_off_by_default() -> None:
     cluster.run(story())
 
 
-def test_a_broker_with_a_new_directory_is_refilled_where_a_majority_is_left() -> None:
+def test_a_broker_with_a_new_directory_is_re_replicated_where_a_majority_is_left() -> None:
     cluster = SimCluster(3, 3, settings={"auto.replica.refill.enable": "true"})
     cluster.start()
     lost = cluster.brokers[3]

@@ -57,7 +57,7 @@ def restart_on(cluster, broker, copy):
 
 def assert_is_lost(cluster, broker):
     assert not broker.running and "this directory is stale" in broker.failure
-    assert f"quorate broker refill {broker.node}" in broker.failure
+    assert f"quorate broker re-replicate {broker.node}" in broker.failure
     refusals = [each for other in cluster.running() for each in other.mesh.identities.refusals()]
     assert set(refusals) == {(broker.node, Refusal.STALE_DIRECTORY)}
 
@@ -281,7 +281,7 @@ def test_what_is_left_of_a_copy_of_the_cluster_condemns_nobody(leftover):
     wait(cluster, US)
     assert real.running and not real.disk.exists(stale_directory.FILE_NAME), "condemned"
     texts = " ".join(each.text for each in real.broker.warnings())
-    assert "stale copy of broker 1 was refused" in texts and "refill" not in texts
+    assert "stale copy of broker 1 was refused" in texts and "re-replicate" not in texts
     cluster.start()
     wait(cluster, 3 * US)
     assert real.mesh.connected() == [1, 3]

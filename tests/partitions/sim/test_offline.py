@@ -327,8 +327,8 @@ def test_a_broker_whose_copy_of_the_metadata_is_damaged_ends(
 def test_an_offline_replica_is_removed_and_added_again_while_clients_write(
     interrupted_us: int | None,
 ) -> None:
-    """What `quorate broker refill` does, also after a first attempt that was interrupted. The new
-    replica has everything."""
+    """What `quorate broker re-replicate` does, also after a first attempt that was interrupted. The
+    new replica has everything."""
     cluster, client = started(9)
     damaged = leader_of(cluster)
     nodes = sorted(cluster.brokers)

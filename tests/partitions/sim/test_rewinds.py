@@ -8,7 +8,14 @@ from random import Random
 import pytest
 
 from partitions import recover
-from partitions.client import ClientError, Coordinator, Leader, TopicPartition, offsets, wishes
+from partitions.client import (
+    ClientError,
+    Coordinator,
+    Leader,
+    TopicPartition,
+    offsets,
+    pending_operations,
+)
 from partitions.client.groups import progress, resets
 from partitions.client.groups.descriptions import Kind
 from partitions.client.groups.share_consumer import ACCEPT, PartitionId, ShareSession
@@ -186,7 +193,7 @@ def test_a_recreated_partition_is_read_from_its_start():
     lost.format([scene.cluster.brokers[node] for node in (1, 2, 3)])
     lost.start()
     wait(scene.cluster, 30)
-    scene.run(wishes.state(scene.client, "recreate", 4))
+    scene.run(pending_operations.request(scene.client, "recreate", 4))
     scene.write(15)
     assert scene.committed("g") == 0, "skipped"
     assert scene.work() == list(range(15)), "skipped"

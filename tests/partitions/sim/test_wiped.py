@@ -77,13 +77,13 @@ def test_under_a_new_id_it_comes_back_without_a_vote() -> None:
     assert lost.mesh.connected() == [1, 3]
     assert end_offset(cluster) == 1
 
-    async def refill() -> None:
+    async def re_replicate() -> None:
         await cluster.client().reassign("late", 0, [1, 2, 3])
         while cluster.replicas("late", 0).keys() != {1, 2, 3}:
             await cluster.sleep(SECOND_US // 10)
         await settle(cluster, "late", 1)
 
-    cluster.run(refill())
+    cluster.run(re_replicate())
     check_copies(cluster, "late", 1)
 
 

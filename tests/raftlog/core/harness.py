@@ -335,14 +335,14 @@ class World:
         return [item.payload for item in items if item.kind is EntryKind.DATA]
 
     def feed_snapshots(self, name: str) -> None:
-        """Answer the leader's wishes for chunks from its snapshot, CHUNK bytes at a time."""
+        """Answer the leader's requests for chunks from its snapshot, CHUNK bytes at a time."""
         host = self.hosts[name]
         while host.wanted:
-            wish = host.wanted.pop(0)
-            data = host.state[wish.cursor : wish.cursor + CHUNK]
-            done = wish.cursor + CHUNK >= len(host.state)
+            request = host.wanted.pop(0)
+            data = host.state[request.cursor : request.cursor + CHUNK]
+            done = request.cursor + CHUNK >= len(host.state)
             meta = host.log.snapshot()
-            host.node.snapshot_chunk(wish.follower, meta, wish.cursor, data, done)
+            host.node.snapshot_chunk(request.follower, meta, request.cursor, data, done)
             host.pump()
 
     def compact(self, name: str, index: int, state: bytes = b"0123456789") -> None:

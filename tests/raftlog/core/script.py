@@ -163,7 +163,7 @@ class Script:
         self._say(f"{name} holds a snapshot up to {index}")
 
     def do_chunks(self, name: str) -> None:
-        """The host answers its node's wishes for snapshot chunks."""
+        """The host answers its node's requests for snapshot chunks."""
         self.world.feed_snapshots(name)
 
     def do_later(self, ms: str, names: str = "") -> None:

@@ -339,7 +339,7 @@ class TestEagerCommit:
 
 
 class TestSnapshotsOfTheLeader:
-    def test_answers_to_overtaken_wishes_do_not_rewind(self) -> None:
+    def test_answers_to_overtaken_requests_do_not_rewind(self) -> None:
         world = leader()
         world.cut("AC", "BC")
         world.propose("A", b"x")

@@ -1,5 +1,5 @@
 """The way out when a broker is lost with the only replica of a partition. `decommission`,
-`replace`, `remove` and `refill` all end there, so they give the same advice."""
+`replace`, `remove` and `re-replicate` all end there, so they give the same advice."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def advice(broker: int, there: Layout) -> str:
         f"its data is lost for good, delete such topics ({delete}), or begin these partitions "
         f"again, empty: on any machine, start a broker with node.id={broker} on a new directory "
         "(`quorate storage format --directory-id new`), and run "
-        f"`quorate broker refill {broker:d} --recreate-lost`"
+        f"`quorate broker re-replicate {broker:d} --recreate-lost`"
     )
     return text + next(filter(None, (first_step(partition, there) for partition in partitions)), "")
 

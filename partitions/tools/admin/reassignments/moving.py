@@ -10,7 +10,7 @@ from metadata.cluster.decisions.balance import TopicAndPartition
 from partitions import wire
 from partitions.client import ALL_ERRORS, CONTROLLER, Client, ClientError, TopicPartition, topics
 from partitions.client.errors import unless_lacking
-from partitions.client.wishes import listed as listed_wishes
+from partitions.client.pending_operations import listed as listed_operations
 from partitions.errors import ErrorCode
 from partitions.tools.admin import log_dirs, quorum
 from partitions.tools.admin.cluster_description import brokers, describe, metadata
@@ -21,7 +21,7 @@ from partitions.tools.errors import Failed, Unavailable
 
 LOOK_S = 0.5
 REPLICAS = "replicas"
-"""The kind of a wish for a partition's brokers."""
+"""The kind of a pending operation for a partition's brokers."""
 RATE_S = 1.0
 """Time between two looks at the bytes, for a rate."""
 PER_REQUEST_MAX = 1_000
@@ -59,9 +59,9 @@ class Layout(NamedTuple):
         }
 
 
-async def wishes(client: Client) -> Sequence[wire.list_wishes.Wish]:
-    """The controller's wishes and problems. Kafka and earlier releases have none."""
-    return await unless_lacking(listed_wishes(client)) or ()
+async def pending_operations(client: Client) -> Sequence[wire.list_wishes.PendingOperation]:
+    """The controller's pending operations and problems. Kafka and earlier releases have none."""
+    return await unless_lacking(listed_operations(client)) or ()
 
 
 async def layout(client: Client) -> Layout:
@@ -76,10 +76,13 @@ async def layout(client: Client) -> Layout:
         for topic in (await metadata(client)).topics
         for part in topic.partitions
     }
-    for wish in await wishes(client):
-        if wish.kind == REPLICAS and (partition := (wish.topic, wish.partition)) in replicas:
-            leaving[partition] = frozenset(replicas[partition]).difference(wish.brokers)
-            replicas[partition] = wish.brokers
+    for operation in await pending_operations(client):
+        if (
+            operation.kind == REPLICAS
+            and (partition := (operation.topic, operation.partition)) in replicas
+        ):
+            leaving[partition] = frozenset(replicas[partition]).difference(operation.brokers)
+            replicas[partition] = operation.brokers
     return Layout(
         {each.broker_id: Node(each.host, each.rack, not each.is_fenced) for each in nodes},
         {
@@ -152,7 +155,9 @@ async def wait(
     while True:
         moving = await adding(client, partitions)
         listed = [
-            each for each in await wishes(client) if (each.topic, each.partition) in partitions
+            each
+            for each in await pending_operations(client)
+            if (each.topic, each.partition) in partitions
         ]
         left = {*moving, *[(x.topic, x.partition) for x in listed if x.kind == REPLICAS]}
         problems = (f"{x.topic}-{x.partition}: {x.problem}" for x in listed if x.problem)
@@ -201,7 +206,9 @@ async def list_moving(
     before = await sample(client, added)
     await client.network.sleep(RATE_S)
     now = await sample(client, added)
-    problems = {(each.topic, each.partition): each.problem for each in await wishes(client)}
+    problems = {
+        (each.topic, each.partition): each.problem for each in await pending_operations(client)
+    }
     return [
         {
             "topic": partition[0],

@@ -1,4 +1,5 @@
-"""The commands state wishes, and the controller meets them, whatever happens to either."""
+"""The commands request operations, and the controller completes them, whatever happens to
+either."""
 
 from __future__ import annotations
 
@@ -8,12 +9,12 @@ from unittest.mock import patch
 import pytest
 
 from metadata.cluster.decisions.topics import is_draining
-from metadata.cluster.feature_levels import LEVEL_FEATURE, WISHES
+from metadata.cluster.feature_levels import LEVEL_FEATURE, PENDING_OPERATIONS
 from metadata.cluster.image import decode_snapshot, encode_snapshot
 from metadata.cluster.reconciling import moves
 from metadata.quorum import controller
-from metadata.quorum.wishes import Wishes
-from partitions.client import Client, ClientError, wishes
+from metadata.quorum.pending_operations import PendingOperations
+from partitions.client import Client, ClientError, pending_operations
 from partitions.errors import ErrorCode
 from partitions.testing import SimCluster
 from partitions.testing.copies import settle
@@ -52,7 +53,7 @@ class Scene:
         return result
 
     def listed(self):
-        return json.loads(self.ask("cluster wishes list -o json").out)
+        return json.loads(self.ask("cluster operations list -o json").out)
 
     @property
     def image(self):
@@ -101,7 +102,7 @@ class Scene:
 
 @pytest.fixture
 def level():
-    return WISHES
+    return PENDING_OPERATIONS
 
 
 @pytest.fixture
@@ -109,23 +110,23 @@ def scene(quorate, quiet, monkeypatch, level):
     return Scene(quorate, monkeypatch, level)
 
 
-both_levels = pytest.mark.parametrize("level", [WISHES - 1, WISHES])
+both_levels = pytest.mark.parametrize("level", [PENDING_OPERATIONS - 1, PENDING_OPERATIONS])
 
 
 @both_levels
-def test_a_refill_ends_without_its_command_and_its_controller(scene, level):
+def test_a_re_replication_ends_without_its_command_and_its_controller(scene, level):
     former = scene.cluster.controller()
     node = former.node % 3 + 1
     scene.damage(node)
-    scene.cluster.run(wishes.state(scene.client, "refill", node))
+    scene.cluster.run(pending_operations.request(scene.client, "refill", node))
     scene.until(lambda: node not in scene.nodes())
-    assert bool(scene.image.wishes) == (level == WISHES)
+    assert bool(scene.image.wishes) == (level == PENDING_OPERATIONS)
     assert "too_few_replicas" in scene.warnings()
     former.kill()
     scene.wait(2)
     former.start()
     scene.until_on(1, 2, 3)
-    scene.ask(f"broker refill {node}")
+    scene.ask(f"broker re-replicate {node}")
     assert scene.listed() == []
 
 
@@ -133,11 +134,11 @@ def test_a_refill_ends_without_its_command_and_its_controller(scene, level):
 def test_the_controller_and_another_broker_leave_at_once(scene):
     first = scene.cluster.controller().node
     second = first % 3 + 1
-    scene.cluster.run(wishes.state(scene.client, "decommission", second))
+    scene.cluster.run(pending_operations.request(scene.client, "decommission", second))
     for node in (first, second):
         scene.ask(f"broker decommission {node}")
     assert scene.nodes() == set(scene.image.voters) == scene.brokers.keys() - {first, second}
-    scene.cluster.run(scene.client.update_features(LEVEL_FEATURE, WISHES))
+    scene.cluster.run(scene.client.update_features(LEVEL_FEATURE, PENDING_OPERATIONS))
     assert [row["state"] for row in scene.listed()] == ["done", "done"]
     assert len(decode_snapshot(encode_snapshot(scene.image)).wishes) == 2
 
@@ -145,7 +146,7 @@ def test_the_controller_and_another_broker_leave_at_once(scene):
 def test_a_destination_that_dies_is_replaced(scene):
     scene.brokers[4].kill()
     scene.ask("broker drain 5")
-    scene.cluster.run(wishes.state(scene.client, "decommission", 3))
+    scene.cluster.run(pending_operations.request(scene.client, "decommission", 3))
     scene.until(lambda: 4 in scene.nodes())
     scene.ask("broker drain 5 --undo")
     scene.ask("broker decommission 3")
@@ -154,12 +155,16 @@ def test_a_destination_that_dies_is_replaced(scene):
 
 @pytest.mark.parametrize(
     "words",
-    ["cluster wishes cancel 3", "topic reassign t --cancel", "topic reassign t --brokers 1,2,3"],
+    [
+        "cluster operations cancel 3",
+        "topic reassign t --cancel",
+        "topic reassign t --brokers 1,2,3",
+    ],
 )
-def test_a_wish_is_taken_back_or_replaced(scene, words):
+def test_a_pending_operation_is_cancelled_or_replaced(scene, words):
     scene.ask("broker drain 5")
     scene.brokers[4].kill()
-    scene.cluster.run(wishes.state(scene.client, "decommission", 3))
+    scene.cluster.run(pending_operations.request(scene.client, "decommission", 3))
     scene.until(lambda: 4 in scene.nodes())
     if "reassign" in words:
         assert "ends `quorate broker decommission 3`" in scene.ask(f"{words} --dry-run").err
@@ -174,7 +179,7 @@ def test_a_wish_is_taken_back_or_replaced(scene, words):
 
 def test_a_lost_broker_is_replaced_and_removed_without_the_command(scene):
     scene.lose(3)
-    scene.cluster.run(wishes.state(scene.client, "replace", 3, 5))
+    scene.cluster.run(pending_operations.request(scene.client, "replace", 3, 5))
     scene.until(lambda: 3 not in scene.image.brokers)
     scene.ask("broker replace 3 --with 5")
     assert scene.nodes() == set(scene.image.voters) == {1, 2, 5}
@@ -244,7 +249,7 @@ def test_a_vote_that_the_majority_needs_is_not_taken_now_or_later(scene):
 
 @pytest.mark.parametrize("is_cause_sent", [True, False])
 def test_a_command_gives_up_when_no_majority_is_left_to_copy(scene, monkeypatch, is_cause_sent):
-    async def as_forwarded_by_0_4_0(client, listed=wishes.listed):
+    async def as_forwarded_by_0_4_0(client, listed=pending_operations.listed):
         rows = await listed(client)
         for row in rows:
             row.cause = ""
@@ -253,18 +258,18 @@ def test_a_command_gives_up_when_no_majority_is_left_to_copy(scene, monkeypatch,
     if is_cause_sent:
         monkeypatch.setattr(moves, "NO_MAJORITY", moves.NO_MAJORITY._replace(text="reworded"))
     else:
-        monkeypatch.setattr(wishes, "listed", as_forwarded_by_0_4_0)
+        monkeypatch.setattr(pending_operations, "listed", as_forwarded_by_0_4_0)
     scene.create("single", "4")
     scene.replace_disk(4)
-    assert "nothing to copy for single-0: " in scene.ask("broker refill 4", 1).err
+    assert "nothing to copy for single-0: " in scene.ask("broker re-replicate 4", 1).err
 
 
 def test_a_lost_single_replica_begins_again_only_on_request(scene):
     scene.create("single", "4")
     epoch, broker = scene.cluster.replicas("single", 0)[4].leader_epoch, scene.brokers[4]
     scene.replace_disk(4)
-    assert "--recreate-lost" in scene.ask("broker refill 4", 1).err
-    scene.ask("broker refill 4 --recreate-lost")
+    assert "--recreate-lost" in scene.ask("broker re-replicate 4", 1).err
+    scene.ask("broker re-replicate 4 --recreate-lost")
     assert scene.cluster.run(scene.client.produce("single", 0, batch(-1, -1))) == 0
     assert decode_snapshot(encode_snapshot(scene.image)).topics == scene.image.topics
     broker.crash()
@@ -274,16 +279,16 @@ def test_a_lost_single_replica_begins_again_only_on_request(scene):
     assert scene.cluster.replicas("single", 0)[5].leader_epoch > epoch
 
 
-@pytest.mark.parametrize("level", [WISHES - 1])
+@pytest.mark.parametrize("level", [PENDING_OPERATIONS - 1])
 @pytest.mark.parametrize("is_taken_back", [False, True])
-def test_a_controller_that_has_just_restarted_knows_the_wishes(scene, is_taken_back):
+def test_a_controller_that_has_just_restarted_knows_the_pending_operations(scene, is_taken_back):
     scene.ask("broker decommission 4")
     former = scene.cluster.controller()
     restarted = scene.brokers[former.node % 3 + 1]
     restarted.kill()
     if is_taken_back:
-        scene.ask("cluster wishes cancel 4")
-    with patch.object(Wishes, "share"):
+        scene.ask("cluster operations cancel 4")
+    with patch.object(PendingOperations, "share"):
         restarted.start()
         scene.wait(3)
         former.broker.metadata.group.transfer(restarted.broker.me)
@@ -303,7 +308,9 @@ def test_a_destination_of_evening_out_that_dies_is_replaced(scene):
     assert scene.listed() == []
 
 
-def test_wishes_reach_the_controller_past_brokers_that_cannot_forward_them(scene, monkeypatch):
+def test_pending_operations_reach_the_controller_past_brokers_that_cannot_forward_them(
+    scene, monkeypatch
+):
     addresses = scene.cluster.run(scene.client.brokers())
     upgraded, version = addresses[scene.cluster.controller().node], Client._version
 
@@ -314,5 +321,5 @@ def test_wishes_reach_the_controller_past_brokers_that_cannot_forward_them(scene
 
     monkeypatch.setattr(Client, "_version", version_if_upgraded)
     client = Client(scene.cluster.network(), [addresses[5]])
-    scene.cluster.run(wishes.state(client, "decommission", 4))
-    assert [each.broker_id for each in scene.cluster.run(wishes.listed(client))] == [4]
+    scene.cluster.run(pending_operations.request(client, "decommission", 4))
+    assert [each.broker_id for each in scene.cluster.run(pending_operations.listed(client))] == [4]

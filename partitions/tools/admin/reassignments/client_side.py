@@ -1,4 +1,5 @@
-"""Decommissions, replaces and refills brokers while some run a release that has no wishes.
+"""Decommissions, replaces and re-replicates brokers while some run a release that has no pending
+operations.
 
 The command takes the steps itself, through Kafka's requests. Such brokers do not send the reports
 that the reconciler plans with.
@@ -23,7 +24,7 @@ from partitions.wire import list_wishes
 
 
 async def has_earlier_brokers(client: Client) -> bool:
-    """Does a running broker lack the requests for wishes?"""
+    """Does a running broker lack the requests for pending operations?"""
 
     async def lacks(single: Client, address: Address) -> bool:
         request = list_wishes.ListWishesRequest()
@@ -60,7 +61,7 @@ async def replace(
     return left
 
 
-async def refill(client: Client, broker: int, wait_s: float) -> set[TopicAndPartition]:
+async def re_replicate(client: Client, broker: int, wait_s: float) -> set[TopicAndPartition]:
     """Returns the partitions that the broker lacks after `wait_s`."""
     there, offline = await moving.layout(client), await moving.replicas_on(client, broker)
     plan = {partition: nodes for partition, nodes in there.replicas.items() if broker in nodes}

@@ -1,6 +1,7 @@
-"""Operators state wishes, take them back, or replace them by reassignments.
+"""Operators request pending operations, cancel them, or replace them by reassignments.
 
-A broker that is to leave is drained by the same entry, and its wish only holds while it is drained.
+A broker that is to leave is drained by the same entry, and its operation only holds while it is
+drained.
 """
 
 from __future__ import annotations
@@ -15,16 +16,16 @@ from metadata.cluster.decisions.topics import DRAIN, is_draining, require_topic
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.feature_levels import REASSIGNMENTS, require_level
 from metadata.cluster.image import MetadataImage, Partition
-from metadata.cluster.records import ConfigSet, Record, ResourceType, WishKind, WishSet
+from metadata.cluster.records import ConfigSet, OperationKind, Record, ResourceType, WishSet
 
-LEAVING = (WishKind.DECOMMISSION, WishKind.REPLACE)
+LEAVING = (OperationKind.DECOMMISSION, OperationKind.REPLACE)
 CANCELLED_MAX = 1_000
-"""Taking back a wish cancels so many moves. The reconciler begins far fewer at a time."""
+"""Cancelling an operation cancels so many moves. The reconciler begins far fewer at a time."""
 
 
-def is_void(image: MetadataImage, kind: WishKind, subject: int) -> bool:
-    """Has a recorded wish lost its meaning?"""
-    if kind is WishKind.REPLICAS:
+def is_void(image: MetadataImage, kind: OperationKind, subject: int) -> bool:
+    """Has a recorded pending operation lost its meaning?"""
+    if kind is OperationKind.REPLICAS:
         return subject not in image.groups
     if subject in image.brokers:
         return kind in LEAVING and not is_draining(image, subject)
@@ -40,34 +41,38 @@ def leaving_brokers(image: MetadataImage) -> dict[int, int | None]:
     }
 
 
-def state_wish(image: MetadataImage, kind: WishKind, node: int, successor: int) -> Decision[None]:
-    """Record a wish for a broker, unless it is there already. Only REPLACE has a successor."""
+def request_operation(
+    image: MetadataImage, kind: OperationKind, node: int, successor: int
+) -> Decision[None]:
+    """Record a operation for a broker, unless it is there already. Only REPLACE has a successor."""
     require_level(image, REASSIGNMENTS, "reassignments of partitions")
-    nodes = (successor,) if kind is WishKind.REPLACE else ()
+    nodes = (successor,) if kind is OperationKind.REPLACE else ()
     if image.wishes.get((kind, node)) == nodes and not is_void(image, kind, node):
         return Decision((), None)
     for each in (node, *nodes):
         if each not in image.brokers:
             text = f"there is no broker with node id {each}"
             raise MetadataError(ErrorCode.BROKER_ID_NOT_REGISTERED, text)
-    if kind is WishKind.REPLACE and not image.brokers[node].fenced:
+    if kind is OperationKind.REPLACE and not image.brokers[node].fenced:
         text = f"broker {node} is alive: use `quorate broker decommission`"
         raise MetadataError(ErrorCode.POLICY_VIOLATION, text)
-    if kind is WishKind.REPLACE and (successor == node or successor in leaving_brokers(image)):
+    if kind is OperationKind.REPLACE and (successor == node or successor in leaving_brokers(image)):
         text = f"broker {successor} is leaving, so it cannot be the successor"
         raise MetadataError(ErrorCode.POLICY_VIOLATION, text)
     records: list[Record] = []
     if kind in LEAVING:
-        records += _ended(image, (*LEAVING, WishKind.REFILL), node)
+        records += _ended(image, (*LEAVING, OperationKind.REFILL), node)
         records.append(ConfigSet(ResourceType.BROKER, str(node), DRAIN, "true"))
     return Decision((*records, WishSet(kind, node, nodes)), None)
 
 
 def cancel_for_broker(image: MetadataImage, node: int) -> Decision[None]:
-    """Take back a broker's wishes. If it was leaving and runs, it keeps what it still has."""
-    records: list[Record] = [*_ended(image, (*LEAVING, WishKind.REFILL), node)]
+    """Cancel a broker's operations. If it was leaving and runs, it keeps what it still has."""
+    records: list[Record] = [*_ended(image, (*LEAVING, OperationKind.REFILL), node)]
     if not records:
-        raise MetadataError(ErrorCode.RESOURCE_NOT_FOUND, f"there is no wish for broker {node}")
+        raise MetadataError(
+            ErrorCode.RESOURCE_NOT_FOUND, f"there is no pending operation for broker {node}"
+        )
     broker = image.brokers.get(node)
     if broker is not None and node in (leaving := leaving_brokers(image)):
         records.append(ConfigSet(ResourceType.BROKER, str(node), DRAIN, None))
@@ -76,7 +81,7 @@ def cancel_for_broker(image: MetadataImage, node: int) -> Decision[None]:
             for topic in image.topics.values()
             for number, each in enumerate(topic.partitions)
             if each.former and broker.replica in each.removing and not broker.fenced
-            if (WishKind.REPLICAS, each.group) not in image.wishes
+            if (OperationKind.REPLICAS, each.group) not in image.wishes
             and all(other.node == node or other.node not in leaving for other in each.removing)
         ]
         for topic_id, number in moving_away[:CANCELLED_MAX]:
@@ -85,11 +90,13 @@ def cancel_for_broker(image: MetadataImage, node: int) -> Decision[None]:
 
 
 def cancel_for_partition(image: MetadataImage, topic: str, number: int) -> Decision[None]:
-    """Take back a partition's wish. It keeps the assignment that it has now."""
+    """Cancel a partition's pending operation. It keeps the assignment that it has now."""
     partition = require_partition(image, require_topic(image, topic), number)
-    records = tuple(_ended(image, [WishKind.REPLICAS], partition.group))
+    records = tuple(_ended(image, [OperationKind.REPLICAS], partition.group))
     if not records:
-        raise MetadataError(ErrorCode.RESOURCE_NOT_FOUND, f"there is no wish for {topic}-{number}")
+        raise MetadataError(
+            ErrorCode.RESOURCE_NOT_FOUND, f"there is no pending operation for {topic}-{number}"
+        )
     return Decision(records, None)
 
 
@@ -117,16 +124,19 @@ def reassign_all(
 
 
 def _replaced(image: MetadataImage, partition: Partition, nodes: Nodes | None) -> Iterator[Record]:
-    """End the partition's wish, and those of the brokers that would undo the reassignment. A broker
-    that stays after all is no longer drained, or it would never lead again."""
-    own = [*_ended(image, [WishKind.REPLICAS], partition.group)]
+    """End the partition's pending operation, and those of the brokers that would undo the
+    reassignment. A broker that stays after all is no longer drained, or it would never lead
+    again."""
+    own = [*_ended(image, [OperationKind.REPLICAS], partition.group)]
     yield from own
     for node in nodes or [each.node for each in partition.former]:
         if all(each.node != node for each in partition.replicas):
-            yield from _ended(image, (*LEAVING, WishKind.REFILL) if own else LEAVING, node)
+            yield from _ended(image, (*LEAVING, OperationKind.REFILL) if own else LEAVING, node)
             if node in image.brokers and node in leaving_brokers(image):
                 yield ConfigSet(ResourceType.BROKER, str(node), DRAIN, None)
 
 
-def _ended(image: MetadataImage, kinds: Collection[WishKind], subject: int) -> Iterator[WishSet]:
+def _ended(
+    image: MetadataImage, kinds: Collection[OperationKind], subject: int
+) -> Iterator[WishSet]:
     return (WishSet(kind, subject, None) for kind in kinds if (kind, subject) in image.wishes)

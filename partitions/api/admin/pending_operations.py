@@ -8,7 +8,7 @@ from typing import Any
 
 from metadata.cluster.reconciling.listing import STOP, Listed, decode_rows
 from metadata.cluster.reconciling.problems import Problem
-from metadata.cluster.records import WishKind
+from metadata.cluster.records import OperationKind
 from metadata.quorum.controller_operations import ALTER_WISHES, LIST_WISHES, RECREATE_LOST
 from partitions.api.admin.hidden_topics import TopicFilter
 from partitions.api.admin.services import AdminServices
@@ -20,9 +20,9 @@ from partitions.wire import alter_wishes, list_wishes
 
 TIMEOUT_MS = 5_000
 _KINDS = {
-    "decommission": WishKind.DECOMMISSION.value,
-    "replace": WishKind.REPLACE.value,
-    "refill": WishKind.REFILL.value,
+    "decommission": OperationKind.DECOMMISSION.value,
+    "replace": OperationKind.REPLACE.value,
+    "refill": OperationKind.REFILL.value,
     "recreate": None,
     "cancel": None,
 }
@@ -31,7 +31,7 @@ _KINDS = {
 def alter(
     services: AdminServices, context: RequestContext, request: alter_wishes.AlterWishesRequest
 ) -> Answer[alter_wishes.AlterWishesResponse]:
-    """It is answered when the controller has the wish, not when that is met."""
+    """It is answered when the controller has recorded the operation, not when that is done."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     if request.action not in _KINDS:
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"the action is none of {', '.join(_KINDS)}")
@@ -73,8 +73,10 @@ def _fill(
 ) -> None:
     rows = [Listed(STOP, each.node) for each in services.image().stop_reservation.holders]
     rows += [_without_hidden_names(row, shown) for row in decode_rows(values)]
-    body.wishes = [
-        list_wishes.Wish(**row.fields(), cause=row.problem.cause.value if row.problem else "")
+    body.pending_operations = [
+        list_wishes.PendingOperation(
+            **row.fields(), cause=row.problem.cause.value if row.problem else ""
+        )
         for row in rows
     ]
 

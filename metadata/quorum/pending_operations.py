@@ -1,11 +1,12 @@
-"""Keeps the wishes in memory while the feature level does not allow them in the metadata log.
+"""Keeps the operations in memory while the feature level does not allow them in the metadata log.
 
     wishes  [term, number, [[kind, subject, nodes], ...]]    a notice with a copy and its version
 
 Decisions see them in their image and change them by records, as at a higher level. Every broker
 keeps the newest copy that it has heard of, for the case that it becomes the controller. Copies go
 from the controller to all, and from any broker to one that connects or has sent an older copy. So a
-restarted broker gets the wishes from those who elect it. Raising the level writes them to the log.
+restarted broker gets the pending operations from those who elect it. Raising the level writes them
+to the log.
 """
 
 from __future__ import annotations
@@ -15,11 +16,11 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, TypeVar
 
-from metadata.cluster.codec import WISH_FIELDS
+from metadata.cluster.codec import OPERATION_FIELDS
 from metadata.cluster.decisions import Decision
-from metadata.cluster.feature_levels import WISHES
+from metadata.cluster.feature_levels import PENDING_OPERATIONS
 from metadata.cluster.image import MetadataImage
-from metadata.cluster.records import WishKey, WishSet
+from metadata.cluster.records import OperationKey, WishSet
 from metadata.quorum.proposals import Proposals
 from metadata.quorum.replica import MetadataReplica
 from metadata.rpc import ITEMS_MAX, OnAnswer, Rpc
@@ -30,17 +31,18 @@ from raftlog.types import ReplicaId
 T = TypeVar("T")
 
 NOTICE = "wishes"
-_WISHES = Items(Struct(WishSet, WISH_FIELDS), ITEMS_MAX)
-_COPY = tuple_of(term=Int(0), number=Int(0), wishes=_WISHES)
+_OPERATIONS = Items(Struct(WishSet, OPERATION_FIELDS), ITEMS_MAX)
+_COPY = tuple_of(term=Int(0), number=Int(0), wishes=_OPERATIONS)
 _NEVER_CHANGED = (0, 0)
 LEARN_US = 3_000_000
 """After so long, a controller's copy outdates what its predecessors have told nobody."""
 FRESH_US = 10_000_000
-"""After the level was raised, an older copy is dropped: the log has its wishes, or their ends."""
+"""After the level was raised, an older copy is dropped: the log has its operations, or their
+ends."""
 
 
-class Wishes:
-    """Takes the decisions that read or change wishes."""
+class PendingOperations:
+    """Takes the decisions that read or change pending operations."""
 
     def __init__(
         self, reactor: Reactor, rpc: Rpc, app: MetadataReplica, proposals: Proposals
@@ -49,7 +51,7 @@ class Wishes:
         self._rpc = rpc
         self._app = app
         self._proposals = proposals
-        self._unlogged: dict[WishKey, tuple[int, ...]] = {}
+        self._unlogged: dict[OperationKey, tuple[int, ...]] = {}
         self._shared_us = 0
         self._version = _NEVER_CHANGED
         self._led_term = self._led_since_us = 0
@@ -59,9 +61,12 @@ class Wishes:
 
     @property
     def image(self) -> MetadataImage:
-        """The controller's pending image, with all wishes."""
+        """The controller's pending image, with all pending operations."""
         image = self._proposals.image
-        if image.feature_level >= WISHES and self._reactor.now_us() > self._shared_us + FRESH_US:
+        if (
+            image.feature_level >= PENDING_OPERATIONS
+            and self._reactor.now_us() > self._shared_us + FRESH_US
+        ):
             self._unlogged = {}
         return replace(image, wishes={**self._unlogged, **image.wishes})
 
@@ -78,7 +83,7 @@ class Wishes:
         self, decide_on: Callable[[MetadataImage], Decision[T]], logged: MetadataImage
     ) -> Decision[T]:
         records, result = decide_on(self.image)
-        if logged.feature_level >= WISHES:
+        if logged.feature_level >= PENDING_OPERATIONS:
             kept = [x for x in self._records() if (x.kind, x.subject) not in logged.wishes]
             if self._unlogged:
                 self._unlogged = {}
@@ -92,7 +97,7 @@ class Wishes:
         return Decision(tuple([x for x in records if not isinstance(x, WishSet)]), result)
 
     def share(self) -> None:
-        """Send the controller's wishes in memory to the other brokers."""
+        """Send the controller's pending operations in memory to the other brokers."""
         self._shared_us, term = self._reactor.now_us(), self._app.group.node.term
         if term != self._led_term:
             self._led_term, self._led_since_us = term, self._shared_us
@@ -102,7 +107,7 @@ class Wishes:
 
     def inform(self, node: int) -> None:
         """Send this broker's copy to one that may have missed it."""
-        if self._version != _NEVER_CHANGED and self._app.image.feature_level < WISHES:
+        if self._version != _NEVER_CHANGED and self._app.image.feature_level < PENDING_OPERATIONS:
             self._send([node])
 
     def _raise_version(self) -> None:
@@ -110,21 +115,21 @@ class Wishes:
         self._version = max(term, self._app.group.node.term), number + 1
 
     def _send(self, nodes: Iterable[int]) -> None:
-        body = [*self._version, _WISHES.pack(self._records())]
+        body = [*self._version, _OPERATIONS.pack(self._records())]
         for node in nodes:
             self._rpc.notify(node, NOTICE, body)
 
     def _heard(self, sender: ReplicaId, copy: Any) -> None:
-        term, number, wishes = copy
+        term, number, pending_operations = copy
         if sender == self._app.state.leader:
             self._shared_us = self._reactor.now_us()
-        elif self._app.image.feature_level >= WISHES:
+        elif self._app.image.feature_level >= PENDING_OPERATIONS:
             return
         if (term, number) < self._version:
             self.inform(sender.node)
         elif (term, number) > self._version:
             self._unlogged, self._version = {}, (term, number)
-            self._apply(wishes)
+            self._apply(pending_operations)
             self.learned += 1
 
     def _records(self) -> tuple[WishSet, ...]:

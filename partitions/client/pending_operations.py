@@ -1,4 +1,4 @@
-"""States, lists and takes back the wishes that the controller works towards."""
+"""Requests, lists and cancels the controller's pending operations."""
 
 from __future__ import annotations
 
@@ -12,36 +12,36 @@ from partitions.client.routing import CONTROLLER
 from partitions.errors import ErrorCode
 
 
-async def state(client: Client, action: str, broker: int, successor: int = -1) -> None:
-    """Wish to `decommission`, `replace` or `refill` a broker, or `recreate` what it has lost."""
-    request = wire.alter_wishes.AlterWishesRequest(
+async def request(client: Client, action: str, broker: int, successor: int = -1) -> None:
+    """Request to `decommission`, `replace` or `refill` a broker, or `recreate` what it has lost."""
+    body = wire.alter_wishes.AlterWishesRequest(
         action=action, broker_id=broker, successor_id=successor
     )
-    await _request(client, request, idempotent=True)
+    await _request(client, body, idempotent=True)
 
 
 async def cancel(client: Client, broker: int = -1, topic: str = "", partition: int = -1) -> None:
-    """Take back the wishes for a broker or a partition. RESOURCE_NOT_FOUND if there is none."""
-    request = wire.alter_wishes.AlterWishesRequest(
+    """Cancel the operations for a broker or a partition. RESOURCE_NOT_FOUND if there is none."""
+    body = wire.alter_wishes.AlterWishesRequest(
         action="cancel", broker_id=broker, topic=topic, partition=partition
     )
-    await _request(client, request)
+    await _request(client, body)
 
 
-async def listed(client: Client) -> Sequence[wire.list_wishes.Wish]:
-    """All wishes, and the moves that cannot end."""
-    return (await _request(client, wire.list_wishes.ListWishesRequest())).wishes
+async def listed(client: Client) -> Sequence[wire.list_wishes.PendingOperation]:
+    """All pending operations, and the moves that cannot end."""
+    return (await _request(client, wire.list_wishes.ListWishesRequest())).pending_operations
 
 
-async def _request(client: Client, request: wire.Request[R], *, idempotent: bool = False) -> R:
+async def _request(client: Client, body: wire.Request[R], *, idempotent: bool = False) -> R:
     """A broker of an earlier release cannot forward these, so the controller is then asked too."""
     try:
-        return await client.request(CONTROLLER, request, idempotent=idempotent)
+        return await client.request(CONTROLLER, body, idempotent=idempotent)
     except ClientError as error:
         if error.code is not ErrorCode.UNSUPPORTED_VERSION:
             raise
         quorum, brokers = await describe_quorum(client), await client.brokers()
         for each in [part for topic in quorum.topics for part in topic.partitions]:
             if not each.error_code and each.leader_id in brokers:
-                return await client.request(brokers[each.leader_id], request, idempotent=idempotent)
+                return await client.request(brokers[each.leader_id], body, idempotent=idempotent)
         raise

@@ -1,4 +1,4 @@
-"""`quorate cluster wishes`: lists what the controller works towards, and takes it back."""
+"""`quorate cluster operations`: lists and cancels the controller's pending operations."""
 
 from __future__ import annotations
 
@@ -14,26 +14,27 @@ _STATE = {"state": "STATE", "partitions_left": "PARTITIONS LEFT", "problem": "PR
 
 
 @click.group()
-def wishes() -> None:
-    """List and take back what `broker decommission`, `replace` and `refill` have asked for."""
+def operations() -> None:
+    """List and cancel pending operations: `broker decommission`, `replace` and `re-replicate`."""
 
 
-@wishes.command("list", epilog="Example: quorate cluster wishes list")
+@operations.command("list", epilog="Example: quorate cluster operations list")
 @output_option
 @target_options
-def list_wishes(output: str, target: Target) -> None:
-    """Show what the controller works towards, and why something cannot end.
+def list_operations(output: str, target: Target) -> None:
+    """Show the controller's pending operations, and what blocks them.
 
-    The kinds decommission, replace and refill are those commands. replicas: a partition gets these
-    brokers again, after the deletion of a damaged replica. move and space: a partition cannot move,
-    or a filling disk cannot be relieved. stop: `quorate container can-stop` has reserved the stop
-    of this broker, so no other may stop until it has restarted, or for two minutes.
+    The kinds decommission and replace are those commands, and refill is `broker re-replicate`.
+    replicas: a partition gets these brokers again, after the deletion of a damaged replica. move
+    and space: a partition cannot move, or a filling disk cannot be relieved. stop: `quorate
+    container can-stop` has reserved the stop of this broker, so no other may stop until it has
+    restarted, or for two minutes.
 
     A topic that you may not describe is shown as (hidden).
     """
     from metadata.input.partition_names import HIDDEN, not_described
     from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.reassignments.wishes import rows
+    from partitions.tools.admin.reassignments.pending_operations import rows
 
     found = run(target, rows)
     emit_rows(output, found, _SUBJECT | _STATE)
@@ -41,7 +42,7 @@ def list_wishes(output: str, target: Target) -> None:
         note(f"quorate: {HIDDEN} stands for {not_described(hidden, 'partition')}")
 
 
-@wishes.command(epilog="Example: quorate cluster wishes cancel 4")
+@operations.command(epilog="Example: quorate cluster operations cancel 4")
 @click.argument(
     "broker",
     type=click.IntRange(0),
@@ -51,7 +52,7 @@ def list_wishes(output: str, target: Target) -> None:
 )
 @click.option("--topic", help="The topic of --partition.", shell_complete=complete_topics)
 @click.option("--partition", "-p", type=click.IntRange(0), help="A partition, instead of a broker.")
-@dry_run_option("Only show the wishes that would be taken back.")
+@dry_run_option("Only show the operations that would be cancelled.")
 @output_option
 @target_options
 def cancel(
@@ -62,14 +63,14 @@ def cancel(
     output: str,
     target: Target,
 ) -> None:
-    """Take back the wishes for a broker, or for a partition.
+    """Cancel the pending operations for a broker, or for a partition.
 
-    A broker that was leaving is no longer drained, and keeps what it still has. A refill deletes no
-    further replica, and those that it has deleted come back. A partition keeps its present
-    assignment, even if that has fewer replicas.
+    A broker that was leaving is no longer drained, and keeps what it still has. A re-replication
+    deletes no further replica, and those that it has deleted come back. A partition keeps its
+    present assignment, even if that has fewer replicas.
     """
     from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.reassignments.wishes import cancel as take_back
+    from partitions.tools.admin.reassignments.pending_operations import cancel as cancel_operations
 
     subject: int | tuple[str, int]
     if broker is not None and topic is None and partition is None:
@@ -78,6 +79,6 @@ def cancel(
         subject = topic, partition
     else:
         raise Invalid("either the id of a broker is needed, or --topic and --partition")
-    found = run(target, take_back, subject, dry_run=dry_run)
+    found = run(target, cancel_operations, subject, dry_run=dry_run)
     rows = [row | {"cancelled": not dry_run} for row in found]
     emit_rows(output, rows, _SUBJECT | {"cancelled": "CANCELLED"})

@@ -1,4 +1,4 @@
-"""States a wish for a broker, and watches the controller meet it. Nothing depends on the watch."""
+"""Requests an operation on a broker, and watches it. The controller does not need the watch."""
 
 from __future__ import annotations
 
@@ -6,23 +6,24 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from metadata.cluster.decisions.balance import TopicAndPartition
-from metadata.cluster.reconciling.listing import MOVE, SPACE, STOP
+from metadata.cluster.reconciling.listing import MOVE, SPACE, STOP, command_of
 from metadata.cluster.reconciling.problems import Cause, problem_of_earlier_release
 from metadata.input.partition_names import HIDDEN
-from partitions.client import Client, ClientError, wishes
+from partitions.client import Client, ClientError, pending_operations
 from partitions.client.errors import unless_lacking
-from partitions.tools.admin.reassignments import lost_replicas, moving, without_wishes
+from partitions.tools.admin.reassignments import client_side, lost_replicas, moving
 from partitions.tools.admin.reassignments.progress import ProgressNotes
 from partitions.tools.admin.topic_partitions import PartitionSelection, existing
 from partitions.tools.errors import Failed, NotFound, TimedOut
 from partitions.tools.notices import note
 from partitions.wire import list_wishes
 
-DECOMMISSION, REPLACE, REFILL = "decommission", "replace", "refill"
+DECOMMISSION, REPLACE, RE_REPLICATE = "decommission", "replace", "refill"
+"""The kinds and actions, as they are spelled in requests and in JSON."""
 COUNTING_S = 3.0
 """However short the wait is, the controller gets so long to find that nothing has to move."""
 HOPELESS_S = 5.0
-"""A refill fails when all that is left has had no majority for so long."""
+"""A re-replication fails when all that is left has had no majority for so long."""
 _NO_COPY = (
     "`quorate cluster recover` forces a partition that has a replica left. Of one that has none, "
     "`quorate topic restore` brings back what was tiered; --recreate-lost begins any other again, "
@@ -33,7 +34,7 @@ _ENDS = {
     SPACE: "its row ends when its disk has space again",
     MOVE: "`quorate topic reassign TOPIC --cancel` ends its move",
 }
-"""How the rows end that are no wishes."""
+"""How the rows end that are no pending operations."""
 
 
 class Outcome(NamedTuple):
@@ -44,7 +45,7 @@ class Outcome(NamedTuple):
 
 
 async def rows(client: Client) -> list[dict[str, Any]]:
-    """The wishes that matter to an operator. A replaced broker is gone, so it has no row."""
+    """The operations that matter to an operator. A replaced broker is gone, so it has no row."""
     return [
         {
             "kind": each.kind,
@@ -56,7 +57,7 @@ async def rows(client: Client) -> list[dict[str, Any]]:
             "partitions_left": None if each.partitions_left < 0 else each.partitions_left,
             "problem": each.problem or None,
         }
-        for each in await wishes.listed(client)
+        for each in await pending_operations.listed(client)
         if not (each.kind == REPLACE and each.is_done)
     ]
 
@@ -64,58 +65,64 @@ async def rows(client: Client) -> list[dict[str, Any]]:
 async def cancel(
     client: Client, subject: int | TopicAndPartition, *, dry_run: bool
 ) -> list[dict[str, Any]]:
-    """Take back the wishes for a broker or a partition, and return their rows."""
+    """Cancel the pending operations for a broker or a partition, and return their rows."""
     own = [x for x in await rows(client) if subject in (x["broker"], (x["topic"], x["partition"]))]
-    found = [row for row in own if row["kind"] in (DECOMMISSION, REPLACE, REFILL, moving.REPLICAS)]
+    found = [
+        row for row in own if row["kind"] in (DECOMMISSION, REPLACE, RE_REPLICATE, moving.REPLICAS)
+    ]
     if not found:
         if not isinstance(subject, int):
             await existing(client, [PartitionSelection(subject[0], (subject[1],))])
         name = f"broker {subject}" if isinstance(subject, int) else f"{subject[0]}-{subject[1]}"
-        advice = _ENDS[own[0]["kind"]] if own else "see `quorate cluster wishes list`"
-        raise NotFound(f"there is no wish for {name}", advice)
+        advice = _ENDS[own[0]["kind"]] if own else "see `quorate cluster operations list`"
+        raise NotFound(f"there is no pending operation for {name}", advice)
     if dry_run:
         return found
     if isinstance(subject, int):
-        await wishes.cancel(client, subject)
+        await pending_operations.cancel(client, subject)
     else:
-        await wishes.cancel(client, topic=subject[0], partition=subject[1])
+        await pending_operations.cancel(client, topic=subject[0], partition=subject[1])
     return found
 
 
 async def of_brokers(client: Client) -> dict[int, str]:
-    """Return the command that has stated each broker's wish."""
+    """Return the command that has requested each broker's pending operation."""
     return {
-        each.broker_id: f"quorate broker {each.kind} {each.broker_id:d}"
+        each.broker_id: f"quorate broker {command_of(each.kind)} {each.broker_id:d}"
         + "".join(f" --with {node:d}" for node in each.brokers)
-        for each in await moving.wishes(client)
-        if each.kind in (DECOMMISSION, REPLACE, REFILL)
+        for each in await moving.pending_operations(client)
+        if each.kind in (DECOMMISSION, REPLACE, RE_REPLICATE)
     }
 
 
-async def is_stated(client: Client, kind: str, broker: int, successors: Sequence[int] = ()) -> bool:
-    """Has the controller this very wish already?"""
+async def is_pending(
+    client: Client, kind: str, broker: int, successors: Sequence[int] = ()
+) -> bool:
+    """Is this very operation pending already?"""
     wanted = kind, broker, list(successors)
     return any(
-        (x.kind, x.broker_id, list(x.brokers)) == wanted for x in await moving.wishes(client)
+        (x.kind, x.broker_id, list(x.brokers)) == wanted
+        for x in await moving.pending_operations(client)
     )
 
 
 async def fulfil(
     client: Client, kind: str, broker: int, wait_s: float, successor: int = -1
 ) -> Outcome:
-    """State the wish, and wait until it is met or `wait_s` have passed."""
-    # A refill needs the reports of the broker and of all leaders; the others need the controller.
-    if not (kind == REFILL and await without_wishes.has_earlier_brokers(client)):
+    """Request the operation, and wait until it is done or `wait_s` have passed."""
+    # A re-replication needs the reports of the broker and of all leaders; the others need the
+    # controller.
+    if not (kind == RE_REPLICATE and await client_side.has_earlier_brokers(client)):
         outcome = await unless_lacking(_by_controller(client, kind, broker, wait_s, successor))
         if outcome is not None:
             return outcome
     note("quorate: some brokers run an earlier release, so this command takes the steps itself")
-    if kind == REFILL:
-        left = await without_wishes.refill(client, broker, wait_s)
+    if kind == RE_REPLICATE:
+        left = await client_side.re_replicate(client, broker, wait_s)
     elif kind == REPLACE:
-        left = await without_wishes.replace(client, broker, successor, wait_s)
+        left = await client_side.replace(client, broker, successor, wait_s)
     else:
-        left = await without_wishes.decommission(client, broker, wait_s)
+        left = await client_side.decommission(client, broker, wait_s)
     text = f"{len(left)} partitions have not moved after {wait_s:g} s"
     return Outcome(left, TimedOut(text, "they keep moving; run this again") if left else None)
 
@@ -124,18 +131,20 @@ async def _by_controller(
     client: Client, kind: str, broker: int, wait_s: float, successor: int
 ) -> Outcome:
     partitions = (await moving.layout(client)).held_by(broker)
-    await wishes.state(client, kind, broker, successor)
-    wish, is_hopeless = await _watch(client, kind, broker, partitions, wait_s)
-    if wish is not None and wish.is_done:
+    await pending_operations.request(client, kind, broker, successor)
+    operation, is_hopeless = await _watch(client, kind, broker, partitions, wait_s)
+    if operation is not None and operation.is_done:
         return Outcome(set())
-    left = await _left(client, kind, broker, partitions, must_know=wish is None)
-    if wish is None:
-        text = f"the wish to {kind} broker {broker} was taken back, or replaced by a reassignment"
-        return Outcome(left, Failed(text) if left or kind != REFILL else None)
-    advice = f"the controller goes on, unless you run `quorate cluster wishes cancel {broker:d}`"
+    left = await _left(client, kind, broker, partitions, must_know=operation is None)
+    if operation is None:
+        text = f"`broker {command_of(kind)} {broker}` was cancelled, or replaced by a reassignment"
+        return Outcome(left, Failed(text) if left or kind != RE_REPLICATE else None)
+    advice = (
+        f"the controller goes on, unless you run `quorate cluster operations cancel {broker:d}`"
+    )
     if is_hopeless:
         advice = f"{_NO_COPY}. Meanwhile {advice}"
-        return Outcome(left, Failed(f"there is nothing to copy for {wish.problem}", advice))
+        return Outcome(left, Failed(f"there is nothing to copy for {operation.problem}", advice))
     if way_out := lost_replicas.advice(broker, await moving.layout(client)):
         advice = f"{way_out}. Meanwhile {advice}"
     text = f"broker {broker} is not done after {wait_s:g} s"
@@ -143,43 +152,46 @@ async def _by_controller(
         text = (
             f"{len(left)} of {len(partitions | left)} partitions have not moved after {wait_s:g} s"
         )
-    return Outcome(left, TimedOut(f"{text}: {wish.problem}" if wish.problem else text, advice))
+    return Outcome(
+        left, TimedOut(f"{text}: {operation.problem}" if operation.problem else text, advice)
+    )
 
 
 async def _watch(
     client: Client, kind: str, broker: int, partitions: set[TopicAndPartition], wait_s: float
-) -> tuple[list_wishes.Wish | None, bool]:
-    """The wish as it was last seen, or None if it has ended; and whether waiting is hopeless."""
+) -> tuple[list_wishes.PendingOperation | None, bool]:
+    """The operation as it was last seen, or None if it has ended; and whether waiting is
+    hopeless."""
     now_s, notes = client.network.now_s, ProgressNotes(client, partitions)
     began_s = hopeful_s = now_s()
-    kinds = (REFILL,) if kind == REFILL else (DECOMMISSION, REPLACE)
+    kinds = (RE_REPLICATE,) if kind == RE_REPLICATE else (DECOMMISSION, REPLACE)
     while True:
         try:
-            listed = await wishes.listed(client)
-            wish = next((x for x in listed if x.broker_id == broker and x.kind in kinds), None)
-            if wish is None:
+            listed = await pending_operations.listed(client)
+            operation = next((x for x in listed if x.broker_id == broker and x.kind in kinds), None)
+            if operation is None:
                 return None, False
-            if wish.partitions_left >= 0:
+            if operation.partitions_left >= 0:
                 adding = await moving.adding(client, partitions)
-                await notes.tell(wish.partitions_left, adding, wish.problem)
+                await notes.tell(operation.partitions_left, adding, operation.problem)
         except ClientError as error:
             if not error.retriable or now_s() >= began_s + wait_s:
                 raise
         else:
-            is_stuck = wish.partitions_left == wish.partitions_stuck
-            if not (kind == REFILL and is_stuck and _cause(wish) is Cause.NO_MAJORITY):
+            is_stuck = operation.partitions_left == operation.partitions_stuck
+            if not (kind == RE_REPLICATE and is_stuck and _cause(operation) is Cause.NO_MAJORITY):
                 hopeful_s = now_s()
             is_hopeless = now_s() >= hopeful_s + HOPELESS_S
-            patience_s = wait_s if wish.partitions_left > 0 else max(wait_s, COUNTING_S)
-            if wish.is_done or is_hopeless or now_s() >= began_s + patience_s:
-                return wish, is_hopeless
+            patience_s = wait_s if operation.partitions_left > 0 else max(wait_s, COUNTING_S)
+            if operation.is_done or is_hopeless or now_s() >= began_s + patience_s:
+                return operation, is_hopeless
         await client.network.sleep(moving.LOOK_S)
 
 
-def _cause(wish: list_wishes.Wish) -> Cause:
-    if wish.cause:
-        return Cause(wish.cause)
-    return problem_of_earlier_release(wish.problem, names_partition=False).cause
+def _cause(operation: list_wishes.PendingOperation) -> Cause:
+    if operation.cause:
+        return Cause(operation.cause)
+    return problem_of_earlier_release(operation.problem, names_partition=False).cause
 
 
 async def _left(
@@ -187,7 +199,7 @@ async def _left(
 ) -> set[TopicAndPartition]:
     """The partitions that have yet to leave the broker, or to come back to it."""
     there = await moving.layout(client)
-    if kind != REFILL:
+    if kind != RE_REPLICATE:
         return there.held_by(broker)
     assigned = {
         partition for partition in partitions if broker in there.replicas.get(partition, ())
