@@ -82,7 +82,7 @@ COMMANDS = {
     "broker": Entry("cli.commands.broker", "broker", "List, run, drain and remove brokers."),
     "storage": Entry("cli.commands.storage", "storage", "Prepare a broker's data directory."),
     "container": Entry(
-        "cli.commands.container", "container", "Run a broker in a container; found a cluster."
+        "cli.commands.container", "container", "Run a broker in a container; bootstrap a cluster."
     ),
     "meta": Entry(
         "cli.commands.meta.main", "meta", "Use a key-value store with locks and watches."

@@ -97,7 +97,7 @@ def etcd(directory: Path) -> Iterator[tuple[str, tuple[int, ...]]]:
     picked = free_ports.pick(6)
     names = [f"m{number}" for number in range(3)]
     peers = [f"http://127.0.0.1:{port}" for port in picked[3:]]
-    founders = ",".join(f"{name}={peer}" for name, peer in zip(names, peers, strict=True))
+    initial_voters = ",".join(f"{name}={peer}" for name, peer in zip(names, peers, strict=True))
     endpoints = [f"http://127.0.0.1:{port}" for port in picked[:3]]
     pids = []
     with ExitStack() as stack:
@@ -109,7 +109,7 @@ def etcd(directory: Path) -> Iterator[tuple[str, tuple[int, ...]]]:
                 "advertise-client-urls": endpoint,
                 "listen-peer-urls": peer,
                 "initial-advertise-peer-urls": peer,
-                "initial-cluster": founders,
+                "initial-cluster": initial_voters,
                 "log-level": "error",
             }
             command = [str(program()), *(f"--{key}={value}" for key, value in arguments.items())]

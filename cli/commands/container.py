@@ -1,4 +1,5 @@
-"""`quorate container`: the entry point of the image, founding a cluster, and the health check."""
+"""`quorate container`: the entry point of the image, bootstrapping a cluster, and the health
+check."""
 
 from __future__ import annotations
 
@@ -12,6 +13,7 @@ from click.core import ParameterSource
 
 from cli import parent_exit
 from cli.commands.broker import log_format_option
+from cli.input.former_spellings import former_name
 from cli.input.paths import InputFile, UserPath
 from cli.logs import configure
 from cli.shared_options import Target, output_option, registry_option, target_options, wait_option
@@ -30,7 +32,7 @@ config_option = click.option(
 
 @click.group()
 def container() -> None:
-    """Run a broker in a container, and found a cluster of them.
+    """Run a broker in a container, and bootstrap a cluster of them.
 
     These commands run inside of the container. They read KAFKA_* variables as Kafka's images do,
     and QUORATE_* variables, which win.
@@ -44,7 +46,7 @@ def start(config: Path | None, log_format: str) -> None:
     """Run a broker; the entry point of the image.
 
     With an empty volume it waits until the cluster has a controller, and joins it under a new
-    directory id. It founds no cluster, unless it is alone and QUORATE_FOUND_IF_EMPTY is true.
+    directory id. It bootstraps no cluster, unless it is alone and QUORATE_FOUND_IF_EMPTY is true.
     """
     configure(log_format)
     from cli.container import volume
@@ -69,7 +71,7 @@ def start(config: Path | None, log_format: str) -> None:
             properties = trio.run(Waiting(here).run)
             if properties is None:
                 return
-            role = "founder" if properties.replica in properties.founders else "new replica"
+            role = "initial voter" if properties.replica in properties.founders else "new replica"
             get_logger().info("volume formatted", cluster=properties.cluster_id, role=role)
         volume.format_workers(here, properties)
     file = () if here.config is None else ("--config", str(here.config))
@@ -80,12 +82,12 @@ def start(config: Path | None, log_format: str) -> None:
     os.execve(command[0], command, here.environment)
 
 
-@container.command(epilog="Example: kubectl exec quorate-0 -- quorate container found")
+@container.command(epilog="Example: kubectl exec quorate-0 -- quorate container bootstrap")
 @config_option
 @wait_option("How long to wait for the voters.", 300.0)
 @output_option
-def found(config: Path | None, wait_s: float, output: str) -> None:
-    """Found a new, empty cluster. Run it once, in the container of a voter.
+def bootstrap(config: Path | None, wait_s: float, output: str) -> None:
+    """Bootstrap a new, empty cluster. Run it once, in the container of a voter.
 
     All voters must be waiting with empty volumes. Exits with 5 if a broker of an existing cluster
     responds, and with 4 if a voter has not responded, or knows no controller, after --wait.
@@ -97,7 +99,7 @@ def found(config: Path | None, wait_s: float, output: str) -> None:
 
     here = read_container(config, os.environ)
     with _preconditions():
-        made = trio.run(waiting.found, here, wait_s, lambda text: note(f"quorate: {text}"))
+        made = trio.run(waiting.bootstrap, here, wait_s, lambda text: note(f"quorate: {text}"))
     voters = [voter.node_id for voter in made.voters]
     emit_record(output, {"cluster_id": made.cluster_id, "voters": voters})
 
@@ -235,3 +237,6 @@ def _preconditions() -> Iterator[None]:
         yield
     except Misconfigured as error:
         raise PreconditionFailed(str(error)) from error
+
+
+former_name(container, "found", now="bootstrap")

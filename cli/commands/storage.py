@@ -86,7 +86,7 @@ def random_id(output: str) -> None:
 @click.option(
     "--standalone",
     is_flag=True,
-    help="Found a cluster whose only voter is this broker; others can join it. Needs --config.",
+    help="Bootstrap a cluster whose only voter is this broker; others can join it. Needs --config.",
 )
 @click.option(
     "--add-scram",

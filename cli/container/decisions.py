@@ -1,9 +1,9 @@
 """When an empty volume is formatted, and as what; pure.
 
-A waiting container draws a directory id and keeps it in memory only. Founding needs the ids of all
-voters, so all of them must be waiting; the cluster's first voters are those ids. A volume that is
-emptied later gets another id, which is no founder's: it cannot elect a controller, only be admitted
-by one.
+A waiting container draws a directory id and keeps it in memory only. Bootstrapping needs the ids of
+all voters, so all of them must be waiting; the cluster's first voters are those ids. A volume that
+is emptied later gets another id, which is no initial voter's: it cannot elect a controller, only be
+admitted by one.
 """
 
 from __future__ import annotations
@@ -53,10 +53,10 @@ def join(me: Membership, responses: Iterable[Membership], cluster_id: str) -> Pr
         )
     directory = bytes.fromhex(me.directory_id)
     for each in members:
-        founders = parse_voters(",".join(each.founders)) if each.founders else ()
-        is_founder = any(voter[:2] == (me.node_id, directory) for voter in founders)
-        if each.controller is not None or (is_founder and not each.recovery):
-            return Properties(ids[0], me.node_id, directory, founders, each.recovery)
+        initial_voters = parse_voters(",".join(each.founders)) if each.founders else ()
+        is_initial_voter = any(voter[:2] == (me.node_id, directory) for voter in initial_voters)
+        if each.controller is not None or (is_initial_voter and not each.recovery):
+            return Properties(ids[0], me.node_id, directory, initial_voters, each.recovery)
     if members:
         return Wait(
             f"cluster {ids[0]} exists on {_brokers(members)}, but has no controller, and an empty "
@@ -64,13 +64,13 @@ def join(me: Membership, responses: Iterable[Membership], cluster_id: str) -> Pr
             f"the volumes is lost for good, recover from a survivor: see 'Lost volumes' in {PAGE}"
         )
     return Wait(
-        "no broker of a cluster responds. For a NEW cluster, run `quorate container found` once, "
-        "in the container of a voter. If there was a cluster, start its brokers with their "
-        f"volumes instead: founding makes an empty one. See {PAGE}"
+        "no broker of a cluster responds. For a NEW cluster, run `quorate container bootstrap` "
+        "once, in the container of a voter. If there was a cluster, start its brokers with their "
+        f"volumes instead: bootstrapping makes an empty one. See {PAGE}"
     )
 
 
-def found(
+def bootstrap(
     node: int, seats: Sequence[Seat], others: Iterable[Membership], cluster_id: str
 ) -> Properties | Wait | Refusal:
     """The directory of the voter `node` in a new cluster. `others`: all further responses.
@@ -81,7 +81,7 @@ def found(
     if members := [each for each in responses if each.cluster_id]:
         return Refusal(
             f"cluster {members[0].cluster_id} exists on {_brokers(members)}, and a cluster is "
-            f"founded only once. Empty volumes join it when it has a controller: see {PAGE}"
+            f"bootstrapped only once. Empty volumes join it when it has a controller: see {PAGE}"
         )
     voters = []
     for seat in seats:

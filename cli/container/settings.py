@@ -70,7 +70,7 @@ class Container(NamedTuple):
     """Passwords by user, for a new cluster."""
     hosts: tuple[str, ...]
     """Names with the addresses of further brokers."""
-    founds_if_empty: bool
+    bootstraps_if_empty: bool
     declarations: Path | None = None
     """The file to apply at each start."""
 

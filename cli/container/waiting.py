@@ -44,10 +44,10 @@ class Waiting:
         self._reason = "looking for the cluster"
         self._logged_at = 0.0
         volume.users(container)
-        if container.founds_if_empty and (len(self._survey.seats) > 1 or container.hosts):
+        if container.bootstraps_if_empty and (len(self._survey.seats) > 1 or container.hosts):
             raise Invalid(
-                f"{FOUND_IF_EMPTY} is for a single broker. Several are founded once, with `quorate "
-                "container found`"
+                f"{FOUND_IF_EMPTY} is for a single broker. Several are bootstrapped once, with "
+                "`quorate container bootstrap`"
             )
 
     async def run(self) -> Properties | None:
@@ -81,8 +81,8 @@ class Waiting:
         while (present := volume.formatted(container)) is None:
             responses = await self._survey.take(until_controller=True)
             step = decisions.join(self._me, responses.all, container.cluster_id)
-            if isinstance(step, Wait) and container.founds_if_empty:
-                new = decisions.found(container.node, *responses, container.cluster_id)
+            if isinstance(step, Wait) and container.bootstraps_if_empty:
+                new = decisions.bootstrap(container.node, *responses, container.cluster_id)
                 step = new if isinstance(new, Properties) else Wait(new.reason)
             if isinstance(step, Properties):
                 return volume.format_once(container, step)
@@ -106,11 +106,11 @@ class Waiting:
         return text_answer(503, health.as_text(found))
 
 
-async def found(container: Container, wait_s: float, note: Callable[[str], None]) -> Properties:
-    """Found a cluster, and wait for its controller. Raises Failed and Misconfigured.
+async def bootstrap(container: Container, wait_s: float, note: Callable[[str], None]) -> Properties:
+    """Bootstrap a cluster, and wait for its controller. Raises Failed and Misconfigured.
 
     This formats the directory here. Its broker then starts, and the other voters find their ids
-    among its founders.
+    among its initial voters.
     """
     survey, deadline = Survey(container), trio.current_time() + wait_s
     said = ""
@@ -124,17 +124,18 @@ async def found(container: Container, wait_s: float, note: Callable[[str], None]
         await trio.sleep(PAUSE_S)
 
     while (present := volume.formatted(container)) is None:
-        step = decisions.found(container.node, *await survey.take(), container.cluster_id)
+        step = decisions.bootstrap(container.node, *await survey.take(), container.cluster_id)
         if isinstance(step, Refusal):
             raise PreconditionFailed(step.reason)
         if isinstance(step, Properties):
             made = volume.format_once(container, step)
             while not _have_controller((await survey.take()).seats):
-                await pause("the cluster is founded, and its voters are starting")
+                await pause("the cluster is bootstrapped, and its voters are starting")
             return made
         await pause(step.reason)
     raise PreconditionFailed(
-        f"this broker belongs to cluster {present.cluster_id}, and a cluster is founded only once"
+        f"this broker belongs to cluster {present.cluster_id}, and a cluster is bootstrapped only "
+        "once"
     )
 
 

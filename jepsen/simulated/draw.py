@@ -121,7 +121,7 @@ class Draw(NamedTuple):
     lone_faults: tuple[str, ...] = ()
     brokers: int = 3
     level: int = levels.LEVEL_MAX
-    """The cluster is founded at this feature level, and raised during the storm."""
+    """The cluster is bootstrapped at this feature level, and raised during the storm."""
     settings: tuple[tuple[str, str], ...] = ()
     tiny_share: float = 0.0
     """The share of the thresholds that get a tiny value."""

@@ -37,7 +37,7 @@ from partitions.testing.network import US
 from raftlog.testing.network import LinkQuality
 
 REPLICAS: Final = 3
-FOUNDERS: Final = (1, 2, 3)
+INITIAL_VOTERS: Final = (1, 2, 3)
 LIMIT_US: Final = 400 * US
 """Longer than any run that makes progress."""
 COMPACTED: Final = {
@@ -94,7 +94,7 @@ class Run:
         if self._compacted:
             settings = {**settings, "log.cleaner.backoff.ms": "300"}
         self.cluster = SimCluster(
-            plan.seed, plan.scenario.brokers, voters=FOUNDERS, settings=dict(settings)
+            plan.seed, plan.scenario.brokers, voters=INITIAL_VOTERS, settings=dict(settings)
         )
         self.effects: list[dict[str, Any]] = []
         """See `evidence.EFFECTS`."""

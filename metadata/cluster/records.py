@@ -224,7 +224,7 @@ class PartitionHistory:
 
 @dataclass(frozen=True, slots=True)
 class PartitionRecreated:
-    """The partition's only replica was lost, and its group is founded again in this term."""
+    """The partition's only replica was lost, and its group is bootstrapped again in this term."""
 
     topic_id: bytes
     partition: int
@@ -251,7 +251,7 @@ OperationKey = tuple[OperationKind, int]
 
 @dataclass(frozen=True, slots=True)
 class WishSet:
-    """A operation begins, or ends if `nodes` is None. `log dump` prints the class's name."""
+    """An operation begins, or ends if `nodes` is None. `log dump` prints the class's name."""
 
     kind: OperationKind
     subject: int

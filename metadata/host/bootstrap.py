@@ -26,7 +26,7 @@ from metadata.store.auth.guests import Guest
 from metadata.store.bootstrap import (
     INTRODUCE,
     INTRODUCTION,
-    Founded,
+    Bootstrapped,
     Introduction,
     New,
     decide,
@@ -67,7 +67,7 @@ REMINDER_S: Final = 30.0
 """...repeated at this interval."""
 
 
-async def ensure_founded(
+async def ensure_bootstrapped(
     directory: str | os.PathLike[str],
     address: str,
     peers: Sequence[str],
@@ -92,12 +92,12 @@ async def ensure_founded(
         fs.unlink(FILE_NAME)
 
 
-def _properties(store: Founded, directory: bytes) -> Properties:
+def _properties(store: Bootstrapped, directory: bytes) -> Properties:
     return Properties(
         store.cluster_id,
         next(member.node for member in store.members if member.directory == directory),
         directory,
-        tuple([Voter(node, its, *split(address)) for node, its, address in store.founders]),
+        tuple([Voter(node, its, *split(address)) for node, its, address in store.initial_voters]),
         formatting=os.urandom(FORMATTING_BYTES),
     )
 
@@ -136,7 +136,7 @@ class _NewMember:
         self._connections: Connections
         self._guests: Guests
 
-    async def meet(self) -> Founded:
+    async def meet(self) -> Bootstrapped:
         """Exchange introductions with the others until there is a store."""
         with await listen_on(*self._listen) as listener:
 
@@ -162,7 +162,7 @@ class _NewMember:
                 )
 
             async with background(begin):
-                return await self._ask_until_founded()
+                return await self._ask_until_bootstrapped()
 
     # --- answering
 
@@ -188,7 +188,7 @@ class _NewMember:
 
     # --- asking
 
-    async def _ask_until_founded(self) -> Founded:
+    async def _ask_until_bootstrapped(self) -> Bootstrapped:
         backoff, remind_at = Backoff(PAUSE_MIN_S, PAUSE_MAX_S), trio.current_time() + PATIENCE_S
         cluster_id = str(uuid4())
         while True:
@@ -198,7 +198,7 @@ class _NewMember:
                 for address in self._others:
                     nursery.start_soon(self._ask, address)
             found = decide(self._me, self._answers, cluster_id)
-            if type(found) is Founded:
+            if type(found) is Bootstrapped:
                 return found
             if trio.current_time() > remind_at:
                 log.warning("waiting for the store's other members", reasons=found)

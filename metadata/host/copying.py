@@ -1,7 +1,7 @@
 """Copies a running store into memory, and from there into another running store.
 
-The brokers' store cannot be founded from a snapshot as a store of its own can, so this writes what
-the snapshot has: keys, leases, users and roles. Revisions and versions are the new store's.
+The brokers' store cannot be bootstrapped from a snapshot as a store of its own can, so this writes
+what the snapshot has: keys, leases, users and roles. Revisions and versions are the new store's.
 """
 
 from __future__ import annotations

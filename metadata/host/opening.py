@@ -12,7 +12,7 @@ import trio
 
 from metadata.host.background import background
 from metadata.host.blocks import async_block, require_trio
-from metadata.host.bootstrap import ensure_founded
+from metadata.host.bootstrap import ensure_bootstrapped
 from metadata.host.client_connections import Connections, guests_of
 from metadata.host.member import LocalStore
 from metadata.host.peers import Peers, checked_moves
@@ -159,7 +159,7 @@ async def open_store(
     protection.accept_also(alternate_secret, alternate_peer_secret)
     if tls is not None and not tls.trusted_ca_file and {*peers} - {address}:
         raise Misconfigured("members with TLS verify each other: give trusted_ca_file")
-    await ensure_founded(directory, address, peers, protection, where)
+    await ensure_bootstrapped(directory, address, peers, protection, where)
     peer_tls = protection if tls else None
     host = RaftHost(
         directory,

@@ -10,7 +10,7 @@ import trio
 from metadata.host.client_connections import Connections, ask_once
 from metadata.input.text import hint
 from metadata.store.arguments import InvalidOption, wrong_type
-from metadata.store.bootstrap import INTRODUCE, INTRODUCTION, IS_NEEDED, Founded, New
+from metadata.store.bootstrap import INTRODUCE, INTRODUCTION, IS_NEEDED, Bootstrapped, New
 from metadata.store.errors import Removed, StoreError
 from metadata.store.member import Member
 from metadata.store.membership import check_address
@@ -97,7 +97,7 @@ class Peers:
 
     @property
     def properties(self) -> Properties:
-        """Those of the directory, with the founders' last known addresses."""
+        """Those of the directory, with the initial voters' last known addresses."""
         known, properties = self._addresses, self._host.properties
         moved = [Voter(*v[:2], *split(known.get(v.node_id, v.address))) for v in properties.voters]
         return properties._replace(voters=tuple(moved))
@@ -150,7 +150,7 @@ class Peers:
         me = self._host.me
         mine = INTRODUCTION.pack(New("", me.directory, ()))  # with an address, it might join there
         store = (await ask_once(connections, other, INTRODUCE, mine, INTRODUCTION)).value
-        if type(store) is Founded and Listed(*me, self._address) in store.members:
+        if type(store) is Bootstrapped and Listed(*me, self._address) in store.members:
             self._was_listed_at = self._address
             self.changed(store.members, max(member.node for member in store.members))
 

@@ -24,7 +24,7 @@ from metadata.store.state.machine import GROUP, StoreMachine
 from metadata.store.values import Saved
 from raftlog import system
 from raftlog.addresses import split
-from raftlog.disk.bootstrap import found_with
+from raftlog.disk.bootstrap import bootstrap_with
 from raftlog.disk.fs import OsFileSystem, replace_file
 from raftlog.disk.known_peers import FORMATTING_BYTES
 from raftlog.disk.properties import (
@@ -170,7 +170,9 @@ def restore_into(
     fs.sync_directory("")
     fs.mkdir("wal")
     fs.sync_directory("")
-    found_with(fs, GROUP, Configuration((me,)), state, part_bytes=part_bytes, random=SystemRandom())
+    bootstrap_with(
+        fs, GROUP, Configuration((me,)), state, part_bytes=part_bytes, random=SystemRandom()
+    )
     fs.rename(_DRAFTED, PROPERTIES)
     fs.sync_directory("")
     fs.sync_directory(DRAFT)

@@ -74,7 +74,7 @@ REPLACE_VOTER: Final = "replace_voter"
 """Gives the vote of a lost broker to another one. Only earlier releases send it."""
 RESERVE_STOP: Final = "reserve_stop"
 """-> whether these brokers hold the reservation for stopping now"""
-FOUND_STORE: Final = "found_store"
+BOOTSTRAP_STORE: Final = "found_store"
 """A broker wants a store, and the cluster has none yet. -> null"""
 FORGET_REMOTE_TOPIC: Final = "forget_remote_topic"
 """The objects of a deleted topic are gone. -> null"""
@@ -151,7 +151,7 @@ ARGUMENTS: Final[dict[str, Kind]] = {
     RECREATE_LOST: _items(validate_only=False, node=_INT),
     LIST_WISHES: _items(),
     RESERVE_STOP: tuple_of(nodes=Items(_INT, STOPPING_MAX), seen=_INT),
-    FOUND_STORE: tuple_of(),
+    BOOTSTRAP_STORE: tuple_of(),
     FORGET_REMOTE_TOPIC: tuple_of(topic_id=_ID),
     SET_OWNER_TOKEN: tuple_of(seen=Maybe(_ID), record=Struct(OwnerTokenSet, OWNER_TOKEN_FIELDS)),
     UPDATE_FEATURES: _items(level=_INT),

@@ -69,10 +69,11 @@ class QuorumMembers:
             lambda answer: log.warning("voters not recorded", reason=answer.message),
         )
 
-    def found_store(self, on_answer: OnAnswer) -> None:
-        """Record the present voters as the founders of the brokers' store, unless it has some."""
+    def bootstrap_store(self, on_answer: OnAnswer) -> None:
+        """Record the present voters as the initial voters of the brokers' store, unless it has
+        some."""
         voters = self._replica.group.node.configuration.voters
-        decision = partial(decide.found_store, voters=voters)
+        decision = partial(decide.bootstrap_store, voters=voters)
         self._proposals.decide(decision, lambda result: on_answer(Answer()), on_answer)
 
     @property

@@ -40,7 +40,7 @@ class Endpoint(NamedTuple):
 
 
 class Voter(NamedTuple):
-    """A founding member of the metadata quorum."""
+    """An initial voter of the metadata quorum."""
 
     node: int
     host: str

@@ -45,7 +45,7 @@ def _map_of_protocols(text: str) -> tuple[str, ...]:
     return tuple(pairs)
 
 
-def _founders(text: str) -> tuple[Voter, ...] | None:
+def _initial_voters(text: str) -> tuple[Voter, ...] | None:
     return parse_voters(text) if text else None
 
 
@@ -113,7 +113,7 @@ IDENTITY: tuple[ConfigDef, ...] = (
         ConfigType.LIST,
         None,
         Scope.BROKER,
-        Parsed(_founders, "a list of node@host:port or node@host:port:directory"),
+        Parsed(_initial_voters, "a list of node@host:port or node@host:port:directory"),
         "The initial voters of the metadata quorum, by their peer listeners. Read when a "
         "directory is formatted; later changes of the quorum are in the metadata log. A broker "
         "that reaches no other also looks for them at these addresses.",

@@ -46,15 +46,15 @@ class New(NamedTuple):
     """The addresses of all members, in canonical order."""
 
 
-class Founded(NamedTuple):
+class Bootstrapped(NamedTuple):
     """The introduction of a member with a store: the store's identity and members."""
 
     cluster_id: str
-    founders: tuple[Listed, ...]
+    initial_voters: tuple[Listed, ...]
     members: tuple[Listed, ...]
 
 
-Introduction = New | Founded
+Introduction = New | Bootstrapped
 
 
 _ADDRESS: Final = Text(ADDRESS_CHARACTERS_MAX)
@@ -81,10 +81,10 @@ INTRODUCTION: Final = Tagged(
             ),
         ),
         Struct(
-            Founded,
+            Bootstrapped,
             (
                 ("cluster_id", Text(ADDRESS_CHARACTERS_MAX)),
-                ("founders", _MEMBERS),
+                ("initial_voters", _MEMBERS),
                 ("members", _MEMBERS),
             ),
         ),
@@ -94,13 +94,13 @@ INTRODUCTION: Final = Tagged(
 
 def decide(
     me: New, answers: Mapping[str, Introduction | str], cluster_id: str
-) -> Founded | list[str]:
+) -> Bootstrapped | list[str]:
     """The store to join after a round, or why there is none yet.
 
     `answers` has one for every other address: an introduction, or the reason why there is none.
     `cluster_id` is for a new store, if `me` has to create it. Raises MemberLost and NotAMember.
     """
-    stores = [answer for answer in answers.values() if type(answer) is Founded]
+    stores = [answer for answer in answers.values() if type(answer) is Bootstrapped]
     for store in stores:
         if any(member.directory == me.directory for member in store.members):
             return store
@@ -110,18 +110,20 @@ def decide(
     reasons = [problem for problem in problems if problem]
     if not reasons and me.address != me.addresses[0]:
         reasons = [f"{me.addresses[0]} has to create the store"]
-    return reasons or _found(me, answers, cluster_id)
+    return reasons or _bootstrap(me, answers, cluster_id)
 
 
-def _found(me: New, answers: Mapping[str, Any], cluster_id: str) -> Founded:
+def _bootstrap(me: New, answers: Mapping[str, Any], cluster_id: str) -> Bootstrapped:
     directories = {address: answer.directory for address, answer in answers.items()}
     directories[me.address] = me.directory
     numbered = enumerate(me.addresses, start=1)
-    founders = tuple([Listed(node, directories[address], address) for node, address in numbered])
-    return Founded(cluster_id, founders, founders)
+    initial_voters = tuple(
+        [Listed(node, directories[address], address) for node, address in numbered]
+    )
+    return Bootstrapped(cluster_id, initial_voters, initial_voters)
 
 
-def _left_out(me: New, store: Founded) -> StoreError:
+def _left_out(me: New, store: Bootstrapped) -> StoreError:
     if any(member.address == me.address for member in store.members):
         return MemberLost(
             f"the store knows {me.address} with another directory, which was lost or is not the "

@@ -102,13 +102,13 @@ class Member:
         replica: MachineReplica[None],
         me: ReplicaId,
         limits: StoreLimits,
-        founders: tuple[Listed, ...],
+        initial_voters: tuple[Listed, ...],
         hears: Callable[[ReplicaId], bool],
         fixed: str = "",
         survey: Survey | None = None,
     ) -> None:
-        """`Membership` describes `founders` and `hears`. `fixed`: the reason why members cannot
-        change. `survey` replaces asking the members for their feature levels."""
+        """`Membership` describes `initial_voters` and `hears`. `fixed`: the reason why members
+        cannot change. `survey` replaces asking the members for their feature levels."""
         assert isinstance(replica.machine, StoreMachine)
         self.machine = replica.machine
         self.me = me
@@ -120,10 +120,11 @@ class Member:
         self.rpc = rpc
         self.limits = limits
         self._fixed = fixed
-        founded = any(
-            each.node == me.node and each.directory in (me.directory, b"") for each in founders
+        is_initial_voter = any(
+            each.node == me.node and each.directory in (me.directory, b"")
+            for each in initial_voters
         )
-        self.reads = Reads(reactor, rpc, replica, me, joined=not founded)
+        self.reads = Reads(reactor, rpc, replica, me, joined=not is_initial_voter)
         survey = survey or (lambda found: ask_members(rpc, self.membership.listed, found))
         self.upgrades = Upgrades(reactor, rpc, replica, me, survey)
         self.writes = Writes(reactor, rpc, replica, me.node, self.upgrades)
@@ -131,7 +132,14 @@ class Member:
         self.watchers = Watchers(self.machine, limits.history_revisions)
         self.session = Session(self.writes, reactor.random)
         self.membership = Membership(
-            reactor, replica, self.machine, self.writes, me, founders, hears, fixed=bool(fixed)
+            reactor,
+            replica,
+            self.machine,
+            self.writes,
+            me,
+            initial_voters,
+            hears,
+            fixed=bool(fixed),
         )
         self.logins = Logins(reactor, self.machine.auth)
         self.unapplied_users = UnappliedUsers(reactor, replica)
@@ -296,9 +304,11 @@ def member_of(
     survey: Survey | None = None,
 ) -> Member:
     """Create the member whose directory has these `properties`."""
-    founders = tuple([Listed(v.node_id, v.directory_id, v.address) for v in properties.voters])
+    initial_voters = tuple(
+        [Listed(v.node_id, v.directory_id, v.address) for v in properties.voters]
+    )
     me, hears = properties.replica, engine.reachability.hears
-    return Member(engine.reactor, rpc, replica, me, limits, founders, hears, fixed, survey)
+    return Member(engine.reactor, rpc, replica, me, limits, initial_voters, hears, fixed, survey)
 
 
 def grows(operation: Operation) -> bool:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 from operator import is_
 from typing import Final
 
-from metadata.store.bootstrap import Founded
+from metadata.store.bootstrap import Bootstrapped
 from metadata.store.errors import Unavailable
 from metadata.store.operations import NEW_ADDRESS, FoundMembers
 from metadata.store.state.machine import StoreMachine, encode_write
@@ -57,7 +57,7 @@ class Membership:
         machine: StoreMachine,
         writes: Writes,
         me: ReplicaId,
-        founders: tuple[Listed, ...],
+        initial_voters: tuple[Listed, ...],
         hears: Callable[[ReplicaId], bool],
         *,
         fixed: bool = False,
@@ -69,7 +69,7 @@ class Membership:
         self._machine = machine
         self._writes = writes
         self._me = me
-        self._founders = founders
+        self._initial_voters = initial_voters
         self._hears = hears
         self._fixed = fixed
         self._random = reactor.random
@@ -82,7 +82,7 @@ class Membership:
         self._seen: tuple[tuple[Listed, ...], Configuration, bool] = ((), EMPTY, False)
         self._voters: tuple[ReplicaId, ...] = ()
         """The voters after the last complete change; a pending one may need all of them."""
-        self._present: tuple[Listed, ...] = founders
+        self._present: tuple[Listed, ...] = initial_voters
         """The listed members, and removed ones that are still voters."""
         self.on_present: Callable[[tuple[Listed, ...], int], None] = lambda present, last: None
         """Called with the members to connect to, and the last node id that was assigned."""
@@ -98,7 +98,7 @@ class Membership:
         if self._fixed:
             members = sorted({self._me, *members_of(self._configuration())})
             return tuple([Listed(*each, self.address_of(each.node)) for each in members])
-        return self._machine.members.listed or self._founders
+        return self._machine.members.listed or self._initial_voters
 
     def _leadership(self) -> None:
         state = self._replica.state
@@ -108,7 +108,7 @@ class Membership:
             self._reconfiguration.resume()
         elif not self._fixed:
             number = self._random.getrandbits(63)
-            self._writes.propose(encode_write(0, number, 0, FoundMembers(self._founders)))
+            self._writes.propose(encode_write(0, number, 0, FoundMembers(self._initial_voters)))
 
     def applied(self) -> None:
         """Check for changes of the list or of the voters, after entries were applied."""
@@ -160,9 +160,9 @@ class Membership:
             for replica in [ReplicaId(member.node, member.directory)]
         ]
 
-    def introduction(self, cluster_id: str) -> Founded:
+    def introduction(self, cluster_id: str) -> Bootstrapped:
         """The information that a new member needs."""
-        return Founded(cluster_id, self._founders, self.listed)
+        return Bootstrapped(cluster_id, self._initial_voters, self.listed)
 
     def needs(self, directory: bytes) -> bool:
         """Whether the directory belongs to a member, or to a removed one that is still a voter."""

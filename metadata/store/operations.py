@@ -453,7 +453,7 @@ _LEASE: Final = Int()
 _REVISIONS: Final = Items(_NUMBER, low=2, high=2)
 _MANY: Final = 100_000
 _DIRECTORY: Final = Id(DIRECTORY_ID_BYTES)
-_FOUNDER: Final = tuple_of(node=Int(0, NODE_ID_MAX), directory=_DIRECTORY, address=_Address())
+_INITIAL_VOTER: Final = tuple_of(node=Int(0, NODE_ID_MAX), directory=_DIRECTORY, address=_Address())
 _CALL: Final = tuple_of(method=TEXT, arguments=Bytes(REQUEST_BYTES_MAX))
 _CONDITION: Final = Struct(
     Compare,
@@ -486,7 +486,7 @@ _SHAPES: Final = {
         _fields(Revoke, _LEASE),
         _fields(Expire, Items(_LEASE, _MANY)),
         _fields(OpenSession),
-        _fields(FoundMembers, Items(_FOUNDER, low=1, high=_MANY)),
+        _fields(FoundMembers, Items(_INITIAL_VOTER, low=1, high=_MANY)),
         _fields(AddMember, NEW_ADDRESS),
         _fields(JoinMember, _Address(), _DIRECTORY),
         _fields(RemoveMember, _NUMBER, BOOL),

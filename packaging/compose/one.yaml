@@ -1,7 +1,7 @@
 # One broker: localhost:9092 for clients on this machine, broker:19092 for other services.
 #
 #     docker compose -f one.yaml up -d
-#     docker compose -f one.yaml exec broker quorate container found     # the first time only
+#     docker compose -f one.yaml exec broker quorate container bootstrap     # the first time only
 name: quorate-one
 
 services:

@@ -3,7 +3,7 @@
 #
 #     echo "QUORATE_PEER_SECRET=$(openssl rand -hex 16)" > .env             # the first time only
 #     docker compose -f three.yaml up -d
-#     docker compose -f three.yaml exec broker1 quorate container found     # the first time only
+#     docker compose -f three.yaml exec broker1 quorate container bootstrap     # the first time only
 name: quorate-three
 
 x-broker: &broker

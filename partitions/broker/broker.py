@@ -322,8 +322,8 @@ class Broker:
         """Start all groups. The metadata comes first: it has the partitions' settings."""
         self.manager.prepare()
         logged = LoggedSettings(live_static(self._settings, properties), self.me.node)
-        founders = Configuration(properties.founders)
-        state = MetadataKeeper(fs, self.metadata, founders, recovered, logged)
+        initial_voters = Configuration(properties.founders)
+        state = MetadataKeeper(fs, self.metadata, initial_voters, recovered, logged)
         store = self.store_copy.keeper(recovered)
         with self.manager.starting(logged.of_topic):
             open_groups(self.engine, recovered, state, store, self.manager)

@@ -60,8 +60,8 @@ class PeerAddresses:
         """A new directory only has the addresses that it was formatted with."""
         self._node, self._own, self._changed = properties.node_id, own, changed
         self._fs = fs
-        founders = {voter.node_id: voter.address for voter in properties.voters}
-        self.known = read_addresses(fs) or founders
+        initial_voters = {voter.node_id: voter.address for voter in properties.voters}
+        self.known = read_addresses(fs) or initial_voters
         self._bootstrap = settings.bootstrap
         self._voters = {voter.node: join(voter.host, voter.port) for voter in settings.voters}
         self._configured = {normal(each) for each in (*self._bootstrap, *self._voters.values())}
@@ -170,8 +170,8 @@ def _check_metadata(fs: FileSystem, properties: Properties, known: RecoveredGrou
         )
     if is_final(known.offline):
         raise CorruptLog(known.offline)
-    path, founders = STATE_DIRECTORIES[METADATA_GROUP], Configuration(properties.founders)
-    with closing(open_log(OverlayFileSystem(fs), path, known, founders)) as metadata:
+    path, initial_voters = STATE_DIRECTORIES[METADATA_GROUP], Configuration(properties.founders)
+    with closing(open_log(OverlayFileSystem(fs), path, known, initial_voters)) as metadata:
         metadata.snapshot_bytes()
 
 
@@ -179,7 +179,7 @@ def _refuse_lost_log(fs: FileSystem) -> None:
     """Raise CorruptLog if the write-ahead log is empty but other files need its entries.
 
     An interrupted first start leaves no partition directories, and a metadata log with only the
-    founding snapshot: that is accepted.
+    initial snapshot: that is accepted.
     """
     found = [f"{PARTITIONS_DIRECTORY}/{name}" for name in partition_directories(fs)[:1]]
     state = STATE_DIRECTORIES.values()

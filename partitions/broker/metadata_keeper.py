@@ -23,12 +23,12 @@ class MetadataKeeper(StateMachines):
         self,
         fs: FileSystem,
         metadata: MetadataReplica,
-        founders: Configuration,
+        initial_voters: Configuration,
         recovered: Recovered,
         logged: LoggedSettings,
     ) -> None:
         machines = {METADATA_GROUP: metadata}
-        super().__init__(fs, machines, founders, directory=STATE_DIRECTORIES.__getitem__)
+        super().__init__(fs, machines, initial_voters, directory=STATE_DIRECTORIES.__getitem__)
         self._metadata = metadata
         self._recovered = recovered
         self._logged = logged

@@ -1,8 +1,9 @@
 """This broker's copy of the embedded store, a Raft group whose voters follow the metadata's.
 
-A broker creates its copy as a founder (`founders_of`), or when the store's leader invites it
-(`store_members`). It never deletes it: a replica id stands for its log and votes. So an empty store
-can only be elected by founders that never had a copy, and there is only ever one set of founders.
+A broker creates its copy as an initial voter (`initial_voters_of`), or when the store's leader
+invites it (`store_members`). It never deletes it: a replica id stands for its log and votes. So an
+empty store can only be elected by initial voters that never had a copy, and there is only ever one
+set of initial voters.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ import structlog
 from metadata.cluster.feature_levels import STORE_MEMBERS, STORE_SKIPS, directory_version
 from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.quorum.client import ControllerClient
-from metadata.quorum.controller_operations import FOUND_STORE
+from metadata.quorum.controller_operations import BOOTSTRAP_STORE
 from metadata.quorum.groups import STATE_DIRECTORIES, STORE_GROUP, first_members
 from metadata.quorum.replica import MetadataReplica
 from metadata.rpc import Answer, OnAnswer, Rpc
@@ -44,7 +45,7 @@ RETRY_US: Final = 1_000_000
 TIMEOUT_US: Final = 10_000_000
 
 
-def founders_of(image: MetadataImage, properties: Properties) -> tuple[ReplicaId, ...]:
+def initial_voters_of(image: MetadataImage, properties: Properties) -> tuple[ReplicaId, ...]:
     """The first voters of the store; none if they are not known, or not chosen yet.
 
     Clusters of earlier releases have no record of them. There they are the first voters of the
@@ -95,23 +96,25 @@ class BrokerStore:
     def keeper(self, recovered: Recovered) -> StateMachines:
         """Opens the copy that the directory has, if any, for `open_groups`."""
         known = recovered.groups.get(STORE_GROUP)
-        machines, founders = {}, Configuration(())
+        machines, initial_voters = {}, Configuration(())
         if self._listens:
             self._ensure_member()
         if known is not None:
             self._has_copy = self.is_open = True
             machines = {STORE_GROUP: self._ensure_member().replica}
-            founders = first_members(known.creation, self._properties)
-        return StateMachines(self._fs, machines, founders, directory=STATE_DIRECTORIES.__getitem__)
+            initial_voters = first_members(known.creation, self._properties)
+        return StateMachines(
+            self._fs, machines, initial_voters, directory=STATE_DIRECTORIES.__getitem__
+        )
 
     def start(self) -> None:
-        """Found the store, now or when the image allows it."""
+        """Bootstrap the store, now or when the image allows it."""
         if self.member is not None and self.is_open:
             from partitions.broker.store_root import reset_root_if_asked
 
             reset_root_if_asked(self._fs, self.member)
         self._metadata.watch(self._image_changed)
-        self._found()
+        self._bootstrap()
 
     def view(self) -> StoreView | None:
         """The store's group as this broker knows it; None if it has no member."""
@@ -152,31 +155,31 @@ class BrokerStore:
 
     def _image_changed(self, image: MetadataImage, delta: ImageDelta) -> None:
         if delta.cluster:
-            self._found()
+            self._bootstrap()
 
-    def _found(self) -> None:
+    def _bootstrap(self) -> None:
         image = self._metadata.image
         if self._has_copy or image.cluster is None:
             return
-        founders = founders_of(image, self._properties)
-        if self._engine.me in founders:
+        initial_voters = initial_voters_of(image, self._properties)
+        if self._engine.me in initial_voters:
             if image.store_founders:
-                self._create(encode_configuration(Configuration(founders)), self._found)
+                self._create(encode_configuration(Configuration(initial_voters)), self._bootstrap)
             elif self._listens:
-                self._create(b"", self._found)  # as earlier releases do
+                self._create(b"", self._bootstrap)  # as earlier releases do
         elif self._listens and image.store_founders == ():
-            self._ask_for_founders()
+            self._ask_for_initial_voters()
         elif self._listens and image.feature_level < STORE_MEMBERS:
             log.warning("no store on this broker before `quorate cluster upgrade`")
 
-    def _ask_for_founders(self) -> None:
+    def _ask_for_initial_voters(self) -> None:
         def answered(answer: Answer) -> None:
             self._is_asking = False
-            self._later(self._found)
+            self._later(self._bootstrap)
 
         if not self._is_asking:
             self._is_asking = True
-            self._client.call(FOUND_STORE, [], answered, timeout_us=TIMEOUT_US)
+            self._client.call(BOOTSTRAP_STORE, [], answered, timeout_us=TIMEOUT_US)
 
     def _invited(self, sender: ReplicaId, invitation: Any, on_answer: OnAnswer) -> None:
         votes, first = invitation
@@ -190,9 +193,9 @@ class BrokerStore:
 
     def _create(self, creation: bytes, retry: Callable[[], None]) -> None:
         """Create the group, and start it when that is durable."""
-        founders = first_members(creation, self._properties)
+        initial_voters = first_members(creation, self._properties)
         try:
-            created = open_log(self._fs, STATE_DIRECTORIES[STORE_GROUP], None, founders)
+            created = open_log(self._fs, STATE_DIRECTORIES[STORE_GROUP], None, initial_voters)
         except OSError as error:
             log.warning("cannot create the store's files yet", error=str(error))
             self._later(retry)

@@ -250,8 +250,8 @@ class _Copies:
         if known.offline:
             self._broken[group] = known.offline
         elif not is_partition:
-            founders = first_members(known.creation, self._properties)
-            self.logs[group] = open_log(self._fs, directory_of(group), known, founders)
+            initial_voters = first_members(known.creation, self._properties)
+            self.logs[group] = open_log(self._fs, directory_of(group), known, initial_voters)
         else:
             self._reopener.check_mounted()
             self.logs[group] = self._creations[group].open_log(

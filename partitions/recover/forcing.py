@@ -172,7 +172,7 @@ def _check(copy: Copy, me: ReplicaId, *, accept_worse: bool) -> None:
 
 
 def _own_voter(properties: Properties, address: str) -> Voter:
-    """The latest address counts, because a founder may have moved."""
+    """The latest address counts, because an initial voter may have moved."""
     if address:
         return Voter(*properties.replica, *split(address))
     for voter in properties.voters:
@@ -210,7 +210,7 @@ def force(
     audit.record(fs, wall_ms, "forced recovery begins", facts)
     forget_rounds(fs)  # A survivor may be stale, and its loss has been accepted.
     forget_timelines(found.wal, me)
-    _save_founders(fs, found)
+    _save_initial_voters(fs, found)
     if before != wanted.properties:
         replace_file(fs, FILE_NAME, encode_properties(wanted.properties))
     if before.cluster_id != wanted.properties.cluster_id:
@@ -281,8 +281,8 @@ def _check_unchanged(found: Opened, wanted: Forced) -> None:
             )
 
 
-def _save_founders(fs: FileSystem, found: Opened) -> None:
-    """Checkpoint the quorum's logs, whose founding configuration is in their own files.
+def _save_initial_voters(fs: FileSystem, found: Opened) -> None:
+    """Checkpoint the quorum's logs, whose initial configuration is in their own files.
 
     A start creates a log without a checkpoint again, with the voters in the properties. After a
     crash between the change of the properties and the forced entry, this replica would then be

@@ -52,7 +52,7 @@ _FIRST: dict[str, Kind] = {
     "partition": Int(0),
     "voters": Items(_VOTER, high=1_000),
 }
-_FOUNDED = tuple_of(**_FIRST)
+_INITIAL = tuple_of(**_FIRST)
 _JOINED = tuple_of(**_FIRST, joined_after=Int(0))
 """Version 2, for replicas that are added to an existing group."""
 _RESTORED = tuple_of(
@@ -68,10 +68,10 @@ class Creation(NamedTuple):
     topic: str
     partition: int
     voters: tuple[ReplicaId, ...]
-    """The founders of the group; empty if this replica is not one of them, or comes after the
+    """The initial voters of the group; empty if this replica is not one of them, or comes after the
     group's first reassignment."""
     joined_after: int | None = None
-    """See `raftlog.core.Node.joined`; None for a founder."""
+    """See `raftlog.core.Node.joined`; None for an initial voter."""
     restored: tuple[int, int] | None = None
     """The log's start and its next offset, if it begins with records from object storage. The same
     for every replica that the partition ever has."""
@@ -92,7 +92,7 @@ class Creation(NamedTuple):
         try:
             raw = decode_stored(data, depth_max=4)
             version = raw[:1] if type(raw) is list else []
-            schema = _RESTORED if version == [3] else _JOINED if version == [2] else _FOUNDED
+            schema = _RESTORED if version == [3] else _JOINED if version == [2] else _INITIAL
             _, *fields = schema.unpack(raw)
         except (SchemaError, InvalidCbor) as error:
             raise CorruptLog(
@@ -101,7 +101,7 @@ class Creation(NamedTuple):
         return cls(*fields)
 
     def snapshot(self) -> SnapshotMeta:
-        """The initial snapshot: no entry, and the founding configuration."""
+        """The initial snapshot: no entry, and the initial configuration."""
         position = ZERO_POSITION._replace(offset=self.restored[1] if self.restored else 0)
         return SnapshotMeta(position, Configuration(self.voters))
 

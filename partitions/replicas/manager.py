@@ -468,20 +468,20 @@ class ReplicaManager:
             return
         # A replica that a leader has added exists before the reassignment is complete, and is kept.
         # So one that a complete assignment has, and this disk lacks, has never promised anything.
-        is_founder = self._me in (partition.former or partition.replicas)
-        if not self._was_current or not (is_founder or self._me in partition.replicas):
+        is_initial_voter = self._me in (partition.former or partition.replicas)
+        if not self._was_current or not (is_initial_voter or self._me in partition.replicas):
             return  # an outdated image may have a replica that was deleted before the restart
         if group in self._removing or not self._turns.admits(group):
             return
         config = self._config(image, topic.name)
-        creation = Creation(topic.topic_id, topic.name, number, partition.founders)
+        creation = Creation(topic.topic_id, topic.name, number, partition.initial_voters)
         for offsets in restored_offsets(config.remote_log_restore_offsets)[number : number + 1]:
             creation = creation._replace(restored=offsets)
-        if not is_founder:
+        if not is_initial_voter:
             creation = creation._replace(voters=(), joined_after=partition.settled_term)
         first_vote = HardState(partition.settled_term + 1, self._me)
         first_term = max(partition.first_term, self._first_term)
-        hard_state = HardState(first_term, None) if is_founder else first_vote
+        hard_state = HardState(first_term, None) if is_initial_voter else first_vote
         wanted = PostponedReplica(creation, config, hard_state)
         wal = self._engine.wal
         wal.stage_create(group, creation.encode())

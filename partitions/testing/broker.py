@@ -157,12 +157,14 @@ class SimBroker:
 
     def format(self, voters: list[SimBroker], recovery: str = "") -> None:
         """Write `meta.properties`."""
-        founders = tuple(
+        initial_voters = tuple(
             [Voter(b.node, b.replica.directory, host_of(b.node), PEER_PORT) for b in voters]
         )
         self._formattings += 1
         formatting = Random(f"{self._world.seed}/{self.node}/{self._formattings}").randbytes(16)
-        properties = Properties(CLUSTER_ID, self.node, self.replica.directory, founders, recovery)
+        properties = Properties(
+            CLUSTER_ID, self.node, self.replica.directory, initial_voters, recovery
+        )
         write_properties(self.disk, properties._replace(formatting=formatting))
 
     def wipe(self) -> None:

@@ -12,7 +12,7 @@ from raftlog.wal.wal import Wal
 TERM = 1
 
 
-def found_with(
+def bootstrap_with(
     fs: FileSystem,
     group: int,
     members: Configuration,

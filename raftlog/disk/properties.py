@@ -72,7 +72,7 @@ _RECOVERY: Final = re.compile(r"([1-9][0-9]{0,8})\.[0-9a-f]{16}")
 
 
 class Voter(NamedTuple):
-    """A founding member of the metadata quorum and where its peer listener is."""
+    """An initial voter of the metadata quorum and where its peer listener is."""
 
     node_id: int
     directory_id: bytes

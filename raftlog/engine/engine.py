@@ -184,7 +184,7 @@ class Engine:
     ) -> Group:
         """Run a group whose log is open. Its creation must be durable (see `after_durable`).
 
-        `joined_after`: see `Node.joined`; None for a founder.
+        `joined_after`: see `Node.joined`; None for an initial voter.
         """
         node = self.node_type(
             group_id,

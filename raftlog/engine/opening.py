@@ -2,7 +2,7 @@
 
     wal, recovered = Wal.open(fs, "wal", ...)
     engine = Engine(me, reactor, wal, ...)
-    open_groups(engine, recovered, StateMachines(fs, machines, founders))
+    open_groups(engine, recovered, StateMachines(fs, machines, initial voters))
 
 `Engine.close` shuts it down cleanly, once the loop has ended.
 """
@@ -131,12 +131,12 @@ class MachineReopener:
         self,
         fs: FileSystem,
         directory: Callable[[int], str],
-        founders: Configuration,
+        initial_voters: Configuration,
         segment_bytes: int = SEGMENT_BYTES,
     ) -> None:
         self.fs = fs
         self._directory = directory
-        self._founders = founders
+        self._initial_voters = initial_voters
         self._segment_bytes = segment_bytes
 
     def path(self, group: int, known: RecoveredGroup) -> str:
@@ -149,7 +149,7 @@ class MachineReopener:
         if whole:
             known = known._replace(trusted=max(known.trusted, last_in_files(fs, path)))
             return SegmentLog.open(fs, path, known.checkpoint, known.trusted, segment_bytes=size)
-        return open_log(fs, path, known, self._founders, segment_bytes=size)
+        return open_log(fs, path, known, self._initial_voters, segment_bytes=size)
 
     def verify(self, log: GroupLog, reason: str) -> None:
         """Opening such a log has read its snapshot and all its entries."""
@@ -167,11 +167,11 @@ class StateMachines:
         directory: Callable[[int], str] = "group-{}".format,
         segment_bytes: int = SEGMENT_BYTES,
     ) -> None:
-        """`founders` are the first members of a new group: the same on every node, which need not
+        """`founders` are the initial voters of a new group: the same on every node, which need not
         be one of them. `directory(group)` is the path of its log."""
         self._fs = fs
         self._machines = machines
-        self._founders = founders
+        self._initial_voters = founders
         self._directory = directory
         self._segment_bytes = segment_bytes
         self._logs: dict[int, SegmentLog] = {}
@@ -213,7 +213,7 @@ class StateMachines:
 
     def reopener(self, known: Known) -> Reopener:
         """See `ReturningKeeper`."""
-        return MachineReopener(self._fs, self._directory, self._founders, self._segment_bytes)
+        return MachineReopener(self._fs, self._directory, self._initial_voters, self._segment_bytes)
 
     def open(self, engine: Engine, known: Known) -> Mapping[int, GroupLog]:
         """Open or create the log of every state machine."""
@@ -239,7 +239,7 @@ class StateMachines:
         if known is not None and known.offline:
             raise CorruptLog(known.offline)
         path, size = self._directory(group), self._segment_bytes
-        return open_log(self._fs, path, known, self._founders, segment_bytes=size)
+        return open_log(self._fs, path, known, self._initial_voters, segment_bytes=size)
 
     def replay(self, group: int, entries: list[Entry]) -> None:
         """Append recovered entries to the group's log."""
@@ -256,7 +256,7 @@ def open_log(
     fs: FileSystem,
     path: str,
     known: RecoveredGroup | None,
-    founders: Configuration,
+    initial_voters: Configuration,
     *,
     segment_bytes: int = SEGMENT_BYTES,
 ) -> SegmentLog:
@@ -265,7 +265,7 @@ def open_log(
         return SegmentLog.open(
             fs, path, known.checkpoint, known.trusted, segment_bytes=segment_bytes
         )
-    founding = SnapshotMeta(ZERO_POSITION, founders)
-    log = SegmentLog.create(fs, path, founding, segment_bytes=segment_bytes)
+    initial = SnapshotMeta(ZERO_POSITION, initial_voters)
+    log = SegmentLog.create(fs, path, initial, segment_bytes=segment_bytes)
     fs.sync_directory("")
     return log

@@ -217,14 +217,14 @@ class Mesh:
         """Nodes with unknown ids, to find the first peer. Must be set before `run`."""
         self.guests: Guests | None = None
         self.identities = Identities(self._me, lambda node: node in self.connected())
-        self.founders_of: dict[int, tuple[ReplicaId, ...]] = {}
+        self.initial_voters_of: dict[int, tuple[ReplicaId, ...]] = {}
         """The first quorum that each of `voters` named when it was last dialled."""
 
     def disagreement(self) -> str | None:
         """A sentence if a voter was formatted for another quorum than this node."""
-        former_names.warn("Mesh.disagreement()", "Mesh.founders_of")
-        for node, founders in sorted(self.founders_of.items()):
-            if founders and set(founders) != set(self._me.voters):
+        former_names.warn("Mesh.disagreement()", "Mesh.initial_voters_of")
+        for node, initial_voters in sorted(self.initial_voters_of.items()):
+            if initial_voters and set(initial_voters) != set(self._me.voters):
                 return f"this directory was formatted with other voters than the one of node {node}"
         return None
 
@@ -504,7 +504,7 @@ class Mesh:
             heard = await read_hello_frame(sock)
             theirs = self._identified(sock, heard)
             if node in self._voters:
-                self.founders_of[node] = theirs.voters
+                self.initial_voters_of[node] = theirs.voters
             mine = self._hello(kind, theirs.replica, nonce)
             check_hello(mine, theirs, None if node == ANYBODY else node)
             await prove(sock, self._secret, sent, heard)

@@ -116,7 +116,7 @@ def make_mesh(
     tls: PeerTls | None = None,
     alternate_secret: str = "",
 ) -> Mesh:
-    """Make the mesh of the node with directory `fs`, which holds the founders' addresses.
+    """Make the mesh of the node with directory `fs`, which holds the initial voters' addresses.
 
     `secret` is shared by all nodes; "" for none. Others may also prove `alternate_secret`.
     """

@@ -87,23 +87,23 @@ R = TypeVar("R")
 def format_quorum(
     base: str | os.PathLike[str], cluster_id: str, addresses: Mapping[int, tuple[str, int]]
 ) -> None:
-    """Format `base`/NODE for each founder in `addresses`. Does nothing if `base` exists.
+    """Format `base`/NODE for each initial voter in `addresses`. Does nothing if `base` exists.
 
     For nodes on one machine; otherwise use `format_directory`. Atomic.
     """
     base = Path(base)
     if base.exists():
         return
-    founders = tuple(
+    initial_voters = tuple(
         [
             Voter(node, os.urandom(DIRECTORY_ID_BYTES), host, port)
             for node, (host, port) in addresses.items()
         ]
     )
     draft = base.parent / f".{base.name}.{os.getpid()}"
-    for voter in founders:
+    for voter in initial_voters:
         me = ReplicaId(voter.node_id, voter.directory_id)
-        format_directory(draft / str(voter.node_id), cluster_id, me, founders)
+        format_directory(draft / str(voter.node_id), cluster_id, me, initial_voters)
     OsFileSystem(draft).sync_directory("")
     try:
         draft.rename(base)
@@ -120,11 +120,12 @@ def format_directory(
     me: ReplicaId,
     founders: Sequence[Voter],
 ) -> None:
-    """Format the `directory` of node `me`. The founders must be the same on every node.
+    """Format the `directory` of node `me`. `founders`, the initial voters, must be the same on
+    every node.
 
     Draw a new directory id for every directory and never reuse one: the replacement of a lost
-    directory is another replica, and must not vote under the old id. `me` need not be a founder.
-    Raises Misconfigured if the directory was formatted before, and ValueError for invalid
+    directory is another replica, and must not vote under the old id. `me` need not be an initial
+    voter. Raises Misconfigured if the directory was formatted before, and ValueError for invalid
     arguments.
     """
     properties = Properties(cluster_id, me.node, me.directory, tuple(founders))
@@ -302,7 +303,8 @@ class RaftHost:
         return not (self._reserve.is_low and frames.has_data(message))
 
     def set_peers(self, addresses: Mapping[int, tuple[str, int]]) -> None:
-        """Set the addresses of nodes that are not founders, before they are added to a group."""
+        """Set the addresses of nodes that are not initial voters, before they are added to a
+        group."""
         peers = {node: PeerAddress(*address) for node, address in addresses.items()}
         self._peers.update(peers)
         if self.mesh is not None:
@@ -376,7 +378,7 @@ class RaftHost:
         address = self._listen or self._peers.get(self.me.node)
         if address is None:
             raise Misconfigured(
-                f"node {self.me.node} is not a founder: give its address as `listen`"
+                f"node {self.me.node} is not an initial voter: give its address as `listen`"
             )
         return await peer_listener.listen(*address)
 
@@ -394,9 +396,10 @@ class RaftHost:
             tls=self._tls,
         )
         mesh.set_peers(self._peers)
-        for founder in self.properties.voters:
-            if founder.node_id not in self._peers:
-                mesh.forget(founder.node_id)  # removed since: another node may have its address now
+        for initial_voter in self.properties.voters:
+            if initial_voter.node_id not in self._peers:
+                # Removed since: another node may have its address now.
+                mesh.forget(initial_voter.node_id)
         return mesh
 
     def stop(self) -> None:

@@ -75,7 +75,7 @@ class VirtualService:
         self.machines = machines
         self.snapshot_entries = snapshot_entries
         self.nodes = {number: VirtualNode(self, number) for number in range(1, nodes + 1)}
-        self.founders = tuple([node.id for node in self.nodes.values()][:founders])
+        self.initial_voters = tuple([node.id for node in self.nodes.values()][:founders])
         for node in self.nodes.values():
             node.start()
 
@@ -172,8 +172,8 @@ class VirtualNode:
             group: MachineReplica(machine, snapshot_entries=self.service.snapshot_entries)
             for group, machine in self.service.machines().items()
         }
-        founders = Configuration(self.service.founders)
-        open_groups(self.engine, recovered, StateMachines(self.disk, self.replicas, founders))
+        initial_voters = Configuration(self.service.initial_voters)
+        open_groups(self.engine, recovered, StateMachines(self.disk, self.replicas, initial_voters))
         for other in self._others():
             self.engine.peer_connected(other.id)
             other.engine.peer_connected(self.id)

@@ -32,6 +32,7 @@ ARGUMENTS = {
 FORMER_NAMES = {
     "broker": {"refill": "re-replicate"},
     "cluster": {"wishes": "operations"},
+    "container": {"found": "bootstrap"},
     "acl": {"add": "create", "remove": "delete"},
     "config": {"get": "describe"},
     "profile": {"set": "alter", "show": "describe"},

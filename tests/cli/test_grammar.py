@@ -34,9 +34,9 @@ OTHER_VERBS = {
         cluster status, broker can-stop, security check, schema check, schema check-topic,
         container ready, container can-stop, backup verify, mirror status""",
     "it is a step of a procedure, and not the change of one thing": """
-        topic compact, topic restore, topic resume, broker drain, broker re-replicate, cluster
-        balance, cluster recover, cluster take-over, cluster operations cancel, container found,
-        container apply, backup prune, backup restore, mirror promote""",
+        topic compact, topic restore, topic resume, broker drain, broker re-replicate,
+        cluster balance, cluster recover, cluster take-over, cluster operations cancel,
+        container bootstrap, container apply, backup prune, backup restore, mirror promote""",
     "it prints one value for a script": "container rack",
     "it handles messages, and not the queue": "queue send, queue dead-letters",
     "it handles records, and not the delay topic": "delay cancel, delay retry, delay drop",

@@ -1,4 +1,4 @@
-"""The chart's pods from founding to the loss of all volumes, and its values."""
+"""The chart's pods from bootstrapping to the loss of all volumes, and its values."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from tests.live.waiting import wait_for
 
 pytestmark = pytest.mark.soak
 
-FOUND = "quorate container found"
+BOOTSTRAP = "quorate container bootstrap"
 READ = "quorate consume words --until-end"
 WORDS = "one\ntwo\n"
 
@@ -86,9 +86,9 @@ def pods(server, tmp_path):
 
 def found_and_write(pods):
     pods.restart(0, 1, 2)
-    pods[0].wait_for_log(FOUND)
+    pods[0].wait_for_log(BOOTSTRAP)
     assert (pods.get(0, "/livez")[0], pods.get(0, "/readyz")[0]) == (200, 503)
-    pods[0].run(FOUND)
+    pods[0].run(BOOTSTRAP)
     pods.wait_until_ready(0, 1, 2)
     pods[0].run("quorate topic create words")
     pods[0].run("quorate produce words", WORDS)
@@ -116,7 +116,7 @@ def test_secure_cluster_heals_grows_and_is_upgraded(pods):
     secret = {"metadata": {"name": "mine"}, "stringData": certificates(pods.domain)}
     pods.release.request("POST", "secrets", secret)
     values = {"tls": {"enabled": True, "existingSecret": "mine"}, "logins": {"enabled": True}}
-    assert FOUND in pods.release.apply(values)
+    assert BOOTSTRAP in pods.release.apply(values)
     found_and_write(pods)
     assert pods[0].exec("quorate topic list -X sasl.password=other").returncode
     assert "quorate_ready 1" in pods.get(1, "/metrics")[1]
@@ -131,7 +131,7 @@ def test_secure_cluster_heals_grows_and_is_upgraded(pods):
 
     secrets = pods.release.secret("quorate")
     values |= {"replicas": 4, "settings": {"log.retention.ms": 6048000000, "num.partitions": 2}}
-    assert FOUND not in pods.release.apply(values)
+    assert BOOTSTRAP not in pods.release.apply(values)
     assert pods.release.secret("quorate") == secrets
     hook = pods.release.pod(0)["spec"]["containers"][0]["lifecycle"]["preStop"]["exec"]["command"]
     pods[0].stop(9)
@@ -150,7 +150,7 @@ def test_secure_cluster_heals_grows_and_is_upgraded(pods):
     assert pods[3].run(READ) == WORDS
 
     pods.restart(0, 1, 2, wipe=True)
-    refused = pods[0].exec(FOUND)
+    refused = pods[0].exec(BOOTSTRAP)
     assert refused.returncode == 5 and "exists on broker 3" in refused.stderr
 
 
@@ -165,7 +165,7 @@ def test_lost_volumes_found_no_second_cluster(pods):
     pods.restart(0, 1, wipe=True)
     for index in (0, 1):
         pods[index].wait_for_log("recover from a survivor")
-    assert pods[0].exec(FOUND).returncode == 5
+    assert pods[0].exec(BOOTSTRAP).returncode == 5
     assert not pods.is_formatted(0) and not pods.is_formatted(1)
 
     pods.release.apply({"maintenance": True})

@@ -16,7 +16,7 @@ from tests.interop import conda
 
 pytestmark = pytest.mark.soak
 
-FOUND = "quorate container found"
+BOOTSTRAP = "quorate container bootstrap"
 WORDS = "one\ntwo\n"
 
 
@@ -40,16 +40,16 @@ def services(file):
 
 
 @pytest.mark.parametrize("file", ["one.yaml", "three.yaml"])
-def test_a_compose_file_is_founded_once_and_keeps_its_records(file, tmp_path):
+def test_a_compose_file_is_bootstrapped_once_and_keeps_its_records(file, tmp_path):
     specs = services(file)
     check = shlex.join(json.loads(instruction("HEALTHCHECK").partition(" CMD ")[2]))
     with open_engine(tmp_path, [[spec.name] for spec in specs]) as engine:
         brokers = [engine.start(spec) for spec in specs]
-        brokers[0].wait_for_log(FOUND)
+        brokers[0].wait_for_log(BOOTSTRAP)
         assert brokers[0].exec(check).returncode == 1
         assert brokers[0].run("id -u") == "1000\n"
         assert "Read-only" in brokers[0].exec("touch /etc/file").stderr
-        brokers[-1].run(FOUND)
+        brokers[-1].run(BOOTSTRAP)
         brokers[0].run("quorate topic create words")
         brokers[0].run("quorate produce words", WORDS)
         brokers[0].run(check)
@@ -58,7 +58,7 @@ def test_a_compose_file_is_founded_once_and_keeps_its_records(file, tmp_path):
         brokers = [engine.start(spec) for spec in specs]
         assert len(wait_until_healthy(brokers[0])["voters"]) == len(specs)
         assert brokers[0].run("quorate consume words --until-end --group readers") == WORDS
-        assert brokers[0].exec(FOUND).returncode == 5
+        assert brokers[0].exec(BOOTSTRAP).returncode == 5
 
         for each in brokers:
             each.stop()
@@ -89,10 +89,10 @@ def test_two_controllers_and_a_broker_with_the_variables_of_kafka(tmp_path):
 
     with open_engine(tmp_path, [[f"kafka-{node}"] for node in (1, 2, 3)]) as engine:
         first, third = engine.start(spec(1)), engine.start(spec(3))
-        early = first.exec(f"{FOUND} --wait 0")
+        early = first.exec(f"{BOOTSTRAP} --wait 0")
         assert early.returncode == 4 and "kafka-2" in early.stderr
         engine.start(spec(2))
-        first.run(FOUND)
+        first.run(BOOTSTRAP)
         third.wait_for_log("serving clients")
         status = wait_until_healthy(third)
         assert (status["cluster_id"], status["voters"]) == ("c2Vjb25kLWNsdXN0ZXItaWQ", [1, 2])
@@ -102,7 +102,7 @@ def test_two_controllers_and_a_broker_with_the_variables_of_kafka(tmp_path):
         assert "KAFKA_HEAP_OPTS, KAFKA_JMX_PORT" in warning
 
 
-def test_a_single_broker_with_logins_and_workers_founds_itself_if_told_to(tmp_path):
+def test_a_single_broker_with_logins_and_workers_bootstraps_itself_if_told_to(tmp_path):
     variables = {
         "QUORATE_FOUND_IF_EMPTY": "true",
         "KAFKA_CFG_NODE_ID": "0",
@@ -149,7 +149,7 @@ def test_stores_that_are_named_as_files_serve_clients_and_the_admin_port(tmp_pat
     texts["/etc/kafka/secrets/password"] = "word\n"
     with open_engine(tmp_path, [["kafka"]]) as engine:
         broker = engine.start(Spec("kafka", variables, {"/var/lib/quorate": "data"}, texts))
-        broker.run(FOUND)
+        broker.run(BOOTSTRAP)
         broker.run(
             "quorate topic list -b kafka:9093 -X security.protocol=SSL "
             "-X ssl.ca.location=/etc/kafka/secrets/ca.pem"

@@ -25,33 +25,36 @@ def seats(*responses):
     return [Seat(node, f"host{node}", 9192, each) for node, each in enumerate(responses, 1)]
 
 
-FOUNDED = decisions.found(3, seats(*WAITING), [], "")
+BOOTSTRAPPED = decisions.bootstrap(3, seats(*WAITING), [], "")
 
 
 def test_all_voters_found_the_same_cluster():
-    assert decisions.found(1, seats(*WAITING), [], "").cluster_id == FOUNDED.cluster_id
-    assert decisions.found(1, seats(WIPED, *WAITING[1:]), [], "").cluster_id != FOUNDED.cluster_id
-    follower = decisions.join(WAITING[0], [of_broker(FOUNDED, None)], "")
-    assert follower.voters == FOUNDED.voters and follower.replica in follower.founders
+    assert decisions.bootstrap(1, seats(*WAITING), [], "").cluster_id == BOOTSTRAPPED.cluster_id
+    assert (
+        decisions.bootstrap(1, seats(WIPED, *WAITING[1:]), [], "").cluster_id
+        != BOOTSTRAPPED.cluster_id
+    )
+    follower = decisions.join(WAITING[0], [of_broker(BOOTSTRAPPED, None)], "")
+    assert follower.voters == BOOTSTRAPPED.voters and follower.replica in follower.founders
 
 
-def test_founding_needs_every_voter_and_no_trace_of_a_cluster():
-    survivor = of_broker(FOUNDED, None)
-    assert isinstance(decisions.found(1, seats(*WAITING[:2], None), [], ""), Wait)
-    assert isinstance(decisions.found(1, seats(*WAITING[:2], survivor), [], ""), Refusal)
-    assert isinstance(decisions.found(1, seats(*WAITING), [survivor], ""), Refusal)
-    assert isinstance(decisions.found(4, seats(*WAITING), [], ""), Refusal)
-    assert isinstance(decisions.found(1, seats(*WAITING[:1] * 3), [], ""), Refusal)
+def test_bootstrapping_needs_every_voter_and_no_trace_of_a_cluster():
+    survivor = of_broker(BOOTSTRAPPED, None)
+    assert isinstance(decisions.bootstrap(1, seats(*WAITING[:2], None), [], ""), Wait)
+    assert isinstance(decisions.bootstrap(1, seats(*WAITING[:2], survivor), [], ""), Refusal)
+    assert isinstance(decisions.bootstrap(1, seats(*WAITING), [survivor], ""), Refusal)
+    assert isinstance(decisions.bootstrap(4, seats(*WAITING), [], ""), Refusal)
+    assert isinstance(decisions.bootstrap(1, seats(*WAITING[:1] * 3), [], ""), Refusal)
 
 
 def test_an_empty_volume_joins_only_a_cluster_with_a_controller():
-    assert "container found" in decisions.join(WIPED, WAITING[1:], "").reason
-    assert "recover" in decisions.join(WIPED, [of_broker(FOUNDED, None)], "").reason
-    recovered = FOUNDED._replace(recovery="1." + "0" * 16)
+    assert "container bootstrap" in decisions.join(WIPED, WAITING[1:], "").reason
+    assert "recover" in decisions.join(WIPED, [of_broker(BOOTSTRAPPED, None)], "").reason
+    recovered = BOOTSTRAPPED._replace(recovery="1." + "0" * 16)
     joined = decisions.join(WIPED, [of_broker(recovered, 3)], "")
-    assert (joined.cluster_id, joined.recovery) == (FOUNDED.cluster_id, recovered.recovery)
+    assert (joined.cluster_id, joined.recovery) == (BOOTSTRAPPED.cluster_id, recovered.recovery)
     assert joined.replica not in joined.founders
-    assert isinstance(decisions.join(WIPED, [of_broker(FOUNDED, 3)], "another"), Wait)
+    assert isinstance(decisions.join(WIPED, [of_broker(BOOTSTRAPPED, 3)], "another"), Wait)
 
 
 def test_without_variables_it_is_one_broker_for_this_machine():
@@ -144,7 +147,7 @@ def test_a_variable_that_cannot_be_honoured_stops_the_start(variable, text):
         read_container(None, {variable: text})
 
 
-def test_several_voters_do_not_found_themselves():
+def test_several_voters_do_not_bootstrap_themselves():
     variables = {"QUORATE_CONTROLLER_QUORUM_VOTERS": "1@a:1,2@b:1", "QUORATE_PEER_SECRET": "word"}
     with pytest.raises(Failed, match="single broker"):
         Waiting(read_container(None, variables | {"QUORATE_FOUND_IF_EMPTY": "true"}))

@@ -39,14 +39,14 @@ class Three:
         version = self._podman.run("podman", "run", "--rm", "--network=none", IMAGE, "--version")
         assert "[compiled]" in version, version
 
-    def found(self):
+    def bootstrap(self):
         self._compose("up", "-d", "--no-build")
         for name in BROKERS:
-            self._wait_for_log(name, "quorate container found")
+            self._wait_for_log(name, "quorate container bootstrap")
         assert not self._passes_health_check("broker1")
         assert self._inside("broker1", "id", "-u") == "1000\n"
         assert " ro," in self._inside("broker1", "grep", " / ", "/proc/mounts")
-        self._inside("broker1", "quorate", "container", "found")
+        self._inside("broker1", "quorate", "container", "bootstrap")
         assert self._wait_until_healthy("broker1")["voters"] == [1, 2, 3]
         assert all(map(self._passes_health_check, BROKERS))
 
@@ -134,7 +134,7 @@ class Three:
 
 ROWS = {
     f"{PREFIX}podman builds it": Three.build,
-    f"{PREFIX}three.yaml is founded": Three.found,
+    f"{PREFIX}three.yaml is bootstrapped": Three.bootstrap,
     f"{PREFIX}it takes records": Three.take_records,
     f"{PREFIX}it serves the console": Three.serve_console,
     f"{PREFIX}lost containers and volumes heal": Three.heal,

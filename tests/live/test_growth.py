@@ -22,7 +22,7 @@ from tests.live.waiting import wait_for
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 
-FOUNDERS, ALL = {1, 2, 3}, {1, 2, 3, 4, 5}
+INITIAL_VOTERS, ALL = {1, 2, 3}, {1, 2, 3, 4, 5}
 PARTITIONS = 6
 PATIENCE_S = 60.0
 
@@ -65,7 +65,7 @@ def removed(quorate: Command, broker: int) -> bool:
 
 def test_every_first_voter_is_replaced_under_load(cluster: Cluster, quorate: Command) -> None:
     before = voters(quorate)
-    assert before.keys() == FOUNDERS
+    assert before.keys() == INITIAL_VOTERS
     quorate.succeeds("topic", "create", "orders", "-p", str(PARTITIONS), "-r", "1")
     with loading(cluster, "orders") as load:
         load.wait_for_progress("at first", PARTITIONS)

@@ -141,7 +141,9 @@ def test_no_host_means_both_families(client):
 
 
 @needs_ipv6
-async def test_a_store_is_founded_with_a_slow_name_that_has_only_ipv6(names, tmp_path, monkeypatch):
+async def test_a_store_is_bootstrapped_with_a_slow_name_that_has_only_ipv6(
+    names, tmp_path, monkeypatch
+):
     resolve, names.address = connecting.resolve, "::1"
 
     async def slowly(host, port):

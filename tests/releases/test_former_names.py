@@ -27,7 +27,7 @@ from raftlog.testing.reactor import steady_disk
 from raftlog.types import ZERO_POSITION
 
 ONE, TWO = (ReplicaId(node, bytes([node]) * 16) for node in (1, 2))
-FOUNDING = SnapshotMeta(ZERO_POSITION, Configuration((ONE,)))
+INITIAL = SnapshotMeta(ZERO_POSITION, Configuration((ONE,)))
 
 
 class Counter:
@@ -46,8 +46,8 @@ class Counter:
 
 def test_a_machine_without_positions_runs_in_groups_of_open_machines(monkeypatch) -> None:
     def open_groups(engine, recovered, machines):
-        fs, founders = machines._fs, machines._founders
-        raftlog.open_machines(fs, engine, recovered, founders, machines._machines)
+        fs, initial_voters = machines._fs, machines._initial_voters
+        raftlog.open_machines(fs, engine, recovered, initial_voters, machines._machines)
 
     monkeypatch.setattr(virtual_service, "open_groups", open_groups)
     with pytest.deprecated_call() as warned:
@@ -92,9 +92,9 @@ def entry(index: int, payload: bytes = b"x") -> Entry:
 
 def test_compact_writes_the_snapshot_that_it_is_given(tmp_path) -> None:
     fs = OsFileSystem(tmp_path)
-    log = SegmentLog.create(fs, "log", FOUNDING)
+    log = SegmentLog.create(fs, "log", INITIAL)
     log.append([entry(1), entry(2)])
-    meta = FOUNDING._replace(position=LogPosition(2, 1, 2))
+    meta = INITIAL._replace(position=LogPosition(2, 1, 2))
     with pytest.deprecated_call(match="snapshot_job"):
         log.compact(meta, b"state")
     log.close()

@@ -22,8 +22,8 @@ of an earlier history (`partitions.storage.histories`)."""
 
 
 def recreate_lost(image: MetadataImage, node: int) -> Decision[None]:
-    """The broker's present directory founds these partitions again. Those that are moving or were
-    ever tiered are left out, because their records may be elsewhere. A move that was
+    """The broker's present directory bootstraps these partitions again. Those that are moving or
+    were ever tiered are left out, because their records may be elsewhere. A move that was
     cancelled does not count: without a leader it would never end."""
     require_level(image, PENDING_OPERATIONS, "new beginnings of lost partitions")
     broker = image.brokers.get(node)

@@ -205,9 +205,10 @@ def placed(
     replicas goes to brokers that are down. A broker whose disk is `full` counts as down: it creates
     such a replica when it has space.
 
-    Such a replica is a founder like the others, in the directory that its broker has registered.
-    It has neither voted nor acknowledged anything when that directory returns, however late. A
-    broker that returns with another directory is another replica, which only a leader can add.
+    Such a replica is an initial voter like the others, in the directory that its broker has
+    registered. It has neither voted nor acknowledged anything when that directory returns, however
+    late. A broker that returns with another directory is another replica, which only a leader can
+    add.
 
     Raises INVALID_REPLICATION_FACTOR if there are too few brokers, or no live majority.
     """

@@ -79,8 +79,9 @@ def replace_voter(image: MetadataImage, lost: int, successor: int) -> Decision[V
     return _set(image, tuple([successor if node == lost else node for node in image.voters]))
 
 
-def found_store(image: MetadataImage, voters: Collection[ReplicaId]) -> Decision[None]:
-    """Make the present voters the founders of the store, if it is certain that there is none."""
+def bootstrap_store(image: MetadataImage, voters: Collection[ReplicaId]) -> Decision[None]:
+    """Make the present voters the initial voters of the store, if it is certain that there is
+    none."""
     is_new = image.store_founders == ()
     return Decision((StoreFoundersSet(tuple(sorted(voters))),) if is_new else (), None)
 

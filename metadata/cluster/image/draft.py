@@ -95,7 +95,7 @@ class _Draft:
         self._voters = image.voters
         self._owner_token = image.owner_token
         self._stop_reservation = image.stop_reservation
-        self._store_founders = image.store_founders
+        self._store_initial_voters = image.store_founders
         self._next_group_id = image.next_group_id
         self._next_producer_id = image.next_producer_id
         self._next_broker_epoch = image.next_broker_epoch
@@ -134,7 +134,7 @@ class _Draft:
             users_bytes=self._users_bytes,
             voters=self._voters,
             stop_reservation=self._stop_reservation,
-            store_founders=self._store_founders,
+            store_founders=self._store_initial_voters,
             next_group_id=self._next_group_id,
             next_producer_id=self._next_producer_id,
             next_broker_epoch=self._next_broker_epoch,
@@ -196,10 +196,10 @@ class _Draft:
             raise ImageError(f"voters must be one or more different nodes: {record}")
         self._voters = record.nodes
 
-    def store_founders_set(self, record: r.StoreFoundersSet) -> None:
-        if self._store_founders:
-            raise ImageError(f"the store has founders already: {record}")
-        self._store_founders = record.founders
+    def store_initial_voters_set(self, record: r.StoreFoundersSet) -> None:
+        if self._store_initial_voters:
+            raise ImageError(f"the store has initial voters already: {record}")
+        self._store_initial_voters = record.founders
 
     def _broker(self, record: r.BrokerFenced | r.BrokerUnfenced | r.BrokerRemoved) -> Broker:
         broker = self._brokers.get(record.node)
@@ -370,7 +370,7 @@ _APPLY: Mapping[type[Any], Callable[[_Draft, Any], None]] = {
     r.BrokerRemoved: _Draft.broker_removed,
     r.StopReserved: _Draft.stop_reserved,
     r.VotersSet: _Draft.voters_set,
-    r.StoreFoundersSet: _Draft.store_founders_set,
+    r.StoreFoundersSet: _Draft.store_initial_voters_set,
     r.TopicCreated: _Draft.topic_created,
     r.TopicDeleted: _Draft.topic_deleted,
     r.RemoteTopicSet: _Draft.remote_topic_set,

@@ -74,12 +74,12 @@ class Partition:
     settled_term: int = 0
     """The term in which the last reassignment was completed; 0 if there was none."""
     first_term: int = 0
-    """The term with which its founders begin; above 0 if it was lost and created again."""
+    """The term with which its initial voters begin; above 0 if it was lost and created again."""
 
     @property
-    def founders(self) -> tuple[ReplicaId, ...]:
+    def initial_voters(self) -> tuple[ReplicaId, ...]:
         """The first members of the group, until it has completed a reassignment: it certainly
-        exists then, and nobody may found a second one."""
+        exists then, and nobody may bootstrap a second one."""
         return () if self.settled_term else self.former or self.replicas
 
     @property

@@ -148,7 +148,7 @@ def _for_peers(
         result.put(VOTERS, f"{own.get('node.id', own.get('broker.id'))}@{peer.address}")
         result.notes.append(
             "no other broker can join this one: its peer port is on loopback. To change that, set "
-            "peer.secret before the cluster is founded"
+            "peer.secret before the cluster is bootstrapped"
         )
     elif needs - {"SSL"} and not has_secret:
         result.refused[source] = (

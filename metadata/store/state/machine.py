@@ -388,7 +388,7 @@ class StoreMachine:
         elif type(operation) is UpdateMember:
             members.update(*operation)
         elif type(operation) is FoundMembers:
-            members.found(operation.founders)
+            members.bootstrap(operation.founders)
         return None
 
     def _grant(self, grant: Grant) -> None:

@@ -32,10 +32,10 @@ class Members:
         self.listed: tuple[Listed, ...] = ()
         """A new object after each change."""
 
-    def found(self, founders: Iterable[Sequence[Any]]) -> None:
+    def bootstrap(self, initial_voters: Iterable[Sequence[Any]]) -> None:
         """Set the initial members, unless the list exists already."""
         if not self.listed:
-            self.listed = tuple([Listed(*founder) for founder in founders])
+            self.listed = tuple([Listed(*initial_voter) for initial_voter in initial_voters])
             self.last = max(member.node for member in self.listed)
 
     def add(self, address: str) -> int:

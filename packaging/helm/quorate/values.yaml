@@ -1,4 +1,4 @@
-# docs/operate/containers.md describes founding, scaling, upgrades and lost volumes.
+# docs/operate/containers.md describes bootstrapping, scaling, upgrades and lost volumes.
 
 image:
   # Build packaging/Containerfile, and push it to a registry of yours. Both are required.
@@ -9,7 +9,7 @@ image:
 
 # Brokers. Their ids are those of their pods: 0, 1, 2, ...
 replicas: 3
-# How many of them vote in the metadata quorum when the cluster is founded; at most `replicas`.
+# How many of them vote in the metadata quorum when the cluster is bootstrapped; at most `replicas`.
 voters: 3
 
 # Settings of the brokers (docs/reference/configuration.md), such as `log.retention.ms: 3d`. The chart
@@ -30,7 +30,7 @@ logFormat: text
 existingSecret: ""
 
 logins:
-  # Clients log in with SCRAM. The user below is created when the cluster is founded, in any case.
+  # Clients log in with SCRAM. The user below is created when the cluster is bootstrapped, in any case.
   enabled: false
   admin: admin
   # With logins, others than the admin may do only what access rules allow (`quorate acl`).

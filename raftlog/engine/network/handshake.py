@@ -217,7 +217,7 @@ def decode_hello(body: bytes) -> Hello:
         raise PeerFault(f"unreadable hello: {error}") from error
 
 
-def _check_founders(mine: Hello, theirs: Hello) -> None:
+def _check_initial_voters(mine: Hello, theirs: Hello) -> None:
     """Two voters of different first quorums could elect two leaders. A node that joins later is not
     among the voters that it was formatted with."""
     both = mine.replica in mine.voters and theirs.replica in theirs.voters
@@ -261,7 +261,7 @@ def check_hello(mine: Hello, theirs: Hello, dialled_node: int | None) -> None:
     if problem is not None:
         raise IncompatibleDirectory(f"node {theirs.replica.node}: {problem}")
     _check_sides(mine, theirs)
-    _check_founders(mine, theirs)
+    _check_initial_voters(mine, theirs)
     _check_memory(mine, theirs)
     if theirs.replica.node == mine.replica.node:
         raise PeerFault(f"another broker uses node.id {mine.replica.node} too")

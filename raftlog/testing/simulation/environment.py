@@ -32,8 +32,8 @@ class Environment:
         """How often each rare code path was taken."""
         everyone = range(1, options.nodes + options.spares + 1)
         self.by_node = {n: ReplicaId(n, n.to_bytes(16, "big")) for n in everyone}
-        founders = tuple(self.by_node.values())[: options.nodes]
-        self.birth = SnapshotMeta(ZERO_POSITION, Configuration(founders))
+        initial_voters = tuple(self.by_node.values())[: options.nodes]
+        self.birth = SnapshotMeta(ZERO_POSITION, Configuration(initial_voters))
         self.lost: set[int] = set()
         """Nodes that can never start again, because their write-ahead log is damaged."""
 

@@ -108,9 +108,9 @@ class SimNode:
             )
             make = cluster.replica_type
             self.replicas = {group.id: make(group, self) for group in cluster.groups.values()}
-            founders = cluster.birth.configuration
+            initial_voters = cluster.birth.configuration
             machines = StateMachines(
-                self.disk, self.replicas, founders, segment_bytes=SEGMENT_BYTES
+                self.disk, self.replicas, initial_voters, segment_bytes=SEGMENT_BYTES
             )
             open_groups(self.engine, recovered, machines)
         except (DiskFailed, OSError) as error:

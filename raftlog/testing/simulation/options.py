@@ -69,7 +69,7 @@ class Options:
 
     seed: int
     nodes: int = 3
-    """Number of founding voters."""
+    """Number of initial voters."""
     spares: int = 0
     """Number of nodes that are not members at first."""
     groups: int = 1

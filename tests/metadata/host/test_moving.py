@@ -46,7 +46,7 @@ async def test_peers_that_are_no_members_do_not_pass_silently(tmp_path):
 
 @asynccontextmanager
 async def two_of_three(tmp_path, peers):
-    """The third member has founded the store with them, and is stopped."""
+    """The third member has bootstrapped the store with them, and is stopped."""
     stores, done, first_opened, third_ended = {}, trio.Event(), trio.Event(), trio.Event()
 
     async def run(number: int) -> None:

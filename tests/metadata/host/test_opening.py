@@ -24,7 +24,7 @@ def addresses() -> list[str]:
     return [f"127.0.0.1:{port}" for port in free_ports.pick(2)]
 
 
-def founded(base: Path) -> list[Path]:
+def bootstrapped(base: Path) -> list[Path]:
     return list(base.glob("*/meta.properties"))
 
 
@@ -85,7 +85,7 @@ async def test_members_with_other_secrets_found_no_store(
             # A member that stops in the middle of a greeting is refused for another reason.
             while sum("a different secret" in line.get("reason", "") for line in logs) < 6:  # noqa: ASYNC110
                 await trio.sleep(0.01)
-    assert not founded(tmp_path)
+    assert not bootstrapped(tmp_path)
 
 
 async def test_a_member_does_not_join_another_store(tmp_path: Path, addresses: list[str]) -> None:

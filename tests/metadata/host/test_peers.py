@@ -10,7 +10,7 @@ from metadata.store.state.members import Listed
 from raftlog.disk import OsFileSystem
 from raftlog.host import RaftHost, TrioReactor, format_quorum
 
-FOUNDERS = {node: ("127.0.0.1", 9000 + node) for node in (1, 2, 3)}
+INITIAL_VOTERS = {node: ("127.0.0.1", 9000 + node) for node in (1, 2, 3)}
 
 
 def listed(*nodes: int) -> tuple[Listed, ...]:
@@ -27,7 +27,7 @@ class Host(RaftHost):
 
 
 def test_who_was_removed_is_forgotten_and_who_comes_later_is_not(tmp_path: Path) -> None:
-    format_quorum(tmp_path / "store", "test", FOUNDERS)
+    format_quorum(tmp_path / "store", "test", INITIAL_VOTERS)
     directory = tmp_path / "store" / "1"
     host = Host(directory)
     peers = Peers(OsFileSystem(directory), host, "127.0.0.1:9001")

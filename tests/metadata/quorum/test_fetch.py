@@ -9,7 +9,7 @@ from metadata.quorum import fetch
 from metadata.quorum.fetch import FETCH, POLL_US, SNAPSHOT
 from metadata.rpc import Answer
 from raftlog.types import EntryKind
-from tests.metadata.quorum.voters import FOUNDING, TEN, Net, Step, entries
+from tests.metadata.quorum.voters import INITIAL, TEN, Net, Step, entries
 
 
 def test_a_snapshot_comes_in_chunks_and_entries_follow_it(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -58,7 +58,7 @@ def test_a_second_poll_of_a_broker_ends_its_first() -> None:
 
 def test_one_answer_is_bounded() -> None:
     net = Net()
-    steps: list[Step] = [*FOUNDING, *[None] * (fetch.ROWS_MAX + 10)]
+    steps: list[Step] = [*INITIAL, *[None] * (fetch.ROWS_MAX + 10)]
     net.voter.commit(entries(steps))
     answers: list[Answer] = []
     net.rpc.call(1, FETCH, [1, 1000], answers.append, 10_000_000)

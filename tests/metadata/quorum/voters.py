@@ -31,7 +31,7 @@ DELAY_US = 500
 Step = Sequence[r.Record] | None
 """The records of one entry; None: a new leader's no-op."""
 
-FOUNDING: list[Step] = [None, [r.ClusterCreated(CLUSTER, 1)]]
+INITIAL: list[Step] = [None, [r.ClusterCreated(CLUSTER, 1)]]
 
 
 def topic(number: int) -> list[r.Record]:
@@ -39,7 +39,7 @@ def topic(number: int) -> list[r.Record]:
     return [r.TopicCreated(uuid(number), f"topic-{number}")]
 
 
-TEN: list[Step] = [*FOUNDING, *[topic(number) for number in range(8)]]
+TEN: list[Step] = [*INITIAL, *[topic(number) for number in range(8)]]
 TWENTY: list[Step] = [*TEN, *[topic(number) for number in range(8, 18)]]
 
 
@@ -62,10 +62,10 @@ class Voter:
 
     def __init__(self, process: VirtualProcess, me: ReplicaId, net: Net) -> None:
         self.me = me
-        founding = SnapshotMeta(ZERO_POSITION, Configuration((me,)))
+        initial = SnapshotMeta(ZERO_POSITION, Configuration((me,)))
         disk = VirtualDisk(Random(me.node))
         self.app = MetadataReplica(net.failures.append)
-        self.app.adopt(SegmentLog.create(disk, "metadata", founding))
+        self.app.adopt(SegmentLog.create(disk, "metadata", initial))
         self.rpc = Rpc(process, me, lambda node, body: net.send(me, node, body))
         self.source = MetadataSource(process, self.rpc, self.app)
 

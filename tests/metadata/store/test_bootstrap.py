@@ -1,4 +1,4 @@
-"""Who founds a store, and that nobody can found a second one that works."""
+"""Who bootstraps a store, and that nobody can bootstrap a second one that works."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from metadata.store.bootstrap import INTRODUCTION, Founded, Introduction, New, decide
+from metadata.store.bootstrap import INTRODUCTION, Bootstrapped, Introduction, New, decide
 from metadata.store.errors import MemberLost, NotAMember
 from metadata.store.state.members import Listed
 
@@ -19,20 +19,20 @@ def new(address: str, directory: int = 0, addresses: tuple[str, ...] = ADDRESSES
 
 
 A, B, C = map(new, ADDRESSES)
-FOUNDERS = tuple([Listed(n, m.directory, m.address) for n, m in enumerate((A, B, C), 1)])
-STORE = Founded("id", FOUNDERS, FOUNDERS)
+INITIAL_VOTERS = tuple([Listed(n, m.directory, m.address) for n, m in enumerate((A, B, C), 1)])
+STORE = Bootstrapped("id", INITIAL_VOTERS, INITIAL_VOTERS)
 
 
-def test_the_lowest_address_founds_once_all_have_answered() -> None:
+def test_the_lowest_address_bootstraps_once_all_have_answered() -> None:
     assert decide(A, {"b:1": B, "c:1": C}, "id") == STORE
     assert decide(B, {"a:1": A, "c:1": C}, "id") == ["a:1 has to create the store"]
     assert decide(A, {"b:1": B, "c:1": "c:1 does not answer"}, "id") == ["c:1 does not answer"]
 
 
-def test_one_member_founds_alone() -> None:
+def test_one_member_bootstraps_alone() -> None:
     alone = new("a:1", addresses=("a:1",))
-    founders = (Listed(1, alone.directory, "a:1"),)
-    assert decide(alone, {}, "id") == Founded("id", founders, founders)
+    initial_voters = (Listed(1, alone.directory, "a:1"),)
+    assert decide(alone, {}, "id") == Bootstrapped("id", initial_voters, initial_voters)
 
 
 @pytest.mark.parametrize(
@@ -69,7 +69,7 @@ class Machine:
 
     def wipe(self, drawn: int) -> None:
         self.me = New(self.address, f"{self.address}{drawn:13}".encode(), ADDRESSES)
-        self.store: Founded | None = None
+        self.store: Bootstrapped | None = None
         self.start()
 
     def start(self) -> None:
@@ -85,7 +85,7 @@ class Machine:
             return
         with suppress(MemberLost):
             found = decide(self.me, self.answers, cluster_id)
-            self.store = found if type(found) is Founded else None
+            self.store = found if type(found) is Bootstrapped else None
         self.start()
 
 

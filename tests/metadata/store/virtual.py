@@ -54,9 +54,9 @@ class VirtualStore:
         node.engine.on_app_frame = rpc.receive
         replica = node.replicas[GROUP]
         hears = node.engine.reachability.hears
-        founders = tuple([listed(each) for each in self.service.founders])
+        initial_voters = tuple([listed(each) for each in self.service.initial_voters])
         self.members[number] = Member(
-            node.process, rpc, replica, node.id, self.limits, founders, hears
+            node.process, rpc, replica, node.id, self.limits, initial_voters, hears
         )
 
     def start(self, number: int) -> None:

@@ -38,7 +38,7 @@ async def lose(cluster: SimCluster, node: int) -> None:
 
 
 async def written_without(cluster: SimCluster, node: int) -> None:
-    """The topic `t`, whose founder `node` has never seen it, with an acknowledged record."""
+    """The topic `t`, whose initial voter `node` has never seen it, with an acknowledged record."""
     await lose(cluster, node)
     await create(cluster, "t", 1)
     assert await cluster.client().produce("t", 0, batch_of(b"acknowledged")) == 0
@@ -114,7 +114,7 @@ def test_tiering_does_not_wait_for_a_stopped_broker_to_be_fenced() -> None:
 
 
 @pytest.mark.parametrize("seed", first(1, range(20)))
-def test_a_founder_that_returns_late_does_not_lead_with_its_empty_log(seed: int) -> None:
+def test_an_initial_voter_that_returns_late_does_not_lead_with_its_empty_log(seed: int) -> None:
     cluster = SimCluster(seed)
     cluster.start()
 
@@ -129,7 +129,7 @@ def test_a_founder_that_returns_late_does_not_lead_with_its_empty_log(seed: int)
 
 @pytest.mark.parametrize("seed", first(1, range(20)))
 @pytest.mark.parametrize("is_filled", [True, False])
-def test_a_founder_returns_after_a_reassignment_that_has_kept_it(
+def test_an_initial_voter_returns_after_a_reassignment_that_has_kept_it(
     seed: int, is_filled: bool
 ) -> None:
     """It votes, also if another replica is lost before a leader has given it the log."""
@@ -176,7 +176,7 @@ def test_a_broker_that_returns_with_a_new_disk_is_added_by_the_leader() -> None:
 
 
 def two_new_disks() -> None:
-    """As founders, they would be a majority that knows nothing of the record."""
+    """As initial voters, they would be a majority that knows nothing of the record."""
     cluster = SimCluster(1, voters=(1,))
     cluster.start()
     client = cluster.client()
@@ -201,11 +201,11 @@ def two_new_disks() -> None:
     cluster.run(story())
 
 
-def test_new_disks_do_not_found_the_group_again() -> None:
+def test_new_disks_do_not_bootstrap_the_group_again() -> None:
     two_new_disks()
 
 
-def test_mutant_that_knows_founders_by_their_node_is_caught(monkeypatch) -> None:
+def test_mutant_that_knows_initial_voters_by_their_node_is_caught(monkeypatch) -> None:
     consider = ReplicaManager._consider
 
     def by_node(self, image, topic, number, partition) -> None:

@@ -15,11 +15,11 @@ from raftlog.testing import VirtualDisk
 
 def started(disk: VirtualDisk, *hosts: str) -> PeerAddresses:
     """Broker 1, which was formatted with the hosts a and b, and has these in its settings."""
-    founders = (Voter(1, b"1" * 16, "a", 9), Voter(2, b"2" * 16, "b", 9))
+    initial_voters = (Voter(1, b"1" * 16, "a", 9), Voter(2, b"2" * 16, "b", 9))
     voters = ",".join(f"{node}@{host}:9" for node, host in enumerate(hosts, 1))
     settings = load_settings(flags={**SETTINGS, "node.id": "1", "controller.quorum.voters": voters})
     return PeerAddresses(
-        disk, Properties("c", 1, b"1" * 16, founders), "a:9", len, settings=settings
+        disk, Properties("c", 1, b"1" * 16, initial_voters), "a:9", len, settings=settings
     )
 
 

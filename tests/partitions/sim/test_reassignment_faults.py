@@ -122,7 +122,7 @@ def test_a_replica_that_its_broker_is_going_to_delete_is_not_added_again() -> No
 
 
 @pytest.mark.parametrize("killed", ["itself", "the leader"])
-def test_a_founder_that_came_late_survives_a_restart_and_votes(killed: str) -> None:
+def test_an_initial_voter_that_came_late_survives_a_restart_and_votes(killed: str) -> None:
     """It is a member, but was away until a reassignment was complete."""
     cluster = SimCluster(1, 4)
     cluster.start()

@@ -244,7 +244,7 @@ def test_a_mutant_is_caught(
     print(f"{type(caught.value).__name__}: {caught.value}")  # for whoever asks how
 
 
-def test_a_founder_that_has_moved_is_recovered_at_its_new_address() -> None:
+def test_an_initial_voter_that_has_moved_is_recovered_at_its_new_address() -> None:
     here = recover.examine(Disaster(1).survivor.disk, WAL_SEGMENT_BYTES)
     plan = recover.plan(
         here.properties, here.copies, (), accept_worse=False, digits=DIGITS, address="moved:7"

@@ -46,14 +46,14 @@ def started(seed: int, listeners=(1, 2, 3, 4, 5), **settings: str) -> SimCluster
 
 @pytest.fixture
 def earlier_release(monkeypatch):
-    """The cluster has no record of the store's founders, and the store does not follow."""
+    """The cluster has no record of the store's initial voters, and the store does not follow."""
     monkeypatch.setattr(deciding, "STORE_MEMBERS", NEVER)
     monkeypatch.setattr(store_members, "STORE_MEMBERS", NEVER)
     return monkeypatch
 
 
 @pytest.mark.parametrize("listeners", [(3,), (1, 2, 3, 4, 5)])
-def test_it_outlives_its_founders(listeners) -> None:
+def test_it_outlives_its_initial_voters(listeners) -> None:
     cluster = started(1, listeners)
     cluster.run(write(cluster, 3, Put(b"a", b"1")))
     cluster.run(move_votes(cluster, 4, 5, -1, -2, -3))
@@ -86,7 +86,7 @@ def test_every_disk_is_replaced_in_turn() -> None:
     cluster.start()
     cluster.run(write(cluster, 1, Put(b"a", b"1")))
 
-    founders = [*map(copy, cluster.brokers.values())]
+    initial_voters = [*map(copy, cluster.brokers.values())]
 
     async def votes_again(broker) -> None:
         while broker.replica not in broker.broker.store_copy.view().voters:
@@ -96,7 +96,7 @@ def test_every_disk_is_replaced_in_turn() -> None:
     for broker in cluster.brokers.values():
         broker.crash()
         broker.lose_disk()
-        broker.format(founders)
+        broker.format(initial_voters)
         broker.start()
         cluster.run(votes_again(broker), limit_us=20_000_000)
     assert cluster.run(value(cluster, 1, b"a")) == b"1"
@@ -143,7 +143,7 @@ def test_before_the_upgrade_it_stays_readable_for_the_earlier_release(monkeypatc
 
 @pytest.mark.parametrize("is_mutant", [False, True])
 def test_a_store_without_its_majority_is_not_created_anew(earlier_release, is_mutant) -> None:
-    """In the mutant, the present voters found a store if they have none."""
+    """In the mutant, the present voters bootstrap a store if they have none."""
     cluster = started(7)
     cluster.run(write(cluster, 1, Put(b"a", b"1")))
     cluster.run(move_votes(cluster, 4, 5, -1, -2))
@@ -152,7 +152,7 @@ def test_a_store_without_its_majority_is_not_created_anew(earlier_release, is_mu
     earlier_release.undo()
     if is_mutant:
         voters = tuple([cluster.brokers[node].replica for node in (3, 4, 5)])
-        earlier_release.setattr(store, "founders_of", lambda *_: voters)
+        earlier_release.setattr(store, "initial_voters_of", lambda *_: voters)
         earlier_release.setattr(store, "first_members", lambda *_: store.Configuration(voters))
     for node in (4, 5):
         cluster.brokers[node].start()

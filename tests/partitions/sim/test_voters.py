@@ -38,7 +38,7 @@ async def until_voters(cluster: SimCluster, *nodes: int) -> None:
         await cluster.sleep(10_000)
 
 
-def test_a_quorum_of_one_grows_to_three_and_five_and_loses_its_founder() -> None:
+def test_a_quorum_of_one_grows_to_three_and_five_and_loses_its_initial_voter() -> None:
     cluster = SimCluster(1, 5, voters=(1,))
     cluster.start()
     client = cluster.client()
@@ -60,19 +60,19 @@ def test_a_quorum_of_one_grows_to_three_and_five_and_loses_its_founder() -> None
     cluster.run(story())
 
 
-def test_the_cluster_goes_on_and_restarts_without_any_of_its_founders() -> None:
+def test_the_cluster_goes_on_and_restarts_without_any_of_its_initial_voters() -> None:
     cluster = SimCluster(2, 6, voters=(1, 2, 3))
     cluster.start()
     client = cluster.client()
 
     async def story() -> None:
         await cluster.all_alive()
-        for founder in (1, 2, 3):
-            await client.change_voter(cluster.brokers[founder + 3].replica, vote=True)
-            await client.change_voter(cluster.brokers[founder].replica, vote=False)
+        for initial_voter in (1, 2, 3):
+            await client.change_voter(cluster.brokers[initial_voter + 3].replica, vote=True)
+            await client.change_voter(cluster.brokers[initial_voter].replica, vote=False)
         await until_voters(cluster, 4, 5, 6)
-        for founder in (1, 2, 3):
-            cluster.brokers[founder].crash()
+        for initial_voter in (1, 2, 3):
+            cluster.brokers[initial_voter].crash()
         while len(cluster.brokers[4].broker.metadata.image.unfenced()) > 3:
             await cluster.sleep(10_000)
         await client.create_topic("words", 1, 3)

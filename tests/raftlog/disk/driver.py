@@ -30,7 +30,7 @@ from raftlog.wal.wal import Wal
 
 WAL_SEGMENT_BYTES = 6 * 1024
 CONFIGURATION = Configuration((ReplicaId(1, b"a" * 16), ReplicaId(2, b"b" * 16)))
-FOUNDING = SnapshotMeta(ZERO_POSITION, CONFIGURATION)
+INITIAL = SnapshotMeta(ZERO_POSITION, CONFIGURATION)
 
 
 @dataclass(frozen=True)
@@ -179,7 +179,7 @@ class Driver:
     def create(self) -> int:
         group, self.next_group = self.next_group, self.next_group + 1
         self.logs[group] = SegmentLog.create(
-            self.disk, f"d/groups/{group}", FOUNDING, segment_bytes=2048
+            self.disk, f"d/groups/{group}", INITIAL, segment_bytes=2048
         )
         self.disk.sync_directory("d/groups")
         creation = b"group %d" % group

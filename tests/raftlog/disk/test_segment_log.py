@@ -24,11 +24,11 @@ from raftlog.types import (
 from tests.raftlog.disk.helpers import disk
 
 CONFIGURATION = Configuration((ReplicaId(1, b"a" * 16),))
-FOUNDING = SnapshotMeta(ZERO_POSITION, CONFIGURATION)
+INITIAL = SnapshotMeta(ZERO_POSITION, CONFIGURATION)
 
 
 def _create(fs: VirtualDisk) -> SegmentLog:
-    log = SegmentLog.create(fs, "log", FOUNDING, segment_bytes=600)
+    log = SegmentLog.create(fs, "log", INITIAL, segment_bytes=600)
     fs.sync_directory("")
     return log
 
@@ -60,7 +60,7 @@ def _filled(fs: VirtualDisk, entries: list[Entry]) -> SegmentLog:
 def test_it_is_a_group_log() -> None:
     log: GroupLog = _create(disk())
     assert log.last() == ZERO_POSITION
-    assert log.snapshot() == FOUNDING
+    assert log.snapshot() == INITIAL
 
 
 def test_every_entry_reads_back() -> None:
@@ -97,7 +97,7 @@ def test_reads_from_files_equal_reads_from_memory() -> None:
 
 
 def test_the_tail_in_memory_is_bounded() -> None:
-    log = SegmentLog.create(disk(), "log", FOUNDING)
+    log = SegmentLog.create(disk(), "log", INITIAL)
     payload = bytes(TAIL_BYTES // 4)
     for index in range(1, 30):
         log.append([Entry(index, 1, EntryKind.DATA, index - 1, 1, payload)])

@@ -28,7 +28,7 @@ from raftlog.types import (
 
 EVERY = 10
 CHUNK = 1000
-FOUNDING = SnapshotMeta(ZERO_POSITION, Configuration(()))
+INITIAL = SnapshotMeta(ZERO_POSITION, Configuration(()))
 
 
 class Text:
@@ -87,7 +87,7 @@ class Kept:
 
     def __init__(self, data: bytes = b"") -> None:
         self.disk = VirtualDisk(Random(1))
-        self.log = SegmentLog.create(self.disk, "group", FOUNDING)
+        self.log = SegmentLog.create(self.disk, "group", INITIAL)
         if data:
             self.log.install(SnapshotMeta(LogPosition(5, 1, 5), Configuration(())), data)
         self.text = Text()
@@ -232,7 +232,7 @@ def test_one_that_is_received_replaces_what_was_taken_before() -> None:
 
 def test_a_gap_and_too_much_are_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(snapshots, "SNAPSHOT_BYTES_MAX", 4)
-    sink = BufferedSnapshot(FOUNDING, lambda meta, data: None)
+    sink = BufferedSnapshot(INITIAL, lambda meta, data: None)
     sink.write(0, b"123")
     with pytest.raises(ValueError, match="does not follow 3"):
         sink.write(4, b"")
@@ -287,7 +287,7 @@ def test_a_group_that_has_ended_takes_no_snapshot() -> None:
             pass
         assert kept.node.taken == []
         log = SegmentLog.open(kept.disk, "group", None, 0)
-        assert log.snapshot() == FOUNDING
+        assert log.snapshot() == INITIAL
         assert kept.disk.listdir("group") == ["snapshot"], "what was written is cleared away"
 
 

@@ -1,4 +1,4 @@
-"""RaftHost on loopback: founders, a node that joins, what it refuses, and a disk that fails.
+"""RaftHost on loopback: initial voters, a node that joins, what it refuses, and a disk that fails.
 
 On a busy machine a process may stand still for longer than an election takes, and then another
 node leads. No test relies on a leadership to last, except where a node is alone.
@@ -174,8 +174,8 @@ async def test_a_new_node_learns_then_votes_and_can_carry_the_group(tmp_path: Pa
         for _ in range(20):  # so much that a snapshot has replaced the beginning
             await ones.add(nodes)
         leader = await leader_of(nodes)
-        founders = tuple(node.host.me for node in nodes)
-        await become(nodes, founders, (fresh,))
+        initial_voters = tuple(node.host.me for node in nodes)
+        await become(nodes, initial_voters, (fresh,))
         gone = next(node for node in nodes if node is not leader)
         members = [*(node for node in nodes if node is not gone), joining]
         await become(members, tuple(node.host.me for node in members))
@@ -277,18 +277,18 @@ def test_formatting_a_second_time_changes_nothing(tmp_path: Path) -> None:
 
 
 def test_every_formatting_is_drawn_its_own_and_is_the_only_one(tmp_path: Path) -> None:
-    founders = [Voter(node, bytes([node]) * 16, "127.0.0.1", 7000 + node) for node in (1, 2)]
+    initial_voters = [Voter(node, bytes([node]) * 16, "127.0.0.1", 7000 + node) for node in (1, 2)]
     drawn = set()
     for name in ("first", "again"):  # a directory that came to nothing, and its successor
-        me = ReplicaId(1, founders[0].directory_id)
-        format_directory(str(tmp_path / name), "test", me, founders)
+        me = ReplicaId(1, initial_voters[0].directory_id)
+        format_directory(str(tmp_path / name), "test", me, initial_voters)
         found = read_properties(OsFileSystem(tmp_path / name))
-        assert (found.replica, found.voters) == (me, tuple(founders))
+        assert (found.replica, found.voters) == (me, tuple(initial_voters))
         drawn.add(found.formatting)
     assert len(drawn - {b""}) == 2
     with pytest.raises(Misconfigured, match="formatted already"):
-        format_directory(tmp_path / "first", "test", ReplicaId(1, b"x" * 16), founders)
-    assert RaftHost(str(tmp_path / "first")).me == ReplicaId(1, founders[0].directory_id)
+        format_directory(tmp_path / "first", "test", ReplicaId(1, b"x" * 16), initial_voters)
+    assert RaftHost(str(tmp_path / "first")).me == ReplicaId(1, initial_voters[0].directory_id)
 
 
 async def test_a_command_that_is_not_bytes_is_its_callers_mistake_alone(tmp_path: Path) -> None:

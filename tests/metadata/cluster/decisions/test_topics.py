@@ -90,7 +90,7 @@ def test_a_minority_of_the_replicas_may_be_on_brokers_that_are_down() -> None:
     image = after(cluster([None] * 3), [r.BrokerFenced(1, 1)])
     image = create(image, "t", partitions=2, replication_factor=3)
     image = after(image, create_partitions(image, NewPartitions("t", 4)).records)
-    nodes = [tuple(x.node for x in p.founders) for p in image.topic("t").partitions]
+    nodes = [tuple(x.node for x in p.initial_voters) for p in image.topic("t").partitions]
     assert nodes == [(0, 2, 1), (2, 0, 1)] * 2
     with refused(ErrorCode.INVALID_REPLICATION_FACTOR, "with 3 brokers"):
         create(image, "u", 2, replication_factor=4)
