@@ -41,12 +41,14 @@ def generate(root: Path, last: Point) -> None:
     folder = layout.folder_of(place, copy.generation)
     _write(root / layout.VERSION_KEY, layout.VERSION_DATA)
     for offset in range(span.end):
-        time_ms = last.survey.taken_ms - (span.end - offset) * CYCLE_MS
+        time_ms = last.description.taken_ms - (span.end - offset) * CYCLE_MS
         batch = build_batch([Record(value=bytes(100))], base_timestamp=time_ms, base_offset=offset)
         chunk = Chunk(offset, offset + 1, bytes(batch), times=(time_ms, time_ms))
         _write(root / layout.segment_key(folder, chunk), chunk.batches)
         topics = [replace(topic, partitions=[Span(0, offset + 1)])]
-        point = replace(last, survey=replace(last.survey, taken_ms=time_ms, topics=topics))
+        point = replace(
+            last, description=replace(last.description, taken_ms=time_ms, topics=topics)
+        )
         key, data = layout.encode_point(offset + 1, point)
         _write(root / key, data)
 

@@ -113,12 +113,12 @@ def ready(config: Path | None, output: str) -> None:
 
     import trio
 
+    from cli.container.discovery import Discovery
     from cli.container.settings import read_container
-    from cli.container.survey import Survey
 
     here = read_container(config, os.environ)
     with _preconditions():
-        body = trio.run(Survey(here).own, "/readyz")
+        body = trio.run(Discovery(here).own, "/readyz")
     is_json = body.startswith(b"{")
     reasons = json.loads(body)["reasons"] if is_json else ["the admin port does not respond"]
     if here.declarations:
@@ -178,9 +178,9 @@ def can_stop(
     """
     import trio
 
+    from cli.container.discovery import Discovery
     from cli.container.settings import read_container
     from cli.container.stopping import wait_until_spared
-    from cli.container.survey import Survey
     from metadata.settings import workers
     from partitions.stop_risks import by_reason
 
@@ -191,7 +191,7 @@ def can_stop(
         numbers = range(here.settings.integer("broker.workers"))
         directories = [Path(workers.directory(str(here.data), number)) for number in numbers]
         reserving = directories if reserve else []
-        verdict = trio.run(wait_until_spared, Survey(here).own, wait_s, reserving)
+        verdict = trio.run(wait_until_spared, Discovery(here).own, wait_s, reserving)
     needing = [f"{risk.get('topic')}-{risk.get('partition')}" for risk in verdict.risks]
     emit_record(output, {"can_stop": verdict.can_stop, "needed_by": needing})
     if not verdict.can_stop:

@@ -175,14 +175,14 @@ def _write(
 
 def cluster_of(found: Found) -> str | None:
     """The cluster id, from the first broker that answered."""
-    from partitions.tools.admin.survey import View
+    from partitions.tools.admin.broker_views import View
 
     views = (answer for answer in found.values() if isinstance(answer, View))
     return next((view.cluster_id for view in views if view.cluster_id), None)
 
 
 def _exit_code(found: Found, missing: list[dict[str, str]]) -> ExitCode:
-    from partitions.tools.admin.survey import require_view
+    from partitions.tools.admin.broker_views import require_view
 
     try:
         require_view(found)

@@ -9,7 +9,7 @@ from typing import Any, Final
 import msgspec
 import trio
 
-from cli.container.survey import PAUSE_S
+from cli.container.discovery import PAUSE_S
 from partitions.ops import stopping
 from partitions.replicas.redundancy import Cause
 from raftlog.disk.tickets import ticket_in

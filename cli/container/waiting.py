@@ -11,8 +11,8 @@ import trio
 
 from cli.container import decisions, volume
 from cli.container.decisions import Refusal, Wait
+from cli.container.discovery import PAUSE_S, Discovery
 from cli.container.settings import Container
-from cli.container.survey import PAUSE_S, Survey
 from cli.variables import FOUND_IF_EMPTY
 from partitions.ops import health, http, membership
 from partitions.ops.endpoints import Answer, text_answer
@@ -38,13 +38,13 @@ class Waiting:
     def __init__(self, container: Container) -> None:
         """Raises what would keep the broker from starting later: Misconfigured, Failed."""
         self._container = container
-        self._survey = Survey(container)
+        self._discovery = Discovery(container)
         self._tls = BrokerTls(container.settings).admin
         self._me = Membership(container.node, secrets.token_hex(16))
         self._reason = "looking for the cluster"
         self._logged_at = 0.0
         volume.users(container)
-        if container.bootstraps_if_empty and (len(self._survey.seats) > 1 or container.hosts):
+        if container.bootstraps_if_empty and (len(self._discovery.seats) > 1 or container.hosts):
             raise Invalid(
                 f"{FOUND_IF_EMPTY} is for a single broker. Several are bootstrapped once, with "
                 "`quorate container bootstrap`"
@@ -60,7 +60,7 @@ class Waiting:
 
         with (
             trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals,
-            bind(self._survey.admin.host, self._survey.admin.port, "admin.listener") as sock,
+            bind(self._discovery.admin.host, self._discovery.admin.port, "admin.listener") as sock,
         ):
             async with trio.open_nursery() as nursery:
                 await nursery.start(reactor.run)
@@ -79,7 +79,7 @@ class Waiting:
     async def _wait(self) -> Properties:
         container = self._container
         while (present := volume.formatted(container)) is None:
-            responses = await self._survey.take(until_controller=True)
+            responses = await self._discovery.take(until_controller=True)
             step = decisions.join(self._me, responses.all, container.cluster_id)
             if isinstance(step, Wait) and container.bootstraps_if_empty:
                 new = decisions.bootstrap(container.node, *responses, container.cluster_id)
@@ -112,7 +112,7 @@ async def bootstrap(container: Container, wait_s: float, note: Callable[[str], N
     This formats the directory here. Its broker then starts, and the other voters find their ids
     among its initial voters.
     """
-    survey, deadline = Survey(container), trio.current_time() + wait_s
+    discovery, deadline = Discovery(container), trio.current_time() + wait_s
     said = ""
 
     async def pause(reason: str) -> None:
@@ -124,12 +124,12 @@ async def bootstrap(container: Container, wait_s: float, note: Callable[[str], N
         await trio.sleep(PAUSE_S)
 
     while (present := volume.formatted(container)) is None:
-        step = decisions.bootstrap(container.node, *await survey.take(), container.cluster_id)
+        step = decisions.bootstrap(container.node, *await discovery.take(), container.cluster_id)
         if isinstance(step, Refusal):
             raise PreconditionFailed(step.reason)
         if isinstance(step, Properties):
             made = volume.format_once(container, step)
-            while not _have_controller((await survey.take()).seats):
+            while not _have_controller((await discovery.take()).seats):
                 await pause("the cluster is bootstrapped, and its voters are starting")
             return made
         await pause(step.reason)

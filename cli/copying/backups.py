@@ -94,18 +94,22 @@ class _Writer:
         )
 
     def document(self, done: CopyCycle, size: int) -> Document:
-        cycles, survey = self.target.cycles, done.survey
+        cycles, description = self.target.cycles, done.description
         point = cycles.point if done.is_finished else None
         damage, cycles.damage = cycles.damage, []
         comparison = self.copier.compare(done) if point else Comparison([])
-        names = [*[topic.name for topic in survey.topics], *survey.left_out, *survey.unreadable]
-        held_back = [f"{t.name}-{number}" for t in survey.topics for number in t.watermarks]
+        names = [
+            *[topic.name for topic in description.topics],
+            *description.left_out,
+            *description.unreadable,
+        ]
+        held_back = [f"{t.name}-{number}" for t in description.topics for number in t.watermarks]
         notices = [f"an open transaction holds back the end of {some_of(held_back)}"] * bool(
             held_back
         )
         return {
-            "time": None if point is None else iso(point.survey.taken_ms),
-            "cluster_id": done.survey.cluster_id,
+            "time": None if point is None else iso(point.description.taken_ms),
+            "cluster_id": done.description.cluster_id,
             **_contents(point),
             "store_failed": self.target.store_failed,
             "bytes": size,
@@ -113,21 +117,21 @@ class _Writer:
             "damage": damage,
             "differences": [*comparison.differences, *self._selection.unmatched(names)],
             "notices": [*done.notices, *[str(f) for f in done.faults if f.is_cured], *notices],
-            "left_out": survey.left_out,
+            "left_out": description.left_out,
             "compared": comparison.counts(),
         }
 
 
 def _contents(point: Point | None) -> Document:
-    topics = [] if point is None else point.survey.topics
+    topics = [] if point is None else point.description.topics
     return {
         "topics": len(topics),
         "partitions": sum([len(topic.partitions) for topic in topics]),
         "offsets": sum(map(offsets_of, topics)),
-        "groups": 0 if point is None else len(point.survey.groups),
+        "groups": 0 if point is None else len(point.description.groups),
         "users": point is not None and USERS in point.files,
         "store": point is not None and STORE in point.files,
-        "omitted": [] if point is None else point.survey.omitted,
+        "omitted": [] if point is None else point.description.omitted,
     }
 
 
@@ -186,14 +190,14 @@ async def points(location: Location, limit: int) -> list[Document]:
     def visit(key: str, point: Point | Damaged) -> None:
         is_read = isinstance(point, Point)
         problems = (
-            [*[str(f) for f in point.faults if not f.is_cured], *point.survey.denied]
+            [*[str(f) for f in point.faults if not f.is_cured], *point.description.denied]
             if isinstance(point, Point)
             else [str(point)]
         )
         rows.append(
             {
                 "time": iso(layout.time_of(key)),
-                "cluster_id": point.survey.cluster_id if isinstance(point, Point) else None,
+                "cluster_id": point.description.cluster_id if isinstance(point, Point) else None,
                 **_contents(point if isinstance(point, Point) else None),
                 "state": "damaged" if not is_read else "faults" if problems else "ok",
                 "problems": problems,
@@ -215,7 +219,7 @@ async def topics(location: Location, on_damage: Callable[[str], None]) -> list[D
     if newest is None:
         raise Damaged("no recovery point can be read")
     oldest = (await DecisionLog(repository).read()).oldest_point
-    rows = [_topic(topic, newest) for topic in newest.survey.topics]
+    rows = [_topic(topic, newest) for topic in newest.description.topics]
     deleted = {each.id: each.last_point for each in newest.deleted if each.last_point >= oldest}
     left_out = {each.id for each in newest.deleted if each.is_left_out}
 
@@ -223,7 +227,7 @@ async def topics(location: Location, on_damage: Callable[[str], None]) -> list[D
         if isinstance(point, Damaged):
             on_damage(str(point))
             return
-        own = [topic for topic in point.survey.topics if deleted.get(topic.id) == key]
+        own = [topic for topic in point.description.topics if deleted.get(topic.id) == key]
         rows.extend(
             [
                 _topic(topic, point, is_deleted=True, is_left_out=topic.id in left_out)
@@ -244,7 +248,7 @@ def _topic(
         "partitions": len(topic.partitions),
         "replication_factor": topic.replication_factor,
         "offsets": offsets_of(topic),
-        "time": iso(point.survey.taken_ms),
+        "time": iso(point.description.taken_ms),
         "deleted": is_deleted,
         "left_out": is_left_out,
     }
@@ -320,21 +324,24 @@ async def restore(
             await work.open(
                 partial(brokers_store.enable_auth, snapshot, differs) if snapshot else None
             )
-    plan, survey = work.plan, work.plan.survey
+    plan, description = work.plan, work.plan.description
     is_cut = any(origin.after for origin in plan.origins.values())
     return {
         "dry_run": dry_run,
-        "time": iso(choice.time_ms if choice.time_ms is not None and is_cut else survey.taken_ms),
-        "point": iso(survey.taken_ms),
-        "cluster_id": survey.cluster_id,
+        "time": iso(
+            choice.time_ms if choice.time_ms is not None and is_cut else description.taken_ms
+        ),
+        "point": iso(description.taken_ms),
+        "cluster_id": description.cluster_id,
         "topics": [
-            _restored(work, _reached(work, topic) if faults else topic) for topic in survey.topics
+            _restored(work, _reached(work, topic) if faults else topic)
+            for topic in description.topics
         ],
-        "groups": [group.name for group in survey.groups],
+        "groups": [group.name for group in description.groups],
         "schemas": len({each.schema.id for each in work.additions.versions}),
-        "rules": len(survey.rules),
-        "quotas": len(survey.quotas),
-        "users": len({each.user for each in survey.users}),
+        "rules": len(description.rules),
+        "quotas": len(description.quotas),
+        "users": len({each.user for each in description.users}),
         "store": snapshot is not None and not faults,
         "compared": work.comparison.counts(),
         "notices": plan.notices,

@@ -126,19 +126,22 @@ async def follow(
 
 
 def _notices(done: CopyCycle) -> list[str]:
-    notices, registry = [*done.survey.omitted, *map(str, done.faults)], done.survey.registry
+    notices, registry = (
+        [*done.description.omitted, *map(str, done.faults)],
+        done.description.registry,
+    )
     if not done.is_finished:
         notices.append(f"nothing is copied without its schemas; --exclude {registry} does that")
-    if not done.survey.topics:
+    if not done.description.topics:
         notices.append("the source has no such topics yet, or none that this user may see")
     return notices
 
 
 def _document(done: CopyCycle) -> Document:
     return {
-        "time": iso(done.survey.taken_ms),
-        "topics": len(done.survey.topics),
-        "groups": len(done.survey.groups),
+        "time": iso(done.description.taken_ms),
+        "topics": len(done.description.topics),
+        "groups": len(done.description.groups),
         "bytes": done.bytes,
         "faults": [msgspec.to_builtins(each) | {"message": str(each)} for each in done.faults],
         "purges": done.notices,

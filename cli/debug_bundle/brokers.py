@@ -10,10 +10,10 @@ from typing import Any, NamedTuple
 from cli.debug_bundle import redaction
 from partitions.client import Client, ClientError, Failure
 from partitions.tools.admin import connecting, log_dirs, quorum
+from partitions.tools.admin.broker_views import Found, View
 from partitions.tools.admin.cluster_description import describe
 from partitions.tools.admin.configs import BROKER, TOPIC, given
 from partitions.tools.admin.error_codes import code_name
-from partitions.tools.admin.survey import Found, View
 from raftlog.addresses import Address, join
 
 TOPICS_PER_REQUEST = 100
@@ -48,7 +48,7 @@ Query = Callable[[QueriedBroker, Client, Address], Coroutine[Any, Any, object]]
 
 
 async def ask_all(client: Client, found: Found, until_s: float = math.inf) -> list[Answers]:
-    """Query every broker that answered a survey, in order of their names.
+    """Query every broker that has answered `ask_brokers`, in order of their names.
 
     No query starts after the client's timeout, or after `until_s` (of the network's clock).
     """

@@ -16,8 +16,8 @@ from cli.debug_bundle.metrics import scrape
 from cli.terminal.output import note
 from partitions.client import Client, ClientError
 from partitions.tools.admin import cluster_description, connecting
+from partitions.tools.admin.broker_views import ASK_S, View, ask_brokers
 from partitions.tools.admin.health import summarize
-from partitions.tools.admin.survey import ASK_S, View, survey
 from partitions.tools.target import Target, step_s
 from raftlog.addresses import Address
 
@@ -74,7 +74,7 @@ async def _brokers(client: Client, contents: Contents, here: list[LocalBroker]) 
     known = [*client.routes.bootstrap, *(each.kafka for each in here if each.kafka is not None)]
     all_s = ALL_BROKERS_TIMES * client.timeout_s
     until_s = client.network.now_s() + all_s
-    found, unasked = asked_only(await survey(client, known, BROKERS_MAX, until_s))
+    found, unasked = asked_only(await ask_brokers(client, known, BROKERS_MAX, until_s))
     _miss_silent(contents, found)
     reachable = tuple(each for each, answer in found.items() if isinstance(answer, View))
     if not reachable:
@@ -130,7 +130,7 @@ async def _fenced(
         if not isinstance(listed, ClientError):
             wanted = [each for each in dict.fromkeys(listed.values()) if each not in found]
             first = wanted[: max(0, BROKERS_MAX - len(found))]
-            more, _ = asked_only(await survey(client, first, 0, until_s))
+            more, _ = asked_only(await ask_brokers(client, first, 0, until_s))
             _miss_silent(contents, more)
             return more, set(wanted) - more.keys()
     return {}, set()

@@ -6,7 +6,7 @@ allow it. Code reads the columns, and does not look at the settings that select 
     who may append or trim  partitions.replicas.admission
     what retention does     PartitionReplica.kept_from
     what may be combined    metadata.cluster.decisions.kinds
-    what a copy makes of it partitions.copy.cluster.survey
+    what a copy makes of it partitions.copy.cluster.describing
 """
 
 from __future__ import annotations

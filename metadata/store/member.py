@@ -35,7 +35,7 @@ from metadata.store.state import keyspace
 from metadata.store.state.machine import StoreMachine, encode_write, refuse_invalid
 from metadata.store.state.members import Listed
 from metadata.store.state.transactions import visited
-from metadata.store.upgrades import Survey, Upgrades, ask_members
+from metadata.store.upgrades import AskSupport, Upgrades, ask_members
 from metadata.store.values import Status
 from metadata.store.watchers import Watchers
 from metadata.store.writes import Writes
@@ -105,10 +105,10 @@ class Member:
         initial_voters: tuple[Listed, ...],
         hears: Callable[[ReplicaId], bool],
         fixed: str = "",
-        survey: Survey | None = None,
+        ask_support: AskSupport | None = None,
     ) -> None:
         """`Membership` describes `initial_voters` and `hears`. `fixed`: the reason why members
-        cannot change. `survey` replaces asking the members for their feature levels."""
+        cannot change. `ask_support` replaces asking the members for their feature levels."""
         assert isinstance(replica.machine, StoreMachine)
         self.machine = replica.machine
         self.me = me
@@ -125,8 +125,8 @@ class Member:
             for each in initial_voters
         )
         self.reads = Reads(reactor, rpc, replica, me, joined=not is_initial_voter)
-        survey = survey or (lambda found: ask_members(rpc, self.membership.listed, found))
-        self.upgrades = Upgrades(reactor, rpc, replica, me, survey)
+        ask_support = ask_support or (lambda found: ask_members(rpc, self.membership.listed, found))
+        self.upgrades = Upgrades(reactor, rpc, replica, me, ask_support)
         self.writes = Writes(reactor, rpc, replica, me.node, self.upgrades)
         self.lessor = Lessor(reactor, rpc, replica, self.machine, self.writes, me)
         self.watchers = Watchers(self.machine, limits.history_revisions)
@@ -301,14 +301,16 @@ def member_of(
     limits: StoreLimits,
     *,
     fixed: str = "",
-    survey: Survey | None = None,
+    ask_support: AskSupport | None = None,
 ) -> Member:
     """Create the member whose directory has these `properties`."""
     initial_voters = tuple(
         [Listed(v.node_id, v.directory_id, v.address) for v in properties.voters]
     )
     me, hears = properties.replica, engine.reachability.hears
-    return Member(engine.reactor, rpc, replica, me, limits, initial_voters, hears, fixed, survey)
+    return Member(
+        engine.reactor, rpc, replica, me, limits, initial_voters, hears, fixed, ask_support
+    )
 
 
 def grows(operation: Operation) -> bool:

@@ -42,12 +42,13 @@ class Support(NamedTuple):
 
 
 OnSupport = Callable[[Support], None]
-Survey = Callable[[OnSupport], None]
+AskSupport = Callable[[OnSupport], None]
 """Finds out which level all members support, and calls back once."""
 
 
 def ask_members(rpc: Rpc, members: Iterable[Listed], on_support: OnSupport) -> None:
-    """A `Survey`. Members that were never started have no data, and do not count."""
+    """Ask the members for their feature levels. Members that were never started have no data, and
+    do not count."""
     started = [member for member in members if member.directory]
     found: list[Support] = []
 
@@ -76,7 +77,7 @@ class Upgrades:
         rpc: Rpc,
         replica: MachineReplica[None],
         me: ReplicaId,
-        survey: Survey,
+        ask_support: AskSupport,
     ) -> None:
         assert isinstance(replica.machine, StoreMachine)
         self._machine = replica.machine
@@ -84,7 +85,7 @@ class Upgrades:
         self._rpc = rpc
         self._replica = replica
         self._me = me
-        self._survey = survey
+        self._ask_support = ask_support
         self._polling = PeriodicTask(reactor, "store upgrade", self._poll)
         self._proposed = (0, 0)
         """Term and level of the last proposal."""
@@ -143,7 +144,7 @@ class Upgrades:
     def _poll(self) -> None:
         if self._machine.level < LEVEL_MAX and self._leads():
             self._polling.after(INTERVAL_US)
-            self._survey(self._propose)
+            self._ask_support(self._propose)
 
     def _propose(self, support: Support) -> None:
         level = min(support.level, LEVEL_MAX)
@@ -156,11 +157,11 @@ class Upgrades:
             self._proposed = proposal
 
     def _serve_raise(self, sender: ReplicaId, level: Any, on_answer: OnAnswer) -> None:
-        def surveyed(support: Support) -> None:
+        def on_answers(support: Support) -> None:
             self._propose(support)
             on_answer(Answer("" if support.level >= level else support.obstacle))
 
         if self._machine.level >= level or not self._leads():
             on_answer(Answer(""))  # the caller asks again
         else:
-            self._survey(surveyed)
+            self._ask_support(on_answers)

@@ -127,7 +127,7 @@ class BrokerStore:
         from metadata.store.state.machine import ENTRY_BYTES_MAX, StoreMachine
         from metadata.store.upgrades import OnSupport, Support
 
-        def survey(on_support: OnSupport) -> None:
+        def ask_support(on_support: OnSupport) -> None:
             level = 2 if self._metadata.image.feature_level >= STORE_MEMBERS else 1
             on_support(Support(level, "the cluster's is too low: run `quorate cluster upgrade`"))
 
@@ -142,7 +142,7 @@ class BrokerStore:
             pending_bytes=self._settings.integer("store.max.pending.bytes"),
         )
         parts = self._engine, self._rpc, replica, self._properties, limits
-        member = self.member = member_of(*parts, fixed=FIXED, survey=survey)
+        member = self.member = member_of(*parts, fixed=FIXED, ask_support=ask_support)
         member.disk_refusal, replica.has_space = self._disk.refusal, self._disk.takes_command
         if self._properties.format_version >= directory_version(STORE_SKIPS):
             member.writes.skip_after_restore()  # The image may still be old when it leads.

@@ -6,7 +6,7 @@ A source is a live cluster (`cluster.source`) or a backup (`backup.source`). A t
 
 Rules:
 
-- A cycle first surveys the source: groups' offsets and the states of delay topics, then the ends
+- A cycle first describes the source: groups' offsets and the states of delay topics, then the ends
   of the partitions, and last the end of the schemas. It copies up to these ends, the schemas first,
   and offsets and states last. So no record is without its schema, and no group or delay topic is
   ahead of the records.

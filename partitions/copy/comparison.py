@@ -20,10 +20,10 @@ from partitions.copy.in_use import InUse
 from partitions.copy.model import (
     OVERTAKEN_ENDING,
     UNREADABLE,
+    ClusterDescription,
     Group,
     Span,
     Subject,
-    Survey,
     Topic,
     offsets_text,
 )
@@ -46,7 +46,7 @@ class Finding(NamedTuple):
     """The verdict on one thing, with a sentence unless it is equal or left out."""
 
     subject: Subject | None
-    """It is None for what the survey itself has omitted."""
+    """It is None for what the cluster description itself has omitted."""
     verdict: Verdict
     text: str = ""
 
@@ -95,8 +95,8 @@ def overtaken_text(start: int, end: int) -> str:
 
 
 def compare(
-    source: Survey,
-    copy: Survey,
+    source: ClusterDescription,
+    copy: ClusterDescription,
     made: Mapping[Subject, Made] | None = None,
     in_use: InUse | None = None,
 ) -> Comparison:
@@ -122,8 +122,8 @@ def compare(
         if group.offsets:
             own = list(_group(group, groups.get((group.name, group.is_share)), pairs))
             found += own or [Finding(Subject.GROUP, Verdict.EQUAL)]
-    present = entries.of_survey(copy)
-    for subject, wanted in entries.of_survey(source).items():
+    present = entries.of_description(copy)
+    for subject, wanted in entries.of_description(source).items():
         written = (made or {}).get(subject, {})
         kept = in_use.kept(subject, wanted, present[subject], written) if in_use else {}
         found += _entries(subject, wanted, present[subject], written, kept)

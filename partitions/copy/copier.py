@@ -14,6 +14,7 @@ from partitions.copy.model import (
     UNREADABLE,
     Cause,
     Chunk,
+    ClusterDescription,
     CopyError,
     Fault,
     Kind,
@@ -21,7 +22,6 @@ from partitions.copy.model import (
     Source,
     SourcePartition,
     Span,
-    Survey,
     Target,
     Topic,
     Unavailable,
@@ -48,7 +48,7 @@ _CURED_BY_A_NEW_COPY: Final = (Kind.OVERTAKEN, Kind.TOMBSTONES, Kind.TRUNCATED)
 class CopyCycle(NamedTuple):
     """What a cycle has done."""
 
-    survey: Survey
+    description: ClusterDescription
     faults: list[Fault]
     """Also those for which topics were stopped in earlier cycles."""
     bytes: int
@@ -132,9 +132,9 @@ class Copier:
         self._faults: list[Fault] = []
         self._purges: dict[SourcePartition, Fault] = {}
         self._later_spans: dict[SourcePartition, Span] = {}
-        """The partitions whose start has moved since the survey, without a fault."""
-        self._held_back: Survey | None = None
-        """The oldest survey of which open transactions may still hold back records."""
+        """The partitions whose start has moved since the source was described, without a fault."""
+        self._held_back: ClusterDescription | None = None
+        """The oldest cluster description of which open transactions may still hold back records."""
 
     async def follow(
         self, interval_s: float, on_cycle: Callable[[CopyCycle | ClientError | CopyError], None]
@@ -161,28 +161,29 @@ class Copier:
         self.progress.cycles += 1
         lasting = [f for f in done.faults if not f.is_copied_anew and f.kind is not Kind.DELETED]
         if done.is_finished and not lasting:
-            self._advance_time(done.survey)
+            self._advance_time(done.description)
         return done
 
-    def _advance_time(self, latest: Survey) -> None:
-        """A survey counts as copied once the transactions that were open then are copied too."""
-        for survey in filter(None, (self._held_back, latest)):
+    def _advance_time(self, latest: ClusterDescription) -> None:
+        """A cluster description counts as copied once the transactions that were open then are
+        copied too."""
+        for description in filter(None, (self._held_back, latest)):
             if any(
                 (position := self.positions.get(SourcePartition(topic.id, number)))
                 and position.offset < end
-                for topic in survey.topics
+                for topic in description.topics
                 for number, end in topic.watermarks.items()
             ):
-                self._held_back = survey
+                self._held_back = description
                 return
-            self.progress.current_ms, self._held_back = survey.taken_ms, None
+            self.progress.current_ms, self._held_back = description.taken_ms, None
 
     async def _cycle(self) -> CopyCycle:
         before = self.progress.bytes
         # If a cycle fails after it has begun a new copy, the next one has to report why.
         self._faults = [fault for fault in self._faults if self._goes_on_after(fault)]
-        survey = await self._source.survey()
-        ids = {topic.id for topic in survey.topics}
+        description = await self._source.describe()
+        ids = {topic.id for topic in description.topics}
         # Whether the target refuses a whole topic is asked again in every cycle.
         self.stopped = {
             id: fault
@@ -192,62 +193,70 @@ class Copier:
         self.positions = {p: at for p, at in self.positions.items() if p.topic_id in ids}
         self._faults += self.stopped.values()
         self.progress.left, self._later_spans = {}, {}
-        refused = await self._target.begin(survey, self.positions)
-        for topic in survey.topics:
+        refused = await self._target.begin(description, self.positions)
+        for topic in description.topics:
             cause = refused.get(topic.id)
             if cause and cause.kind is not Kind.PROMOTED and topic.id not in self.stopped:
                 self._report(topic, None, cause)
-        unlisted = await self._report_unlisted(survey)
-        topics = [t for t in survey.topics if t.id not in self.stopped and t.id not in refused]
+        unlisted = await self._report_unlisted(description)
+        topics = [t for t in description.topics if t.id not in self.stopped and t.id not in refused]
         tasks = {
-            partition: task for topic in topics for partition, task in self._tasks(topic, survey)
+            partition: task
+            for topic in topics
+            for partition, task in self._tasks(topic, description)
         }
-        await self._leave_out_idle(tasks, survey)
-        registry = survey.registry
-        await self._copy({p: t for p, t in tasks.items() if t.topic.name == registry}, survey)
+        await self._leave_out_idle(tasks, description)
+        registry = description.registry
+        await self._copy({p: t for p, t in tasks.items() if t.topic.name == registry}, description)
         has_schemas = all(
             self._goes_on_after(f) or f.kind is Kind.DELETED
             for f in self._faults
             if f.topic == registry
         )
         if has_schemas:
-            await self._copy({p: t for p, t in tasks.items() if t.topic.name != registry}, survey)
-            survey = self._with_later_spans(survey)
+            await self._copy(
+                {p: t for p, t in tasks.items() if t.topic.name != registry}, description
+            )
+            description = self._with_later_spans(description)
             await self._target.finish(
-                self._with_safe_delay_topics(survey), self.positions, self._faults
+                self._with_safe_delay_topics(description), self.positions, self._faults
             )
         self.progress.stopped_topics = len(self.stopped)
         if not self._target.keeps_generations:
             self.progress.stopped_topics += unlisted
         copied, purges = self.progress.bytes - before, tuple(self._purges.values())
-        return CopyCycle(survey, self._faults, copied, has_schemas, purges)
+        return CopyCycle(description, self._faults, copied, has_schemas, purges)
 
     def _goes_on_after(self, fault: Fault) -> bool:
         """A backup has all records in spite of lost tombstones, whereas a mirror stops at them."""
         is_slow_copy = fault.kind is Kind.TOMBSTONES and self._target.keeps_generations
         return fault.is_copied_anew or is_slow_copy
 
-    def _with_later_spans(self, survey: Survey) -> Survey:
+    def _with_later_spans(self, description: ClusterDescription) -> ClusterDescription:
         topics = [
             replace(topic, partitions=[self._later_spans.get(p, span) for p, span in topic.spans()])
-            for topic in survey.topics
+            for topic in description.topics
         ]
-        return replace(survey, topics=topics)
+        return replace(description, topics=topics)
 
-    def _with_safe_delay_topics(self, survey: Survey) -> Survey:
+    def _with_safe_delay_topics(self, description: ClusterDescription) -> ClusterDescription:
         """A record only counts as delivered if the copy of the delay topic's target has it."""
         lacking = {fault.topic for fault in self._faults if not fault.is_copied_anew}
         topics = [
             replace(topic, delay_states=[None] * len(topic.delay_states))
             if lacking & {topic.name, topic.delay_target}
             else topic
-            for topic in survey.topics
+            for topic in description.topics
         ]
-        return replace(survey, topics=topics)
+        return replace(description, topics=topics)
 
-    async def _report_unlisted(self, survey: Survey) -> int:
+    async def _report_unlisted(self, description: ClusterDescription) -> int:
         """Report the topics that cannot be read, or no longer, and return their number."""
-        listed = {*[topic.name for topic in survey.topics], *survey.left_out, *survey.unreadable}
+        listed = {
+            *[topic.name for topic in description.topics],
+            *description.left_out,
+            *description.unreadable,
+        }
         unlisted = {*await self._target.held()} - listed
         causes = {}
         if not self._target.keeps_generations:
@@ -255,7 +264,7 @@ class Copier:
             causes = dict.fromkeys(sorted(unlisted), (Kind.DELETED, text))
         text = "this user may no longer describe it, so its copy stays as it was"
         causes |= dict.fromkeys(await self._source.hidden(unlisted), (Kind.HIDDEN, text))
-        causes |= dict.fromkeys(survey.unreadable, (Kind.HIDDEN, UNREADABLE))
+        causes |= dict.fromkeys(description.unreadable, (Kind.HIDDEN, UNREADABLE))
         self._faults += [
             Fault(kind=kind, topic=name, partition=None, start=0, end=-1, text=text)
             for name, (kind, text) in causes.items()
@@ -263,7 +272,9 @@ class Copier:
         self.progress.faults += len(causes)
         return len(causes)
 
-    def _tasks(self, topic: Topic, survey: Survey) -> list[tuple[SourcePartition, Task]]:
+    def _tasks(
+        self, topic: Topic, description: ClusterDescription
+    ) -> list[tuple[SourcePartition, Task]]:
         tasks = []
         for topic_partition, span in topic.spans():
             known = self.positions.get(topic_partition)
@@ -283,7 +294,9 @@ class Copier:
             )
         return tasks
 
-    async def _leave_out_idle(self, tasks: dict[SourcePartition, Task], survey: Survey) -> None:
+    async def _leave_out_idle(
+        self, tasks: dict[SourcePartition, Task], description: ClusterDescription
+    ) -> None:
         """A log that ends where its copy does may still have gone back and grown again."""
         known = {partition: task for partition, task in tasks.items() if not task.is_new}
         await self._check(known, tasks)
@@ -294,7 +307,7 @@ class Copier:
                 text = f"the source has {offsets_text(task.start, task.reading.first)} again"
                 self._taken(partition, Cause(Kind.TRUNCATED, task.reading.offset, -1, text), tasks)
             elif task.reading.offset == task.end:
-                self._caught_up(partition, survey)
+                self._caught_up(partition, description)
                 del tasks[partition]
 
     async def _check(
@@ -310,22 +323,26 @@ class Copier:
             else:
                 tasks[partition].reading = self.positions[partition] = found
 
-    def _caught_up(self, partition: SourcePartition, survey: Survey) -> None:
+    def _caught_up(self, partition: SourcePartition, description: ClusterDescription) -> None:
         position = self.positions[partition]
         self.positions[partition] = position._replace(
-            since_ms=max(position.since_ms, survey.taken_ms)
+            since_ms=max(position.since_ms, description.taken_ms)
         )
 
     # --- records
 
-    async def _copy(self, tasks: dict[SourcePartition, Task], survey: Survey) -> None:
+    async def _copy(
+        self, tasks: dict[SourcePartition, Task], description: ClusterDescription
+    ) -> None:
         """The two halves of the partitions do not wait for each other, so the target has work from
         one while the other waits for its last sync, or checks what it has read."""
         listed = list(tasks.items())
         one, other = dict(listed[::2]), dict(listed[1::2])
-        await self._both(self._copy_half(one, survey), self._copy_half(other, survey))
+        await self._both(self._copy_half(one, description), self._copy_half(other, description))
 
-    async def _copy_half(self, tasks: dict[SourcePartition, Task], survey: Survey) -> None:
+    async def _copy_half(
+        self, tasks: dict[SourcePartition, Task], description: ClusterDescription
+    ) -> None:
         """Write the chunks of one read while the next read is under way."""
         chunks: dict[SourcePartition, Chunk] = {}
         moved_s = self._network.now_s()
@@ -335,7 +352,7 @@ class Copier:
             await self._check({p: t for p, t in chosen.items() if p not in chunks}, tasks)
             reading = self._read({p: t for p, t in chosen.items() if p in tasks})
             read, failed = await self._both(reading, self._write(chunks, tasks))
-            self._written(chunks, failed, tasks, survey)
+            self._written(chunks, failed, tasks, description)
             is_idle = not chunks and not read
             chunks = {
                 partition: chunk
@@ -388,7 +405,7 @@ class Copier:
         chunks: Mapping[SourcePartition, Chunk],
         failed: Mapping[SourcePartition, Cause],
         tasks: dict[SourcePartition, Task],
-        survey: Survey,
+        description: ClusterDescription,
     ) -> None:
         for topic_partition, chunk in chunks.items():
             task = tasks[topic_partition]
@@ -405,7 +422,7 @@ class Copier:
                 0, task.end - chunk.end
             )
             if chunk.end >= task.end:
-                self._caught_up(topic_partition, survey)
+                self._caught_up(topic_partition, description)
                 del tasks[topic_partition]
 
     def _taken(

@@ -12,7 +12,7 @@ from typing import Final, Generic, NamedTuple, TypeVar
 from msgspec import json
 
 from metadata.cluster.access_rules import Operation, ResourceType
-from partitions.copy.model import Quota, Rule, Subject, Survey, User
+from partitions.copy.model import ClusterDescription, Quota, Rule, Subject, User
 
 T_co = TypeVar("T_co", covariant=True)
 
@@ -81,14 +81,16 @@ def of_users(users: Iterable[User]) -> dict[str, Entry[User]]:
     }
 
 
-def of_survey(survey: Survey) -> dict[Subject, Mapping[str, Entry[object]]]:
+def of_description(description: ClusterDescription) -> dict[Subject, Mapping[str, Entry[object]]]:
     """Return all entries of a cluster."""
     return {
-        Subject.SETTING: of_settings({"": survey.settings}),
-        Subject.GROUP_SETTING: of_settings({each.name: each.settings for each in survey.groups}),
-        Subject.USER: of_users(survey.users),
-        Subject.QUOTA: of_quotas(survey.quotas),
-        Subject.RULE: of_rules(survey.rules),
+        Subject.SETTING: of_settings({"": description.settings}),
+        Subject.GROUP_SETTING: of_settings(
+            {each.name: each.settings for each in description.groups}
+        ),
+        Subject.USER: of_users(description.users),
+        Subject.QUOTA: of_quotas(description.quotas),
+        Subject.RULE: of_rules(description.rules),
     }
 
 

@@ -14,7 +14,8 @@ from metadata.settings.delays import DELAY_TARGET
 T = TypeVar("T")
 
 SCHEMAS: Final = "_schemas"
-"""The usual name of the schema registry's topic. `Survey.registry` has the actual one."""
+"""The usual name of the schema registry's topic. `ClusterDescription.registry` has the actual
+one."""
 JOURNAL: Final = "__mirror_journal"
 """In this topic of their target, mirrors record what they have made. It is never copied."""
 UNREADABLE: Final = "it is not copied, because this user lacks DESCRIBE_CONFIGS on it"
@@ -131,7 +132,7 @@ class Topic(Struct, frozen=True, kw_only=True):
 
     @property
     def may_repeat(self) -> bool:
-        """Was this delay topic delivering while it was surveyed?"""
+        """Was this delay topic delivering while it was described?"""
         return any(state and state.may_repeat for state in self.delay_states)
 
     @property
@@ -218,7 +219,7 @@ class User(Struct, frozen=True):
     server_key: bytes
 
 
-class Survey(Struct, frozen=True, kw_only=True):
+class ClusterDescription(Struct, frozen=True, kw_only=True):
     """All that a source has at one time, except the records."""
 
     cluster_id: str
@@ -364,7 +365,7 @@ def offsets_text(start: int, end: int) -> str:
 class Source(Protocol):
     """What is copied. Its methods raise ClientError and CopyError."""
 
-    async def survey(self) -> Survey:
+    async def describe(self) -> ClusterDescription:
         """What there is now."""
 
     async def hidden(self, names: Collection[str]) -> list[str]:
@@ -391,7 +392,7 @@ class Target(Protocol):
     """A partition that cannot be continued can be copied anew, beside the copy so far."""
 
     async def begin(
-        self, survey: Survey, positions: dict[SourcePartition, Position]
+        self, description: ClusterDescription, positions: dict[SourcePartition, Position]
     ) -> Mapping[str, Cause]:
         """Prepare for the topics, and put into `positions` what is there and not yet known.
         Returns why topics cannot be written, by their ids."""
@@ -408,6 +409,9 @@ class Target(Protocol):
         """Make chunks durable that begin at these positions. Returns why some are not."""
 
     async def finish(
-        self, survey: Survey, positions: Mapping[SourcePartition, Position], faults: list[Fault]
+        self,
+        description: ClusterDescription,
+        positions: Mapping[SourcePartition, Position],
+        faults: list[Fault],
     ) -> None:
         """The records up to `positions` are written: write all else."""

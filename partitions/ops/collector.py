@@ -1,4 +1,4 @@
-"""The rows of all metrics, by section: a function per section turns the survey into rows."""
+"""The rows of all metrics, by section: a function per section turns the totals into rows."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from partitions.ops import (
 )
 from partitions.ops.exported_metrics import KAFKA_QUOTAS, SECTIONS, THROTTLES_MAX
 from partitions.ops.health import readiness
-from partitions.ops.sources import ReplicaStatistics, Sources, Survey, survey
+from partitions.ops.sources import PartitionTotals, ReplicaStatistics, Sources, scan_partitions
 from partitions.security.quotas import Throttle
 from raftlog.metrics import process
 from raftlog.metrics.exposition import Row, Rows, Table, one, pieces
@@ -51,10 +51,14 @@ def scrape(sources: Sources, *, openmetrics: bool) -> Iterator[bytes]:
 
 def collect(sources: Sources) -> Iterator[Rows | None]:
     """Every metric's rows; None where other tasks may run."""
-    seen, seen_groups, shares = Survey(), groups.GroupSurvey(), share_groups.ShareSurvey()
-    yield from survey(sources, seen)
-    yield from groups.survey_groups(sources, seen_groups)
-    yield from share_groups.survey_share_groups(sources, shares)
+    seen, seen_groups, shares = (
+        PartitionTotals(),
+        groups.GroupTotals(),
+        share_groups.ShareGroupTotals(),
+    )
+    yield from scan_partitions(sources, seen)
+    yield from groups.scan_groups(sources, seen_groups)
+    yield from share_groups.scan_share_groups(sources, shares)
     yield from _requests(sources)
     yield from _throttles(sources)
     yield from _front(sources)
@@ -191,7 +195,7 @@ def _certificates(sources: Sources) -> Iterator[Rows]:
     yield Rows("quorate_truststore_expiry_timestamp_seconds", lambda: trusted)
 
 
-def _traffic(seen: Survey) -> Iterator[Rows]:
+def _traffic(seen: PartitionTotals) -> Iterator[Rows]:
     def by_topic(counter: str) -> list[Row]:
         return [((topic,), getattr(t, counter)) for topic, t in seen.topics.items()]
 
@@ -213,7 +217,7 @@ def _traffic(seen: Survey) -> Iterator[Rows]:
         )
 
 
-def _counts(sources: Sources, seen: Survey) -> Iterator[Rows]:
+def _counts(sources: Sources, seen: PartitionTotals) -> Iterator[Rows]:
     yield one("quorate_partitions", seen.held + len(sources.manager.offline))
     yield one("quorate_partitions_size_bytes", seen.size)
     yield one("quorate_partitions_led", seen.led)
@@ -232,7 +236,7 @@ def _of_copies(name: str, copies: list[ReplicaStatistics], value: str) -> Rows:
     )
 
 
-def _copies(seen: Survey) -> Iterator[Rows]:
+def _copies(seen: PartitionTotals) -> Iterator[Rows]:
     for name, value in (
         ("quorate_partition_leader", "leads"),
         ("quorate_partition_leader_epoch", "epoch"),
@@ -246,7 +250,7 @@ def _copies(seen: Survey) -> Iterator[Rows]:
         yield _of_copies(name, seen.copies, value)
 
 
-def _led(sources: Sources, seen: Survey) -> Iterator[Rows]:
+def _led(sources: Sources, seen: PartitionTotals) -> Iterator[Rows]:
     led = [copy for copy in seen.copies if copy.leads]
     yield Rows(
         "quorate_replica_lag_entries",

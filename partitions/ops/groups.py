@@ -46,7 +46,7 @@ class Position(NamedTuple):
 
 
 @dataclass
-class GroupSurvey:
+class GroupTotals:
     """The groups that this broker coordinates."""
 
     coordinators: dict[str, int] = field(default_factory=dict)
@@ -120,7 +120,7 @@ def raft_group(topic: Topic | None, partition: int) -> int | None:
     return topic.partitions[partition].group if topic is not None and exists else None
 
 
-def survey_groups(sources: Sources, into: GroupSurvey) -> Iterator[None]:
+def scan_groups(sources: Sources, into: GroupTotals) -> Iterator[None]:
     """Read every coordinator here; yields where other tasks may run."""
     by_state = sources.groups.by_state()
     into.coordinators = {s.value: len(c) for s, c in by_state.items() if s is not State.CLOSED}
@@ -145,7 +145,7 @@ def _read_offsets(
     sources: Sources,
     first: list[tuple[str, Coordinator]],
     coordinators: list[Coordinator],
-    into: GroupSurvey,
+    into: GroupTotals,
 ) -> Iterator[None]:
     """Yields after each group and each offset. The groups with rows come first, by name."""
     others = ((g, each) for each in coordinators for g in each.ids() if g not in into.members)
@@ -175,7 +175,7 @@ def _read_offsets(
         yield
 
 
-def _count_states(coordinator: Coordinator, into: GroupSurvey) -> Iterator[None]:
+def _count_states(coordinator: Coordinator, into: GroupTotals) -> Iterator[None]:
     for some in slices(list(coordinator.groups.values()), PAUSE_EVERY):
         for group in some:
             if group.name in into.states and not group.gone:
@@ -187,7 +187,7 @@ def _by_name(found: tuple[str, Coordinator]) -> str:
     return found[0]
 
 
-def rows(seen: GroupSurvey) -> Iterator[Rows]:
+def rows(seen: GroupTotals) -> Iterator[Rows]:
     """The section's rows."""
     states = [((state,), count) for state, count in seen.coordinators.items()]
     yield Rows("quorate_group_coordinators", lambda: states)
@@ -206,7 +206,7 @@ def _by_group(values: dict[str, int]) -> list[Row]:
     return [((group,), value) for group, value in values.items()]
 
 
-def _by_protocol(seen: GroupSurvey) -> list[Row]:
+def _by_protocol(seen: GroupTotals) -> list[Row]:
     assigned = {kind: counts.total() for kind, counts in seen.states.items()}
     classic = max(0, seen.groups - sum(assigned.values()))
     return [((kind,), count) for kind, count in {"classic": classic, **assigned}.items()]
@@ -216,7 +216,7 @@ def _by_state(counts: Counter[str]) -> list[Row]:
     return [((state,), count) for state, count in sorted(counts.items())]
 
 
-def _of(seen: GroupSurvey, name: str, value: Callable[[Position], int | None]) -> Rows:
+def _of(seen: GroupTotals, name: str, value: Callable[[Position], int | None]) -> Rows:
     def make() -> Iterator[Row]:
         for each in seen.positions:
             found = value(each)

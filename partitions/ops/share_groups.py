@@ -36,7 +36,7 @@ Windows = dict[tuple[str, str, str], Window]
 
 
 @dataclass
-class ShareSurvey:
+class ShareGroupTotals:
     """Each at most PARTITIONS_MAX."""
 
     lags: dict[tuple[str, str, str], int] = field(default_factory=dict)
@@ -56,7 +56,7 @@ def find_partitions(sources: Sources, into: set[int]) -> Iterator[None]:
         yield
 
 
-def survey_share_groups(sources: Sources, into: ShareSurvey) -> Iterator[None]:
+def scan_share_groups(sources: Sources, into: ShareGroupTotals) -> Iterator[None]:
     """Read all states; yields where other tasks may run."""
     first: list[tuple[ShareKey, int, int]] = []
     total = 0
@@ -80,10 +80,10 @@ def survey_share_groups(sources: Sources, into: ShareSurvey) -> Iterator[None]:
             into.lags[key.group_id, topic.name, str(key.partition)] = max(0, end - offset)
     yield
     into.left_out = total - len(first) + max(0, len(sources.share_groups) - PARTITIONS_MAX)
-    yield from _survey_led(sources, into)
+    yield from _scan_led(sources, into)
 
 
-def _survey_led(sources: Sources, into: ShareSurvey) -> Iterator[None]:
+def _scan_led(sources: Sources, into: ShareGroupTotals) -> Iterator[None]:
     led = nsmallest(PARTITIONS_MAX, sources.share_groups, key=lambda each: each.key)
     now_us = sources.share_groups.reactor.now_us()
     for number, each in enumerate(led):
@@ -99,7 +99,7 @@ def _survey_led(sources: Sources, into: ShareSurvey) -> Iterator[None]:
             into.backoffs[key.group_id, topic.name, str(key.partition)] = rests.in_backoff(now_us)
 
 
-def rows(seen: ShareSurvey, traffic: GroupTraffic) -> Iterator[Rows]:
+def rows(seen: ShareGroupTotals, traffic: GroupTraffic) -> Iterator[Rows]:
     """The section's rows."""
     yield Rows("quorate_share_group_lag", seen.lags.items)
     yield Rows("quorate_share_group_backoff_records", seen.backoffs.items)

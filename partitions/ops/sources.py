@@ -1,4 +1,4 @@
-"""The objects that a scrape reads, and its survey of all partitions."""
+"""The objects that a scrape reads, and its scan of all partitions."""
 
 from __future__ import annotations
 
@@ -126,7 +126,7 @@ class ReplicaStatistics(NamedTuple):
 
 
 @dataclass
-class Survey:
+class PartitionTotals:
     """The state of all replicas here."""
 
     copies: list[ReplicaStatistics] = field(default_factory=list)
@@ -143,7 +143,7 @@ class Survey:
     left_out: dict[str, int] = field(default_factory=lambda: {"partitions": 0, "topics": 0})
 
 
-def survey(sources: Sources, into: Survey) -> Iterator[None]:
+def scan_partitions(sources: Sources, into: PartitionTotals) -> Iterator[None]:
     """Read the state of every replica; yields where other tasks may run."""
     into.total.add(sources.manager.former_traffic)
     skipped: set[str] = set()

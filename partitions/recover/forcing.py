@@ -11,7 +11,7 @@ from metadata.store.snapshots import RECOVERED
 from partitions.recover import audit
 from partitions.recover.copies import Copy, Opened, opened
 from partitions.recover.object_store import NO_BUCKET, Bucket
-from partitions.recover.salvage import Rebuild, Salvage, remains_of, set_aside, survey
+from partitions.recover.salvage import Rebuild, Salvage, assess, remains_of, set_aside
 from partitions.recover.store import NO_COPY, recovered_state, replace_log
 from partitions.replicas.creation import PARTITIONS_DIRECTORY, Creation
 from raftlog.addresses import split
@@ -75,7 +75,7 @@ def plan_salvages(
             known = found.known[copy.group]
             try:
                 remains = remains_of(overlay, found.wal, copy, known)
-                salvages.append(survey(remains, copy, known, bucket))
+                salvages.append(assess(remains, copy, known, bucket))
             except Misconfigured as error:
                 raise Misconfigured(f"{copy.name}: {error}") from error
     finally:

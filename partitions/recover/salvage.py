@@ -110,7 +110,7 @@ def _originals(group: int, known: RecoveredGroup) -> str:
     return f"{PARTITIONS_DIRECTORY}/damaged-{name}-term{known.hard_state.term}"
 
 
-def survey(remains: Remains, copy: Copy, known: RecoveredGroup, bucket: Bucket) -> Salvage:
+def assess(remains: Remains, copy: Copy, known: RecoveredGroup, bucket: Bucket) -> Salvage:
     """Read everything, and change nothing. Raises Misconfigured if it must not be salvaged."""
     start, markers = remains.manifest.meta.position, LostMarkers(remains)
     term, end = start.term, start.offset
@@ -177,7 +177,7 @@ class Rebuild:
 
     def run(self, me: ReplicaId, term: int) -> Checkpoint:
         """The log is durable then, and ends with an entry of `term`. Raises Misconfigured if more
-        is lost than the survey has named."""
+        is lost than `assess` has named."""
         fs, manifest, alone = self._fs, self._remains.manifest, Configuration((me,))
         fs.mkdir(self._path)
         segments = tuple([self._compacted(each) for each in manifest.segments])

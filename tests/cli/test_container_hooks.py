@@ -9,9 +9,9 @@ import pytest
 import trio
 import trio.testing
 
+from cli.container.discovery import PAUSE_S, Discovery
 from cli.container.kubernetes import node_label
 from cli.container.stopping import ALIVE_S, SILENCES_MAX, wait_until_spared
-from cli.container.survey import PAUSE_S, Survey
 from partitions.ops.stopping import as_json, ticket_of
 from partitions.replicas.redundancy import Cause, Risk
 from partitions.tools.errors import PreconditionFailed
@@ -71,12 +71,12 @@ def test_a_hook_reserves_and_a_question_does_not(quorate, monkeypatch, tmp_path,
     monkeypatch.setenv("QUORATE_LOG_DIRS", str(tmp_path))
     asked = []
 
-    async def own(survey: Survey, path: str) -> bytes:
+    async def own(discovery: Discovery, path: str) -> bytes:
         if (ticket := ticket_of(path)) is not None:
             asked.append(broker_finds(tmp_path, ticket))
         return YES
 
-    monkeypatch.setattr(Survey, "own", own)
+    monkeypatch.setattr(Discovery, "own", own)
     assert quorate("container", "can-stop", *options.split()).code == 0
     assert asked == ([True] if reserves else [])
 

@@ -8,7 +8,7 @@ import pytest
 
 from cli.copying.objects import BACKUP_INPUTS, Location, open_objects
 from cli.exits import ExitCode
-from partitions.copy.cluster.survey import HIDDEN_TOPICS
+from partitions.copy.cluster.describing import HIDDEN_TOPICS
 from partitions.object_stores import cloud, cloud_errors
 from partitions.tools.errors import Invalid, PreconditionFailed
 from tests.partitions.copy.kit import Site

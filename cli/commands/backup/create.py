@@ -96,7 +96,7 @@ def create(
     cannot be copied, it exits with 1 and makes no recovery point.
     """
     from cli.copying import backups, running
-    from partitions.copy.cluster.survey import HIDDEN_TOPICS
+    from partitions.copy.cluster.describing import HIDDEN_TOPICS
     from partitions.copy.model import Selection
 
     if not follow and (metrics is not None or is_given("lag_s")):

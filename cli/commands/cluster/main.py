@@ -195,17 +195,17 @@ def upgrade(dry_run: bool, output: str, target: Target) -> None:
 
 def _summary(target: Target) -> dict[str, Any]:
     """What all brokers say. Fails if none responds."""
+    from partitions.tools.admin.broker_views import ask_brokers, require_view
     from partitions.tools.admin.connecting import complete, connected
     from partitions.tools.admin.health import UNAVAILABLE, summarize, verdict
-    from partitions.tools.admin.survey import require_view, survey
 
     with connected(target) as client:
         now_s = client.network.now_s
         began_s = now_s()
         while True:
-            # A silent broker delays the survey, and the answers of the others are old by then.
+            # A silent broker delays the result, and the answers of the others are old by then.
             asked_s = now_s()
-            found = complete(survey(client))
+            found = complete(ask_brokers(client))
             require_view(found)
             summary = summarize(found)
             may_elect = asked_s < began_s + min(ELECTION_S, client.timeout_s)

@@ -15,7 +15,7 @@ from cli.servers.console.health import Watch
 from cli.servers.web.logins import User
 from partitions import wire
 from partitions.client import NO_RETRY, Address, Client, ClientError, Failure, Network, Retry
-from partitions.tools.admin.survey import ASK_S, View
+from partitions.tools.admin.broker_views import ASK_S, View
 from partitions.tools.target import Target, step_s
 
 T = TypeVar("T")

@@ -20,8 +20,8 @@ from metadata.cluster.access_rules import Operation
 from partitions import wire
 from partitions.client import Address, Client, ClientError, Failure
 from partitions.errors import ErrorCode
-from partitions.tools.admin import cluster_description, health, survey
-from partitions.tools.admin.survey import View
+from partitions.tools.admin import broker_views, cluster_description, health
+from partitions.tools.admin.broker_views import View
 
 Partition = wire.metadata.MetadataResponsePartition
 
@@ -169,7 +169,7 @@ class Watch:
         rights = self._rights = await _rights(self.client, address)
         probe.is_greeted = True
         if Operation.DESCRIBE in rights:
-            return await survey.view_of(self.client, address)
+            return await broker_views.view_of(self.client, address)
         # The other questions would only be refused, and fill the audit log.
         answer = await cluster_description.metadata(self.client, address)
         listed = {each.node_id: Address(each.host, each.port) for each in answer.brokers}

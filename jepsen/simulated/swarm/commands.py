@@ -18,7 +18,7 @@ from partitions.testing.command import Killed, SimCommand
 from partitions.testing.copies import SETTLE_US, Violation, settle
 from partitions.testing.network import US
 from partitions.tools import errors
-from partitions.tools.admin import health, survey
+from partitions.tools.admin import broker_views, health
 from partitions.tools.admin.queues.lookup import Queue
 from partitions.tools.admin.queues.replay import Replay
 from partitions.tools.admin.reassignments import moving, pending_operations
@@ -44,9 +44,9 @@ async def attempt(
 async def complaints(cluster: SimCluster) -> list[str]:
     """Why the cluster's health is not `ok`."""
     command = SimCommand(cluster)
-    found = await survey.survey(command.client(cluster))
+    found = await broker_views.ask_brokers(command.client(cluster))
     await command.kill()
-    if not any(isinstance(view, survey.View) for view in found.values()):
+    if not any(isinstance(view, broker_views.View) for view in found.values()):
         return ["no broker responds"]
     summary = health.summarize(found)
     verdict = health.verdict(summary)

@@ -16,7 +16,7 @@ from metadata.cluster.access_rules import Operation, ResourceType
 from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
 from partitions import wire
 from partitions.client import CONTROLLER, Client, ClientError, delays, users
-from partitions.copy.cluster import survey
+from partitions.copy.cluster import describing
 from partitions.records import Record, build_batch
 from partitions.testing.cluster import SimCluster
 
@@ -72,7 +72,7 @@ async def _revoke(client: Client, name: str) -> None:
 
 async def compare_access(source: Client, target: Client, findings: Findings) -> None:
     """Both clusters must have the same users and rules."""
-    for read in (users.export_credentials, survey.rules):
+    for read in (users.export_credentials, describing.rules):
         old, new = {*await read(source)}, {*await read(target)}
         findings.checked["copied users and rules"] += len(old)
         if old != new:

@@ -21,7 +21,7 @@ from metadata.cluster.access_rules import (
 from partitions import wire
 from partitions.client import CONTROLLER, Client, TopicPartition, configs, users
 from partitions.client.groups import progress, resets
-from partitions.copy.cluster import survey
+from partitions.copy.cluster import describing
 from partitions.testing.client import SimClient
 from partitions.testing.reading import bounds
 
@@ -95,11 +95,11 @@ async def state_of(client: Client, topics: Collection[str], read: str, group: st
     """Return all that the clients of these topics depend on, by names for the verdict. `group`
     reads the topic `read`, whose records no retention removes."""
     found: State = {f"user {each.user}": each for each in await users.export_credentials(client)}
-    found |= {f"quota {q.name} of {q.entity}": q.value for q in await survey.quotas(client)}
-    found["the cluster's settings"] = await survey.cluster_settings(client)
+    found |= {f"quota {q.name} of {q.entity}": q.value for q in await describing.quotas(client)}
+    found["the cluster's settings"] = await describing.cluster_settings(client)
     found[f"group {group}"] = await progress.positions(client, group)
     found[f"the records of {read}"] = await bounds(client, read)
-    described = await survey.described(client, configs.ResourceType.TOPIC, topics)
+    described = await describing.described(client, configs.ResourceType.TOPIC, topics)
     for name in topics:
         found[f"the settings of {name}"] = {key: e.value for key, e in described[name].items()}
         request = wire.describe_acls.DescribeAclsRequest(

@@ -94,7 +94,7 @@ class Moves:
         self._copying: set[TopicAndPartition] = set()
         self._own_copying: set[TopicAndPartition] = set()
         """Moves through Kafka's API are not among these, so that they delay no repair."""
-        self._survey_moves()
+        self._assess_moves()
         self._repair_all()
         for node in self._filling:
             self._make_space(node)
@@ -165,7 +165,7 @@ class Moves:
             return list(nodes_of(partition.adding))
         return [node for node in nodes_of(partition.replicas) if node not in led.voters]
 
-    def _survey_moves(self) -> None:
+    def _assess_moves(self) -> None:
         situation = self._situation
         copied = {node: dict(report.arriving) for node, report in situation.reports.items()}
         for topic_partition, partition in self.partitions.items():
@@ -304,7 +304,7 @@ class Moves:
                 self.lacking[node].setdefault(partition.group, size)
 
     def _move_unasked(self, partition: TopicAndPartition, nodes: Nodes) -> None:
-        """Mark the move as automatic by a operation, so that its destination can be replaced. A
+        """Mark the move as automatic by an operation, so that its destination can be replaced. A
         controller of an earlier release would not end that operation."""
         self._assign(partition, nodes)
         is_copied = set(nodes) != set(nodes_of(self.partitions[partition].replicas))
@@ -384,7 +384,7 @@ class Moves:
     def _delete_damaged(
         self, topic_partition: TopicAndPartition, partition: Partition, damaged: set[int]
     ) -> None:
-        """Assign the partition to its other voters for now, and leave the rest as a operation."""
+        """Assign the partition to its other voters for now, and leave the rest as an operation."""
         led = self._situation.led.get(partition.group)
         if led is None:
             self.problems[topic_partition] = Problem(

@@ -60,9 +60,9 @@ class Accidents:
 
     async def of_cluster(self) -> list[Sign]:
         """Name the topics that the backup has, and that a restore of everything leaves out."""
-        survey, signs = self._point.survey, []
-        own = [topic for topic in survey.topics if topic.name != survey.registry]
-        present = {topic.name for topic in survey.topics}
+        description, signs = self._point.description, []
+        own = [topic for topic in description.topics if topic.name != description.registry]
+        present = {topic.name for topic in description.topics}
         others = [each for each in self._deleted if not each.is_kept]
         kept = {each.name: each.last_point for each in self._deleted if each.is_kept}
         if kept:
@@ -91,9 +91,9 @@ class Accidents:
             left_out = {each.id for each in self._deleted if each.is_left_out}
             if before.copies.keys() & {*left_out, *[topic.id for topic in own]}:
                 break
-            had = [t for t in before.survey.topics if t.name != before.survey.registry]
+            had = [t for t in before.description.topics if t.name != before.description.registry]
             if lost := sum(map(offsets_of, had)):
-                when = iso(before.survey.taken_ms)
+                when = iso(before.description.taken_ms)
                 text = f"the cluster has lost all its topics: --time {when} restores them"
                 is_back = present.issuperset([topic.name for topic in had])
                 signs.append(Sign(text, not is_back or sum(map(offsets_of, own)) < lost))
@@ -102,7 +102,7 @@ class Accidents:
     async def of_topics(self, ids: set[str], *, all_records: bool) -> list[Sign]:
         """Name those of these topics that were made anew, emptied or truncated."""
         point, signs = self._point, list[Sign]()
-        by_id = {topic.id: topic for topic in point.survey.topics if topic.id in ids}
+        by_id = {topic.id: topic for topic in point.description.topics if topic.id in ids}
         by_name = {topic.name: topic for topic in by_id.values()}
         for gone in self._deleted:
             if gone.name in by_name and (before := await self._earlier(gone.last_point)):
@@ -118,7 +118,7 @@ class Accidents:
     async def _of_setback(self, topic: Topic, setback: Setback) -> list[Sign]:
         if (before := await self._earlier(setback.last_point)) is None:
             return []
-        when = iso(before.survey.taken_ms)
+        when = iso(before.description.taken_ms)
         text = f"after {when}, and has lost {setback.offsets} offsets: --time {when}"
         is_grave = offsets_of(topic) < setback.offsets
         if setback.is_truncation:
@@ -139,13 +139,13 @@ class Accidents:
             age_ms = int(old.effective.get("retention.ms", -1))
             segments = await self._repository.segments(layout.folder_of(partition, copy.generation))
             latest_ms = max((e.latest_ms for e in segments if e.start < span.end), default=-1)
-            if age_ms < 0 or latest_ms + age_ms > self._point.survey.taken_ms:
+            if age_ms < 0 or latest_ms + age_ms > self._point.description.taken_ms:
                 return False
         return True
 
     def _is_purged(self, topic: Topic) -> bool:
         offsets: dict[int, list[int]] = {}
-        for group in self._point.survey.groups:
+        for group in self._point.description.groups:
             for each in group.offsets:
                 if each.topic_id == topic.id:
                     offsets.setdefault(each.partition, []).append(each.offset)
@@ -157,8 +157,10 @@ class Accidents:
 
 
 def _made_anew(topic: Topic, former_id: str, before: Point) -> Iterator[Sign]:
-    if lost := sum([offsets_of(each) for each in before.survey.topics if each.id == former_id]):
-        when = iso(before.survey.taken_ms)
+    if lost := sum(
+        [offsets_of(each) for each in before.description.topics if each.id == former_id]
+    ):
+        when = iso(before.description.taken_ms)
         text = (
             f"{topic.name} was deleted after {when} with {lost} offsets, and made anew: "
             f"--time {when} or --topic {former_id}=NEW restores the former one"

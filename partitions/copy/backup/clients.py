@@ -10,7 +10,7 @@ from partitions.client import Client, ClientError, TopicPartition, results
 from partitions.client.groups import descriptions
 from partitions.copy.backup.accidents import some_of
 from partitions.copy.backup.plan import RestorePlan
-from partitions.copy.cluster import copy_states, delay_topics, survey
+from partitions.copy.cluster import copy_states, delay_topics, describing
 from partitions.copy.cluster.groups import positions_of
 from partitions.copy.model import Group, Refused, Topic, pages
 from partitions.errors import ErrorCode
@@ -27,10 +27,10 @@ async def groups_to_restore(
     A group with members takes no offsets. So this raises Refused if they would read a topic that is
     restored, because they would repeat what the group has done. `present` are the topics that an
     interrupted restore has made."""
-    topics = {topic.id: topic for topic in plan.survey.topics}
-    live = await _with_members(client, [g.name for g in plan.survey.groups if g.offsets])
+    topics = {topic.id: topic for topic in plan.description.topics}
+    live = await _with_members(client, [g.name for g in plan.description.groups if g.offsets])
     groups, obstacles = [], dict[str, set[str]]()
-    for group in plan.survey.groups:
+    for group in plan.description.groups:
         if group.name not in live:
             groups.append(group)
             continue
@@ -91,7 +91,7 @@ def _would_read(group: descriptions.Group, name: str, is_renamed: bool, matching
 
 
 def delay_topics_left_unbound(
-    topics: list[Topic], present: Mapping[str, survey.Entries]
+    topics: list[Topic], present: Mapping[str, describing.Entries]
 ) -> list[str]:
     """Return a sentence for each of the cluster's own delay topics whose target is among these
     topics. It stays bound to the id of the deleted one."""
@@ -99,6 +99,6 @@ def delay_topics_left_unbound(
     return [
         delay_topics.unbound_text(name, target, "its target was deleted, and is a new topic now")
         for name, entries in sorted(present.items())
-        if (target := survey.delay_target(entries)) in names and name not in names
+        if (target := describing.delay_target(entries)) in names and name not in names
         if not copy_states.text_in(entries)
     ]

@@ -81,7 +81,7 @@ class BackupCycles:
 
     async def claim(self, cluster_id: str) -> None:
         """Refuse the backup of another cluster. Of two that begin together, at most one goes on."""
-        owner = self.point.survey.cluster_id if self.point else self._cluster_id
+        owner = self.point.description.cluster_id if self.point else self._cluster_id
         if owner not in (None, cluster_id):
             raise Refused(
                 f"this URL has the backup of cluster {owner}, and this is cluster {cluster_id}: "

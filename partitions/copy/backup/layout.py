@@ -15,12 +15,12 @@ from msgspec.structs import replace
 
 from partitions.copy.model import (
     Chunk,
+    ClusterDescription,
     Damaged,
     Fault,
     Refused,
     SourcePartition,
     Span,
-    Survey,
     Topic,
 )
 from partitions.object_stores.seam import ObjectInfo
@@ -109,7 +109,7 @@ class Point(Struct, frozen=True, kw_only=True):
     """A recovery point: the whole source at one time."""
 
     version: int
-    survey: Survey
+    description: ClusterDescription = msgspec.field(name="survey")
     """Without users. A partition's offsets are those that the backup has."""
     copies: dict[str, list[Copy | None]]
     """By topic id and partition."""
@@ -122,7 +122,7 @@ class Point(Struct, frozen=True, kw_only=True):
 
     def partitions(self) -> Iterator[tuple[Topic, SourcePartition, Copy, Span]]:
         """Yield each partition of which it has a copy."""
-        for topic in self.survey.topics:
+        for topic in self.description.topics:
             for (topic_partition, span), copy in zip(
                 topic.spans(), self.copies[topic.id], strict=True
             ):
@@ -322,7 +322,9 @@ def decode(key: str, data: bytes, kind: type[T]) -> T:
 def encode_point(number: int, point: Point) -> tuple[str, bytes]:
     """Return the key and the content of a cycle's recovery point. Raises Refused."""
     data = encode(point)
-    key = f"{cycle_prefix(POINTS, number)}_{point.survey.taken_ms:015}_{checksum(data)}.json.gz"
+    key = (
+        f"{cycle_prefix(POINTS, number)}_{point.description.taken_ms:015}_{checksum(data)}.json.gz"
+    )
     if not is_point(key):
         raise Refused("no recovery point can have the time of this machine's clock")
     return key, data
@@ -331,12 +333,14 @@ def encode_point(number: int, point: Point) -> tuple[str, bytes]:
 def decode_point(key: str, data: bytes) -> Point:
     """Read a recovery point or its draft, and raise as `decode` does."""
     point = decode(key, data, Point)
-    for topic in point.survey.topics:
+    for topic in point.description.topics:
         has = [each is not None for each in point.copies.get(topic.id, ())]
         is_id = re.fullmatch("[0-9a-f]{32}", topic.id)
         if not is_id or has != [each is not None for each in topic.partitions]:
             raise Damaged(f"the recovery point {key} contradicts itself about {topic.name}")
     if point.version == 1:
-        denied = [each for each in point.survey.omitted if each.startswith(_DENIED_IN_VERSION_1)]
-        return replace(point, survey=replace(point.survey, denied=denied))
+        denied = [
+            each for each in point.description.omitted if each.startswith(_DENIED_IN_VERSION_1)
+        ]
+        return replace(point, description=replace(point.description, denied=denied))
     return point

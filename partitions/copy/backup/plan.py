@@ -18,10 +18,11 @@ from partitions.copy.backup.layout import Point, Segment
 from partitions.copy.backup.packed import Packed
 from partitions.copy.backup.repository import Repository, cover
 from partitions.copy.backup.source import absent, read_segment
-from partitions.copy.cluster.survey import cannot_be_exported
+from partitions.copy.cluster.describing import cannot_be_exported
 from partitions.copy.model import (
     DELIVERY_COUNTS,
     Cause,
+    ClusterDescription,
     Committed,
     Damaged,
     Group,
@@ -30,7 +31,6 @@ from partitions.copy.model import (
     Refused,
     SourcePartition,
     Span,
-    Survey,
     Topic,
     offsets_text,
 )
@@ -71,7 +71,7 @@ class RestorePlan:
 
     point: Point
     """The one whose settings, rules and files count."""
-    survey: Survey
+    description: ClusterDescription
     """With the new names, and the offsets to restore."""
     origins: dict[str, Origin] = field(default_factory=dict)
     """By topic id."""
@@ -93,11 +93,11 @@ async def make_plan(repository: Repository, keys: Packed[str], choice: Choice) -
     index, before, after = await _points(repository, keys, choice, skipped)
     point = before or after
     assert point is not None
-    plan = RestorePlan(point, point.survey, differences=skipped)
+    plan = RestorePlan(point, point.description, differences=skipped)
     if choice.time_ms is not None:
         plan.notices += _wrong_clocks(keys, index)
-        if after is None and choice.time_ms > point.survey.taken_ms:
-            plan.notices.append(f"the backup only reaches {iso(point.survey.taken_ms)}")
+        if after is None and choice.time_ms > point.description.taken_ms:
+            plan.notices.append(f"the backup only reaches {iso(point.description.taken_ms)}")
     present = _origins(before, after)
     chosen = (
         [
@@ -121,14 +121,14 @@ async def make_plan(repository: Repository, keys: Packed[str], choice: Choice) -
         topics.append(replace(topic, name=name or topic.name))
     _check(topics, plan, choice, is_early=before is None)
     groups = _groups(plan, topics, choice)
-    plan.survey = replace(point.survey, topics=topics, groups=groups)
-    if after is None and choice.time_ms != point.survey.taken_ms:
+    plan.description = replace(point.description, topics=topics, groups=groups)
+    if after is None and choice.time_ms != point.description.taken_ms:
         await _look_for_accidents(Accidents(repository, keys, index, point), plan, choice)
     if choice.topics:
-        plan.survey = replace(plan.survey, rules=[], quotas=[], settings={})
+        plan.description = replace(plan.description, rules=[], quotas=[], settings={})
     else:
         _name_omissions(plan)
-    plan.survey = replace(plan.survey, omitted=[], denied=[], unreadable=[])
+    plan.description = replace(plan.description, omitted=[], denied=[], unreadable=[])
     return plan
 
 
@@ -149,7 +149,7 @@ async def _points(
             damage.append(str(found))
     if (nearest := before or after) is None:
         raise Damaged(f"{damage[0]}, and no other recovery point can be read")
-    when = iso(nearest.survey.taken_ms)
+    when = iso(nearest.description.taken_ms)
     if damage and not choice.skips_damage:
         raise Damaged(
             f"{damage[0]}; the nearest intact recovery point is of {when}: restore it with "
@@ -179,26 +179,26 @@ async def _look_for_accidents(accidents: Accidents, plan: RestorePlan, choice: C
     plan.notices += [sign.text for sign in signs if not sign.is_difference]
     plan.differences += [sign.text for sign in signs if sign.is_difference]
     if grave:
-        as_it_is = f"--time {iso(plan.point.survey.taken_ms)} takes the newest state as it is"
-        if not _has_records(plan.survey.topics, plan):
+        as_it_is = f"--time {iso(plan.point.description.taken_ms)} takes the newest state as it is"
+        if not _has_records(plan.description.topics, plan):
             raise Refused(f"there would be no records, because {grave[0]}; {as_it_is}")
         plan.notices.append(as_it_is)
 
 
 def _has_records(topics: Iterable[Topic], plan: RestorePlan) -> bool:
-    return any(offsets_of(topic) for topic in topics if topic.name != plan.survey.registry)
+    return any(offsets_of(topic) for topic in topics if topic.name != plan.description.registry)
 
 
 def _name_omissions(plan: RestorePlan) -> None:
     """Name what the source had, and the recovery point has not. That is a difference if more
     rights or a passphrase would have saved it."""
-    survey, names = plan.survey, {topic.name for topic in plan.survey.topics}
+    description, names = plan.description, {topic.name for topic in plan.description.topics}
     absent_topics = [str(fault) for fault in plan.point.faults if fault.topic not in names]
-    for text in (*survey.omitted, *absent_topics):
+    for text in (*description.omitted, *absent_topics):
         said = plan.notices if cannot_be_exported(text) else plan.differences
         said.append(f"not in the backup: {text}")
-    if survey.left_out:
-        plan.notices.append(f"left out of the backup on request: {some_of(survey.left_out)}")
+    if description.left_out:
+        plan.notices.append(f"left out of the backup on request: {some_of(description.left_out)}")
 
 
 def _check(topics: list[Topic], plan: RestorePlan, choice: Choice, *, is_early: bool) -> None:
@@ -206,7 +206,7 @@ def _check(topics: list[Topic], plan: RestorePlan, choice: Choice, *, is_early: 
     if twice := [name for name in names if names.count(name) > 1] if choice.topics else []:
         raise Refused(f"two topics would be called {twice[0]}: give one another name")
     if is_early:
-        first = iso(plan.point.survey.taken_ms)
+        first = iso(plan.point.description.taken_ms)
         if not _has_records(topics, plan):
             raise Refused(f"the backup has no records of that time; it was first made at {first}")
         plan.notices.append(
@@ -217,9 +217,9 @@ def _check(topics: list[Topic], plan: RestorePlan, choice: Choice, *, is_early: 
 
 def _origins(before: Point | None, after: Point | None) -> list[Origin]:
     """Of a topic that was made anew between the two, the earlier one counts."""
-    later = {topic.id: topic for topic in after.survey.topics} if after else {}
+    later = {topic.id: topic for topic in after.description.topics} if after else {}
     found = {topic.name: Origin(topic, None, after) for topic in later.values()}
-    for topic in before.survey.topics if before else ():
+    for topic in before.description.topics if before else ():
         found[topic.name] = Origin(topic, before, after if topic.id in later else None)
     return [found[name] for name in sorted(found)]
 
@@ -245,9 +245,12 @@ async def _named(
                 repository, earlier, Choice(skips_damage=skips_damage), plan.differences
             )
             assert point is not None
-            when, why = iso(point.survey.taken_ms), "left out" if deleted.is_left_out else "deleted"
+            when, why = (
+                iso(point.description.taken_ms),
+                "left out" if deleted.is_left_out else "deleted",
+            )
             plan.notices.append(f"{deleted.name} was {why}; it is restored as of {when}")
-            for topic in point.survey.topics:
+            for topic in point.description.topics:
                 if topic.id == deleted.id:
                     return Origin(topic, point, None)
     raise Missing(f"the backup has no topic {wanted}: `quorate backup list --topics` shows them")
@@ -264,7 +267,7 @@ def copy_in(
         or not (copy := copies[topic_partition.partition])
     ):
         return None
-    (topic,) = [each for each in point.survey.topics if each.id == topic_partition.topic_id]
+    (topic,) = [each for each in point.description.topics if each.id == topic_partition.topic_id]
     span = topic.partitions[topic_partition.partition]
     return (copy, span) if span else None
 
@@ -290,7 +293,7 @@ async def _planned(
     if (
         origin.after is not None
         and topic.tombstones_ms is not None
-        and topic.name != plan.survey.registry
+        and topic.name != plan.description.registry
     ):
         plan.notices.append(
             f"{topic.name} is compacted: a value that was replaced before the backup saw it is "
@@ -409,7 +412,7 @@ def _groups(plan: RestorePlan, topics: list[Topic], choice: Choice) -> list[Grou
     found: dict[str, Group] = {}
     for point, ids in owned.values():
         names = {plan.origins[topic_id].topic.name for topic_id in ids}
-        for group in point.survey.groups:
+        for group in point.description.groups:
             own = [each for each in group.offsets if each.topic_id in ids]
             if own or group.name in names or not choice.topics:
                 known = found.get(group.name)

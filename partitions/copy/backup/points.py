@@ -10,11 +10,20 @@ from msgspec.structs import replace
 from partitions.copy.backup import layout
 from partitions.copy.backup.decisions import Decisions
 from partitions.copy.backup.layout import Copy, Deleted, Point, Setback
-from partitions.copy.model import Fault, Group, Kind, Position, SourcePartition, Span, Survey, Topic
+from partitions.copy.model import (
+    ClusterDescription,
+    Fault,
+    Group,
+    Kind,
+    Position,
+    SourcePartition,
+    Span,
+    Topic,
+)
 
 
 def make_point(
-    survey: Survey,
+    description: ClusterDescription,
     positions: Mapping[SourcePartition, Position],
     faults: list[Fault],
     base: tuple[str, Point | None],
@@ -24,16 +33,16 @@ def make_point(
     """`base` is the recovery point before, with its key. `last_points` has, by key, the last ones
     with topics that were left out since, and are back. The result has no files yet."""
     base_key, before = base
-    earlier = {topic.id: topic for topic in before.survey.topics} if before else {}
+    earlier = {topic.id: topic for topic in before.description.topics} if before else {}
     names = {fault.topic for fault in faults if fault.kind is Kind.HIDDEN}
     hidden = {topic.id: topic for topic in earlier.values() if topic.name in names}
-    groups = survey.groups
+    groups = description.groups
     if before and hidden:
         positions = {**positions_of(before), **positions}
         groups = _with_offsets(groups, before, hidden)
     topics = [
         _as_copied(topic, positions, earlier.get(topic.id), decided)
-        for topic in (*survey.topics, *hidden.values())
+        for topic in (*description.topics, *hidden.values())
     ]
     copies = {
         topic.id: [
@@ -44,17 +53,19 @@ def make_point(
     }
     point = Point(
         version=layout.VERSION,
-        survey=replace(survey, topics=topics, groups=groups, users=[], unnamed=[]),
+        description=replace(description, topics=topics, groups=groups, users=[], unnamed=[]),
         copies=copies,
         faults=list(faults),
     )
     if before is None:
         return point
-    left_out, oldest = {*survey.left_out}, decided.oldest_point
+    left_out, oldest = {*description.left_out}, decided.oldest_point
     gone = [Deleted(t.id, t.name, base_key, t.name in left_out) for t in earlier.values()]
     deleted = [d for d in (*before.deleted, *gone) if d.id not in copies and d.last_point >= oldest]
     last = {each.name: each for each in deleted}
-    kept = {last[name].id for name in survey.unnamed if name in last and last[name].is_left_out}
+    kept = {
+        last[name].id for name in description.unnamed if name in last and last[name].is_left_out
+    }
     losses = setbacks(before, base_key, point, oldest)
     lasting = _faults_of_continued_copies(before, point)
     for key, last_point in last_points.items():
@@ -94,8 +105,8 @@ def setbacks(before: Point, before_key: str, after: Point, oldest_key: str = "")
         if each.last_point >= oldest_key and each.topic_id in after.copies:
             found.setdefault(each.topic_id, []).append(each)
     truncated = {(f.topic, f.partition): f for f in after.faults if f.kind is Kind.TRUNCATED}
-    earlier = {topic.id: topic.partitions for topic in before.survey.topics}
-    for topic in after.survey.topics:
+    earlier = {topic.id: topic.partitions for topic in before.description.topics}
+    for topic in after.description.topics:
         emptied = cut = 0
         for number, (old, new) in enumerate(
             zip(earlier.get(topic.id, ()), topic.partitions, strict=False)
@@ -124,7 +135,7 @@ def positions_of(point: Point) -> dict[SourcePartition, Position]:
 def _with_offsets(groups: list[Group], earlier: Point, topic_ids: Collection[str]) -> list[Group]:
     """The groups, with the offsets that an earlier recovery point has in these topics."""
     found = {group.name: group for group in groups}
-    for group in earlier.survey.groups:
+    for group in earlier.description.groups:
         if kept := [each for each in group.offsets if each.topic_id in topic_ids]:
             now = found.get(group.name, replace(group, offsets=[]))
             is_share = now.is_share if now.offsets else group.is_share
@@ -138,19 +149,19 @@ def _as_copied(
     before: Topic | None,
     decided: Decisions,
 ) -> Topic:
-    """Records beyond the survey's ends may lack their schemas, so they are left out."""
+    """Records beyond the description's ends may lack their schemas, so they are left out."""
     earlier = dict(before.spans()) if before else {}
     spans: list[Span | None] = []
-    for partition, surveyed in topic.spans():
+    for partition, described in topic.spans():
         if (position := positions.get(partition)) is None:
             spans.append(None)
             continue
-        span = surveyed or earlier.get(partition) or Span(position.first, position.first)
+        span = described or earlier.get(partition) or Span(position.first, position.first)
         end = max(position.first, min(position.offset, span.end))
         start = max(position.first, min(span.start, end))
         is_lost = start < end and decided.condemns(partition, position.generation, start)
         # If the source can be read, `publish` refuses the point, and the cycle is repeated.
-        is_unreadable = surveyed is None or topic is before
+        is_unreadable = described is None or topic is before
         spans.append(None if is_lost and is_unreadable else Span(start, end))
     known = before.delay_states[: len(topic.delay_states)] if before else []
     delay_states = [

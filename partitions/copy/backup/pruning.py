@@ -71,7 +71,7 @@ class _Needs:
             self.damage[key] = point
             return
         self._earlier_files |= {f.key for f in point.files.values() if f.key < self._files_from}
-        self.names |= {topic.id: topic.name for topic in point.survey.topics}
+        self.names |= {topic.id: topic.name for topic in point.description.topics}
         for _, topic_partition, copy, span in point.partitions():
             own = topic_partition, copy.generation
             self.starts[own] = min(span.start, self.starts.get(own, span.start))

@@ -27,7 +27,7 @@ from partitions.copy.backup.plan import Choice, Origin, RestorePlan, copy_in, ma
 from partitions.copy.backup.repository import Repository, cover
 from partitions.copy.backup.source import BackupSource, read_segment
 from partitions.copy.cluster import copy_states, delay_topics, registry_topic, schemas, settings
-from partitions.copy.cluster.survey import Entries
+from partitions.copy.cluster.describing import Entries
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.comparison import Comparison, Verdict
 from partitions.copy.copier import Copier
@@ -118,18 +118,18 @@ class Restore:
         await self._make_plan(self._begun_with(await point_keys(self._repository), present))
         plan, choice = self.plan, self._choice
         if registry := await self._registry_of(plan.point):
-            plan.survey = replace(plan.survey, registry=registry.name)
-        name = await registry_topic.name_in_target(self._client, plan.survey.registry)
+            plan.description = replace(plan.description, registry=registry.name)
+        name = await registry_topic.name_in_target(self._client, plan.description.registry)
         self._registry_name = name
         topics = self._with_delay_topics(
-            [self._with_settings(topic) for topic in plan.survey.topics]
+            [self._with_settings(topic) for topic in plan.description.topics]
         )
-        own = next((topic for topic in topics if topic.name == plan.survey.registry), None)
+        own = next((topic for topic in topics if topic.name == plan.description.registry), None)
         is_taken = own and (own.name != name or (name in present and self._obstacle(own, present)))
         merges = own is None or bool(is_taken) or choice.time_ms is not None
         if merges:
             topics = [topic for topic in topics if topic is not own]
-        plan.survey = replace(plan.survey, topics=topics, registry=name)
+        plan.description = replace(plan.description, topics=topics, registry=name)
         self._closed = self._not_opened(topics, present)
         self._check_names(self._closed, present)
         await self._look_at_clients(present)
@@ -142,7 +142,7 @@ class Restore:
         await self._try_topics(present)
         source = BackupSource(
             self._repository,
-            replace(plan.survey, topics=self._closed),
+            replace(plan.description, topics=self._closed),
             plan.segments,
             on_damage=self.target.differs if choice.skips_damage else None,
         )
@@ -182,7 +182,9 @@ class Restore:
         topics = [replace(topic, delay_states=[]) for topic in self._closed]
         for attempt in range(COMPARISONS_MAX):
             await self._client.network.sleep(attempt / 4)
-            self.comparison = await self.target.compare(replace(self.plan.survey, topics=topics))
+            self.comparison = await self.target.compare(
+                replace(self.plan.description, topics=topics)
+            )
             if not self.comparison.differences:
                 return
         for finding in self.comparison.findings:
@@ -196,7 +198,7 @@ class Restore:
         until the end that the others are this restore's. `last_step` is done once it does."""
         names = [topic.name for topic in self._closed]
         if names:
-            copy_state = self.target.copy_state(self.plan.survey, self._closed[-1])
+            copy_state = self.target.copy_state(self.plan.description, self._closed[-1])
             text = copy_states.encode(copy_state._replace(opening=self._checksum_of_names()))
             changes = {names[-1]: {imports.SOURCE: text}}
             await configs.alter(self._client, configs.ResourceType.TOPIC, changes)
@@ -240,7 +242,7 @@ class Restore:
         return keys
 
     def _checksum_of_names(self) -> str:
-        names = {topic.name for topic in self.plan.survey.topics} - {self._registry_name}
+        names = {topic.name for topic in self.plan.description.topics} - {self._registry_name}
         return layout.checksum(" ".join(sorted(names)).encode())
 
     def _not_opened(self, topics: list[Topic], present: Mapping[str, Entries]) -> list[Topic]:
@@ -267,7 +269,7 @@ class Restore:
         )
 
     def _obstacle(self, topic: Topic, present: Mapping[str, Entries]) -> Cause | None:
-        return self.target.obstacle(self.plan.survey, topic, present[topic.name])
+        return self.target.obstacle(self.plan.description, topic, present[topic.name])
 
     def _check_names(self, topics: list[Topic], present: Mapping[str, Entries]) -> None:
         """Each topic is new, or was begun by this restore."""
@@ -280,17 +282,17 @@ class Restore:
 
     async def _look_at_clients(self, present: Mapping[str, Entries]) -> None:
         plan, matching = self.plan, self._options.matching or (lambda pattern, names: names)
-        begun = [topic.name for topic in plan.survey.topics if topic.name in present]
+        begun = [topic.name for topic in plan.description.topics if topic.name in present]
         if not self.is_opening:
             groups = await clients.groups_to_restore(self._client, plan, begun, matching)
-            plan.survey = replace(plan.survey, groups=groups)
-        for text in clients.delay_topics_left_unbound(plan.survey.topics, present):
+            plan.description = replace(plan.description, groups=groups)
+        for text in clients.delay_topics_left_unbound(plan.description.topics, present):
             self.target.differs(text)
 
     def _with_settings(self, topic: Topic) -> Topic:
         """With the settings that were asked for, and without a limit that would delete restored
         records at once."""
-        given = {} if topic.name == self.plan.survey.registry else dict(self._options.settings)
+        given = {} if topic.name == self.plan.description.registry else dict(self._options.settings)
         if not topic.delay_target:
             given.pop(DELAY_TARGET, None)
         effective = topic.effective | given
@@ -318,21 +320,30 @@ class Restore:
         return found + (["retention.bytes"] if size >= 0 and is_large else [])
 
     async def _try_topics(self, present: Collection[str]) -> None:
-        survey, target = self.plan.survey, self.target
+        description, target = self.plan.description, self.target
         acting = self._options.acting
         settings.accepted(
-            survey.settings, broker_definition, acting, lambda t: target.differs(f"cluster: {t}")
+            description.settings,
+            broker_definition,
+            acting,
+            lambda t: target.differs(f"cluster: {t}"),
         )
-        known = {key for topic in survey.topics for key in topic.effective} | {*survey.settings}
+        known = {key for topic in description.topics for key in topic.effective} | {
+            *description.settings
+        }
         if unknown := {*acting} - known:
             raise Refused(f"--with-setting {min(unknown)}: what is restored has no such setting")
         defaults, brokers = await target.defaults()
-        self.replicas = {topic.name: target.replicas_of(topic, brokers) for topic in survey.topics}
-        for topic in survey.topics:
+        self.replicas = {
+            topic.name: target.replicas_of(topic, brokers) for topic in description.topics
+        }
+        for topic in description.topics:
             # A topic can only be tiered after the cluster's URL has come back.
-            needs_url = URL in acting and URL in survey.settings
+            needs_url = URL in acting and URL in description.settings
             if topic.name not in present and not needs_url:
-                cause = await target.create(survey, topic, defaults, brokers, validate_only=True)
+                cause = await target.create(
+                    description, topic, defaults, brokers, validate_only=True
+                )
                 if cause:
                     raise Refused(f"{topic.name}: {cause.text}")
 
@@ -342,7 +353,9 @@ class Restore:
         self.store = await self._file(STORE, "the key-value store, which has users, is")
         if data := await self._file(USERS, "the users are"):
             saved = msgspec.json.decode(data, type=list[User])
-            self.plan.survey = replace(self.plan.survey, users=await self._with_own_login(saved))
+            self.plan.description = replace(
+                self.plan.description, users=await self._with_own_login(saved)
+            )
 
     async def _with_own_login(self, saved: list[User]) -> list[User]:
         """If this user has the saved password already, only its further mechanisms are added."""
@@ -382,7 +395,9 @@ class Restore:
     async def _registry_of(self, point: Point) -> Topic | None:
         """Return the registry's topic. Version 1 does not name it, so there its records tell."""
         if id(point) not in self._registries:
-            found = next((t for t in point.survey.topics if t.name == point.survey.registry), None)
+            found = next(
+                (t for t in point.description.topics if t.name == point.description.registry), None
+            )
             for topic, partition, copy, span in point.partitions() if point.version == 1 else ():
                 if not found and len(topic.partitions) == 1 and topic.tombstones_ms is not None:
                     folder = layout.folder_of(partition, copy.generation)

@@ -13,12 +13,12 @@ from partitions.copy.batches import chunk_of
 from partitions.copy.model import (
     Cause,
     Chunk,
+    ClusterDescription,
     Damaged,
     Kind,
     Position,
     ReadBack,
     SourcePartition,
-    Survey,
     Wanted,
     offsets_text,
 )
@@ -36,21 +36,21 @@ class BackupSource:
     def __init__(
         self,
         repository: Repository,
-        survey: Survey,
+        description: ClusterDescription,
         segments: Mapping[SourcePartition, Packed[Segment]],
         *,
         on_damage: Callable[[str], None] | None = None,
     ) -> None:
-        """`segments` cover the offsets of each partition in `survey`; one without a key is missing.
-        With `on_damage`, what is lost becomes a gap, and that gets a sentence about it."""
+        """`segments` cover the offsets of each partition in `description`; one without a key is
+        missing. With `on_damage`, what is lost becomes a gap, and that gets a sentence about it."""
         self._on_damage = on_damage
         self._repository = repository
-        self._survey = survey
+        self._description = description
         self._segments = segments
 
-    async def survey(self) -> Survey:
+    async def describe(self) -> ClusterDescription:
         """See `Source`."""
-        return self._survey
+        return self._description
 
     async def hidden(self, names: Collection[str]) -> list[str]:
         """See `Source`."""
@@ -103,7 +103,7 @@ class BackupSource:
         if isinstance(read, Chunk) or self._on_damage is None:
             return read
         name = next(
-            topic.name for topic in self._survey.topics if topic.id == topic_partition.topic_id
+            topic.name for topic in self._description.topics if topic.id == topic_partition.topic_id
         )
         self._on_damage(f"{name}-{topic_partition.partition}: {read.text}")
         return Chunk(read.start, read.end, b"")

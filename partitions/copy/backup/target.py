@@ -20,20 +20,20 @@ from partitions.copy.backup.tail import Tail
 from partitions.copy.model import (
     Cause,
     Chunk,
+    ClusterDescription,
     Fault,
     Kind,
     Position,
     Read,
     SourcePartition,
     Span,
-    Survey,
     offsets_text,
 )
 from partitions.records import imported, split_batches
 
 
 class BackupTarget:
-    """Implements `Target`. Each cycle is announced in `cycles` before its survey."""
+    """Implements `Target`. Each cycle is announced in `cycles` before it describes the source."""
 
     keeps_generations = True
 
@@ -68,18 +68,20 @@ class BackupTarget:
         return bool(self._published)
 
     async def begin(
-        self, survey: Survey, positions: dict[SourcePartition, Position]
+        self, description: ClusterDescription, positions: dict[SourcePartition, Position]
     ) -> dict[str, Cause]:
         """Continue each partition's newest copy that is neither condemned nor incomplete."""
         cycles, now_ms = self.cycles, self._repository.network.wall_ms()
-        await cycles.claim(survey.cluster_id)
+        await cycles.claim(description.cluster_id)
         if cycles.has_lost_objects:
             positions.clear()
             cycles.has_lost_objects = False
         if cycles.number != self._published + 1:
             self._listed.clear()
-        spans = {partition: span for topic in survey.topics for partition, span in topic.spans()}
-        self._other_bases = await self._read_other_bases(survey)
+        spans = {
+            partition: span for topic in description.topics for partition, span in topic.spans()
+        }
+        self._other_bases = await self._read_other_bases(description)
         bases = filter(None, [cycles.point, *self._other_bases.values()])
         offers = [positions, *map(positions_of, bases)]
         highest = max(
@@ -127,13 +129,13 @@ class BackupTarget:
         start = max(at.first, span.start) if span else at.offset
         return not self.cycles.decided.condemns(partition, at.generation, start)
 
-    async def _read_other_bases(self, survey: Survey) -> dict[str, Point]:
+    async def _read_other_bases(self, description: ClusterDescription) -> dict[str, Point]:
         """Return, by key, the recovery points that are continued besides the newest: that of a new
         full copy, and the last ones with topics that were left out since."""
         base, decided = self.cycles.point, self.cycles.decided
         if base is None:
             return {}
-        ids = {topic.id for topic in survey.topics}
+        ids = {topic.id for topic in description.topics}
         keys = {each.last_point for each in base.deleted if each.id in ids}
         keys |= {decided.full_point} - {self._full_point, self.cycles.key, ""}
         others = {
@@ -169,7 +171,7 @@ class BackupTarget:
     async def held(self) -> Collection[str]:
         """See `Target`."""
         base = self.cycles.point
-        return [topic.name for topic in base.survey.topics] if base else []
+        return [topic.name for topic in base.description.topics] if base else []
 
     async def _resumed(
         self, partition: SourcePartition, known: Position | None, span: Span
@@ -215,19 +217,24 @@ class BackupTarget:
         return refused
 
     async def finish(
-        self, survey: Survey, positions: Mapping[SourcePartition, Position], faults: list[Fault]
+        self,
+        description: ClusterDescription,
+        positions: Mapping[SourcePartition, Position],
+        faults: list[Fault],
     ) -> None:
         """See `Target`."""
         cycles, store = self.cycles, await self._store()
         self.store_failed = store.has_failed
         if store.omitted:
-            denied = [*survey.denied, *[store.omitted] * store.has_failed]
-            survey = replace(survey, omitted=[*survey.omitted, store.omitted], denied=denied)
+            denied = [*description.denied, *[store.omitted] * store.has_failed]
+            description = replace(
+                description, omitted=[*description.omitted, store.omitted], denied=denied
+            )
         is_kept = cycles.key >= cycles.decided.oldest_point
         before = cycles.point.files if cycles.point and is_kept else {}
-        files = await self._files.write(cycles.number, survey.users, store, before)
+        files = await self._files.write(cycles.number, description.users, store, before)
         base = cycles.key, cycles.point
-        point = make_point(survey, positions, faults, base, cycles.decided, self._other_bases)
+        point = make_point(description, positions, faults, base, cycles.decided, self._other_bases)
         await cycles.publish(replace(point, files=files, audited=self._audited))
         self._published = cycles.number
 

@@ -89,8 +89,8 @@ async def verify(
 
 
 def _compared(found: Verified, point: Point, lost: list[tuple[_Copy, Cause]]) -> Verified:
-    survey = replace(
-        point.survey, topics=[replace(t, delay_states=[]) for t in point.survey.topics]
+    description = replace(
+        point.description, topics=[replace(t, delay_states=[]) for t in point.description.topics]
     )
     spans = {
         (partition, copy.generation): [span] for _, partition, copy, span in point.partitions()
@@ -101,14 +101,14 @@ def _compared(found: Verified, point: Point, lost: list[tuple[_Copy, Cause]]) ->
             topic,
             partitions=[None if partition in unread else span for partition, span in topic.spans()],
         )
-        for topic in survey.topics
+        for topic in description.topics
     ]
-    as_written = compare(survey, survey)
+    as_written = compare(description, description)
     behind = [str(fault) for fault in point.faults if not fault.is_copied_anew]
     return found._replace(
         differences=list(dict.fromkeys([*behind, *as_written.differences])),
         notices=as_written.notices,
-        compared=compare(survey, replace(survey, topics=readable)).counts(),
+        compared=compare(description, replace(description, topics=readable)).counts(),
     )
 
 

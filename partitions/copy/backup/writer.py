@@ -24,7 +24,7 @@ ATTEMPTS: Final = 6
 
 
 async def cluster_id_of(client: Client) -> str:
-    """Ask a cluster for its id, as a survey has it."""
+    """Ask a cluster for its id, as its description has it."""
     return (await client.metadata([])).cluster_id or "unknown"
 
 
@@ -96,8 +96,8 @@ class BackupWriter(Copier):
         assert done.is_finished and point is not None
         copied = {partition: span for _, partition, _, span in point.partitions()}
         topics = []
-        for topic in done.survey.topics:
-            # If the source has deleted records since the survey, the copier has judged that.
+        for topic in done.description.topics:
+            # If the source has deleted records since it was described, the copier has judged that.
             spans = [
                 Span(max(span.start, own.start), max(span.end, own.start))
                 if span and (own := copied.get(partition))
@@ -106,6 +106,9 @@ class BackupWriter(Copier):
             ]
             topics.append(replace(topic, partitions=spans, delay_states=[]))
         source = replace(
-            done.survey, topics=topics, omitted=point.survey.omitted, denied=point.survey.denied
+            done.description,
+            topics=topics,
+            omitted=point.description.omitted,
+            denied=point.description.denied,
         )
-        return compare(source, replace(point.survey, users=source.users))
+        return compare(source, replace(point.description, users=source.users))

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from partitions.client import Client, imports
 from partitions.client.configs import ResourceType
-from partitions.copy.cluster.survey import Entries, described, latest_metadata
+from partitions.copy.cluster.describing import Entries, described, latest_metadata
 from partitions.copy.model import OVERTAKEN_ENDING, Kind
 
 _REASON_CHARACTERS_MAX: Final = 800

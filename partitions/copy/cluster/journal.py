@@ -18,7 +18,7 @@ from msgspec import MsgspecError, json
 
 from partitions.client import Client, ClientError, TopicPartition, offsets, records, results, topics
 from partitions.copy.batches import whole
-from partitions.copy.cluster.survey import hidden, latest_metadata
+from partitions.copy.cluster.describing import hidden, latest_metadata
 from partitions.copy.model import JOURNAL, Unavailable, pages
 from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch, iter_records, split_batches

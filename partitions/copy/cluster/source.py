@@ -25,13 +25,19 @@ from partitions.client import (
     offsets,
 )
 from partitions.copy.batches import fetched_chunk, last_batch_of, whole
+from partitions.copy.cluster.describing import (
+    HIDDEN_GROUPS,
+    describe_cluster,
+    group_positions,
+    hidden,
+)
 from partitions.copy.cluster.registry_topic import RegistryFinder
-from partitions.copy.cluster.survey import HIDDEN_GROUPS, group_positions, hidden, survey
 from partitions.copy.comparison import is_purge, overtaken_text, purge_text
 from partitions.copy.continuity import diverged, truncated
 from partitions.copy.model import (
     Cause,
     Chunk,
+    ClusterDescription,
     CopyError,
     Group,
     Kind,
@@ -40,7 +46,6 @@ from partitions.copy.model import (
     Selection,
     SourcePartition,
     Span,
-    Survey,
     Topic,
     Wanted,
     offsets_text,
@@ -81,9 +86,9 @@ class ClusterSource:
         self._checked: dict[SourcePartition, tuple[Connection, int, int]] = {}
         """The connection that has the log of a copy, and that copy's generation and end."""
 
-    async def survey(self) -> Survey:
+    async def describe(self) -> ClusterDescription:
         """See `Source`."""
-        found = await survey(
+        found = await describe_cluster(
             self._client,
             self._wanted,
             with_users=self._users,
@@ -146,8 +151,8 @@ class ClusterSource:
     async def _purges(
         self, read: Mapping[SourcePartition, Chunk | Cause]
     ) -> dict[SourcePartition, Cause]:
-        """Find the deletions that no group suffers from. The survey's offsets are too old for that,
-        because an application commits just before it purges."""
+        """Find the deletions that no group suffers from. The cluster description's offsets are too
+        old for that, because an application commits just before it purges."""
         overtaken = {
             topic_partition: cause
             for topic_partition, cause in read.items()

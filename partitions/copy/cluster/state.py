@@ -20,11 +20,11 @@ from partitions.client import (
 )
 from partitions.client.configs import ResourceType
 from partitions.copy import entries
-from partitions.copy.cluster import settings, survey
+from partitions.copy.cluster import describing, settings
 from partitions.copy.cluster.journal import INHERITED, Journal
 from partitions.copy.entries import Entry
 from partitions.copy.in_use import InUse
-from partitions.copy.model import Quota, Rule, Subject, Survey, User, pages
+from partitions.copy.model import ClusterDescription, Quota, Rule, Subject, User, pages
 from partitions.errors import ErrorCode
 
 T = TypeVar("T")
@@ -44,7 +44,7 @@ class StateWriter:
         *,
         acting: Collection[str],
         differs: Callable[[str], None],
-        in_use: Callable[[Survey, Subject], Awaitable[InUse]] | None = None,
+        in_use: Callable[[ClusterDescription, Subject], Awaitable[InUse]] | None = None,
     ) -> None:
         """`differs` gets a sentence for each thing that is not as in the source. `in_use` is asked
         before each change, for what must stay as it is."""
@@ -74,7 +74,7 @@ class StateWriter:
 
     async def _reconcile(
         self,
-        source: Survey,
+        source: ClusterDescription,
         subject: Subject,
         wanted: Mapping[str, Entry[T]],
         read: Callable[[], Awaitable[Mapping[str, Entry[T]]]],
@@ -98,7 +98,7 @@ class StateWriter:
             elif key not in equal:
                 changes[key] = entry
         # A setting that an earlier run was asked to copy is not wanted, but still in the source.
-        in_source = entries.of_survey(source)[subject]
+        in_source = entries.of_description(source)[subject]
         revoked = [key for key in made if key not in in_source]
         kept = await self._kept(source, subject, [*changes, *revoked], present)
         changes = {key: entry for key, entry in changes.items() if key not in kept}
@@ -133,12 +133,19 @@ class StateWriter:
             self._written[subject] = wanted
 
     async def _kept(
-        self, source: Survey, subject: Subject, keys: list[str], present: Mapping[str, Entry[T]]
+        self,
+        source: ClusterDescription,
+        subject: Subject,
+        keys: list[str],
+        present: Mapping[str, Entry[T]],
     ) -> set[str]:
         """Name and return those of these keys that must not follow the source."""
         if not keys or self._in_use is None or self._journal is None:
             return set()
-        in_use, in_source = await self._in_use(source, subject), entries.of_survey(source)[subject]
+        in_use, in_source = (
+            await self._in_use(source, subject),
+            entries.of_description(source)[subject],
+        )
         texts = in_use.kept(subject, in_source, present, self._journal.section(subject))
         for key in filter(texts.__contains__, keys):
             self.differs(texts[key])
@@ -150,11 +157,11 @@ class StateWriter:
 
     # --- settings
 
-    async def cluster_settings(self, source: Survey, *, has_others: bool) -> None:
+    async def cluster_settings(self, source: ClusterDescription, *, has_others: bool) -> None:
         """`has_others`: the cluster has topics of its own, which new defaults would change."""
 
         async def read() -> dict[str, Setting]:
-            found = await survey.cluster_settings(self._client)
+            found = await describing.cluster_settings(self._client)
             return entries.of_settings({"": {key: value or "" for key, value in found.items()}})
 
         wanted = entries.of_settings(
@@ -171,11 +178,11 @@ class StateWriter:
         write = partial(self._write_settings, ResourceType.BROKER)
         await self._reconcile(source, Subject.SETTING, wanted, read, write)
 
-    async def group_settings(self, source: Survey) -> None:
+    async def group_settings(self, source: ClusterDescription) -> None:
         """Write the settings of the source's groups."""
 
         async def read() -> dict[str, Setting]:
-            return entries.of_settings(await survey.group_settings(self._client))
+            return entries.of_settings(await describing.group_settings(self._client))
 
         accepted = {
             group.name: self._accepted(f"group {group.name}", group.settings, group_definition)
@@ -209,7 +216,7 @@ class StateWriter:
 
     # --- security
 
-    async def security(self, source: Survey) -> None:
+    async def security(self, source: ClusterDescription) -> None:
         """Write the source's users, quotas and rules."""
         client = self._client
 
@@ -219,10 +226,10 @@ class StateWriter:
             )
 
         async def read_quotas() -> dict[str, Entry[Quota]]:
-            return entries.of_quotas(await survey.quotas(client))
+            return entries.of_quotas(await describing.quotas(client))
 
         async def read_rules() -> dict[str, Entry[Rule]]:
-            return entries.of_rules(await survey.rules(client))
+            return entries.of_rules(await describing.rules(client))
 
         logins = entries.of_users(source.users)
         work = self._reconcile(source, Subject.USER, logins, read_users, self._write_users)

@@ -31,7 +31,7 @@ from partitions.client import (
 )
 from partitions.client.configs import ResourceType
 from partitions.copy.batches import fetched_chunk
-from partitions.copy.cluster import copy_states, delay_topics, settings, survey
+from partitions.copy.cluster import copy_states, delay_topics, describing, settings
 from partitions.copy.cluster.copy_states import CopyState, RestoreScope
 from partitions.copy.cluster.groups import GroupWriter, Offsets
 from partitions.copy.cluster.journal import Journal
@@ -42,6 +42,7 @@ from partitions.copy.model import (
     JOURNAL,
     Cause,
     Chunk,
+    ClusterDescription,
     Fault,
     Group,
     Kind,
@@ -49,7 +50,6 @@ from partitions.copy.model import (
     Read,
     SourcePartition,
     Subject,
-    Survey,
     Topic,
     offsets_text,
     pages,
@@ -77,7 +77,7 @@ class ClusterTarget:
         replication_factor: int | None = None,
         acting: Collection[str] = (),
         restore: RestoreScope | None = None,
-        in_use: Callable[[Survey, Subject], Awaitable[InUse]] | None = None,
+        in_use: Callable[[ClusterDescription, Subject], Awaitable[InUse]] | None = None,
     ) -> None:
         """With a `journal`, what this has made follows the source, unless it is `in_use`. `acting`:
         the settings to copy although they act. `restore` goes into the copy states, which tells
@@ -106,7 +106,7 @@ class ClusterTarget:
         """Note that something is not as in the source."""
         self.differences[text] = None
 
-    def copy_state(self, source: Survey, topic: Topic) -> CopyState:
+    def copy_state(self, source: ClusterDescription, topic: Topic) -> CopyState:
         """Return the state that the copy of a topic has."""
         return CopyState(source.cluster_id, topic.id, self._restore)
 
@@ -120,32 +120,35 @@ class ClusterTarget:
         for text in await delay_topics.open_topics(self._client, names, targets):
             self.differs(text)
 
-    async def compare(self, source: Survey) -> Comparison:
+    async def compare(self, source: ClusterDescription) -> Comparison:
         """Read the cluster, and compare it with what it should have."""
         names = {topic.name for topic in source.topics}
         return compare(
-            source, await survey.survey(self._client, names.__contains__, with_users=True)
+            source,
+            await describing.describe_cluster(self._client, names.__contains__, with_users=True),
         )
 
     # --- topics
 
-    async def existing(self) -> dict[str, tuple[survey.Listed, survey.Entries]]:
+    async def existing(self) -> dict[str, tuple[describing.Listed, describing.Entries]]:
         """The topics that the cluster has, with their settings."""
 
-        async def attempt() -> dict[str, tuple[survey.Listed, survey.Entries]]:
-            metadata = await survey.latest_metadata(self._client)
+        async def attempt() -> dict[str, tuple[describing.Listed, describing.Entries]]:
+            metadata = await describing.latest_metadata(self._client)
             listed = {
                 t.name: t
                 for t in metadata.topics
                 if t.name and t.name not in {*INTERNAL_TOPICS, JOURNAL}
             }
-            entries = await survey.described(self._client, ResourceType.TOPIC, listed)
+            entries = await describing.described(self._client, ResourceType.TOPIC, listed)
             deleted = {name for name, own in entries.items() if not own}
             return {n: (listed[n], entries.get(n, {})) for n in listed if n not in deleted}
 
         return await self._client.retrying(attempt)
 
-    def obstacle(self, source: Survey, topic: Topic, entries: survey.Entries) -> Cause | None:
+    def obstacle(
+        self, source: ClusterDescription, topic: Topic, entries: describing.Entries
+    ) -> Cause | None:
         """Why the topic with these settings, which has the name of `topic`, cannot be filled."""
         found = copy_states.text_in(entries)
         copy_state = copy_states.decode(found)
@@ -157,7 +160,7 @@ class ClusterTarget:
         return Cause(Kind.EXISTS, 0, -1, text)
 
     async def begin(
-        self, source: Survey, positions: dict[SourcePartition, Position]
+        self, source: ClusterDescription, positions: dict[SourcePartition, Position]
     ) -> dict[str, Cause]:
         """See `Target`."""
         await imports.require(self._client)
@@ -187,7 +190,7 @@ class ClusterTarget:
         await self._find(positions)
         return refused
 
-    def _is_other(self, source: Survey, entries: survey.Entries) -> bool:
+    def _is_other(self, source: ClusterDescription, entries: describing.Entries) -> bool:
         """Is the topic with these settings open, or filled from elsewhere?"""
         copy_state = copy_states.decode(copy_states.text_in(entries))
         return not copy_state or (copy_state.cluster_id, copy_state.restore) != (
@@ -236,7 +239,7 @@ class ClusterTarget:
 
     async def create(
         self,
-        source: Survey,
+        source: ClusterDescription,
         topic: Topic,
         defaults: Mapping[str, str],
         brokers: int,
@@ -272,8 +275,8 @@ class ClusterTarget:
     async def _adopt(
         self,
         topic: Topic,
-        listed: survey.Listed,
-        entries: survey.Entries,
+        listed: describing.Listed,
+        entries: describing.Entries,
         defaults: Mapping[str, str],
         positions: dict[SourcePartition, Position],
     ) -> None:
@@ -290,7 +293,7 @@ class ClusterTarget:
                 if error.code is not ErrorCode.INVALID_PARTITIONS:  # it has them already
                     raise
         wanted = self.settings_of(topic, defaults)
-        own = survey.values_of(entries, ConfigSource.DYNAMIC_TOPIC)
+        own = describing.values_of(entries, ConfigSource.DYNAMIC_TOPIC)
         changes = {
             key: wanted.get(key)
             for key in sorted({*own, *wanted})
@@ -426,7 +429,10 @@ class ClusterTarget:
     # --- all else
 
     async def finish(
-        self, source: Survey, positions: Mapping[SourcePartition, Position], faults: list[Fault]
+        self,
+        source: ClusterDescription,
+        positions: Mapping[SourcePartition, Position],
+        faults: list[Fault],
     ) -> None:
         """See `Target`."""
         stopped = {fault.topic for fault in faults if fault.kind is not Kind.UNAVAILABLE}

@@ -10,7 +10,7 @@ from msgspec import json
 
 from partitions.client import Client, ClientError, TopicPartition, configs, imports, offsets
 from partitions.client.configs import ResourceType
-from partitions.copy.cluster import copy_states, survey
+from partitions.copy.cluster import copy_states, describing
 from partitions.copy.cluster.copy_states import CopyState
 from partitions.copy.cluster.journal import (
     COPIES,
@@ -27,7 +27,7 @@ from partitions.copy.cluster.journal import (
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.copier import Copier, CopyCycle, Task, may_lack_tombstones
-from partitions.copy.entries import of_survey
+from partitions.copy.entries import of_description
 from partitions.copy.mirror import promoted, resuming
 from partitions.copy.mirror.groups import GroupFollower
 from partitions.copy.mirror.status import is_purged
@@ -37,6 +37,7 @@ from partitions.copy.model import (
     JOURNAL,
     Cause,
     Chunk,
+    ClusterDescription,
     Exists,
     Fault,
     Kind,
@@ -44,7 +45,6 @@ from partitions.copy.model import (
     Refused,
     Selection,
     SourcePartition,
-    Survey,
     Topic,
 )
 from partitions.internal_topics import INTERNAL_TOPICS
@@ -88,7 +88,9 @@ class MirrorTarget(ClusterTarget):
         self._is_copy: dict[tuple[str, bytes], bool] = {}
         """Remembers whether an open topic was promoted, by its ids in the source and here."""
 
-    def obstacle(self, source: Survey, topic: Topic, entries: survey.Entries) -> Cause | None:
+    def obstacle(
+        self, source: ClusterDescription, topic: Topic, entries: describing.Entries
+    ) -> Cause | None:
         """Refuse a topic whose copy state says that it was stopped. A source that was truncated may
         grow again, so a stop has to outlast the process."""
         copy_state = copy_states.decode(copy_states.text_in(entries))
@@ -110,12 +112,14 @@ class MirrorTarget(ClusterTarget):
         return super().obstacle(source, topic, entries)
 
     async def begin(
-        self, source: Survey, positions: dict[SourcePartition, Position]
+        self, source: ClusterDescription, positions: dict[SourcePartition, Position]
     ) -> dict[str, Cause]:
         """Create or update the copies of the topics, and return why some cannot be written. After
         a promotion of all, this raises NothingToMirror before it changes even a setting."""
         await imports.require(self._client)
-        present = {t.name: t for t in (await survey.latest_metadata(self._client)).topics if t.name}
+        present = {
+            t.name: t for t in (await describing.latest_metadata(self._client)).topics if t.name
+        }
         filled = await imports.sources(
             self._client, [n for n in present if n not in INTERNAL_TOPICS and n != JOURNAL]
         )
@@ -130,7 +134,7 @@ class MirrorTarget(ClusterTarget):
                 "the target has all these topics already, and they are open for producers"
             )
         # A rule that hides a topic in the source is copied, and may then hide it here too.
-        self._held = {*await survey.hidden(self._client, self._held - present.keys()), *own}
+        self._held = {*await describing.hidden(self._client, self._held - present.keys()), *own}
         await self._load_journal(source, has_copies=bool(own))
         for topic in source.topics:
             copy_state = own.get(topic.name)
@@ -162,7 +166,7 @@ class MirrorTarget(ClusterTarget):
         return refused
 
     async def _has_ended(
-        self, source: Survey, open_names: Collection[str], copies: Collection[str]
+        self, source: ClusterDescription, open_names: Collection[str], copies: Collection[str]
     ) -> bool:
         """A source without topics is a new one, unless it was cleared out after its promotion."""
         if source.topics:
@@ -173,7 +177,7 @@ class MirrorTarget(ClusterTarget):
         names = [name for id, name in found.promoted.items() if id in own]
         return any(map(self._wanted, names)) and not any(map(self._wanted, copies))
 
-    async def _load_journal(self, source: Survey, *, has_copies: bool) -> None:
+    async def _load_journal(self, source: ClusterDescription, *, has_copies: bool) -> None:
         """A mirror of a release without journals took all that equals its source for its work."""
         journal = self.journal
         await journal.load(source.cluster_id)
@@ -183,13 +187,13 @@ class MirrorTarget(ClusterTarget):
             if has_copies:
                 found = await promoted.open_topics(self._client, journal, source)
                 await journal.record(OPENED, {id: [name] for id, name in found.promoted.items()})
-            subjects = of_survey(source) if has_copies else ()
+            subjects = of_description(source) if has_copies else ()
             await journal.record(INHERITED, {key: [] for key in (*subjects, "")})
         if isinstance(selection := self._wanted, Selection):
             key = json.encode(sorted(selection.topics)).decode()
             await journal.record(SELECTIONS, {key: sorted(selection.excluded)})
 
-    async def _go_on_if_purged(self, source: Survey, topic: Topic) -> None:
+    async def _go_on_if_purged(self, source: ClusterDescription, topic: Topic) -> None:
         """Earlier releases stopped at every purge, and groups may have moved on since a stop."""
         spans = {
             TopicPartition(topic.name, topic_partition.partition): span
@@ -266,7 +270,7 @@ class MirrorTarget(ClusterTarget):
             for text in self._doubts.texts(topic.name, self._ids[id].hex(), len(topic.partitions))
         ]
 
-    async def existing(self) -> dict[str, tuple[survey.Listed, survey.Entries]]:
+    async def existing(self) -> dict[str, tuple[describing.Listed, describing.Entries]]:
         """The journal is read afterwards, so that it knows the settings of other copiers."""
         found = await super().existing()
         await self.journal.catch_up()
@@ -303,7 +307,7 @@ class MirrorTarget(ClusterTarget):
                     times[_key(partition)] = [str(at.since_ms), str(at.offset)]
         await self.journal.record(CURRENT, times)
 
-    async def _is_promoted(self, topic: Topic, here: survey.Listed) -> bool:
+    async def _is_promoted(self, topic: Topic, here: describing.Listed) -> bool:
         key = topic.id, here.topic_id
         if key not in self._is_copy:
             try:
@@ -322,7 +326,10 @@ class MirrorTarget(ClusterTarget):
         return [name for name in self._held if self._wanted(name)]
 
     async def finish(
-        self, source: Survey, positions: Mapping[SourcePartition, Position], faults: list[Fault]
+        self,
+        source: ClusterDescription,
+        positions: Mapping[SourcePartition, Position],
+        faults: list[Fault],
     ) -> None:
         """Write the groups, rules, quotas and users. The groups of a topic that was promoted during
         this cycle keep the offsets that they have here."""
@@ -331,12 +338,12 @@ class MirrorTarget(ClusterTarget):
         if self._topics or not source.topics:
             await self.journal.catch_up()
             if self._client.network.wall_ms() - source.taken_ms > STALE_MS:
-                source = await survey.with_entries(self._source, source, with_users=True)
+                source = await describing.with_entries(self._source, source, with_users=True)
             await super().finish(source, positions, faults)
             await self._groups.remove_deleted(source, self._topics)
             await self._record_times(positions)
 
-    async def stop(self, source: Survey, topic_id: str, fault: Fault) -> None:
+    async def stop(self, source: ClusterDescription, topic_id: str, fault: Fault) -> None:
         """Write to a topic's copy state why it is not continued."""
         if await imports.sources(self._client, [fault.topic]):
             reason = f"partition {fault.partition}: {fault.text}"
@@ -375,9 +382,11 @@ class Mirror(Copier):
         )
         self._clients = source, target
 
-    async def _copy(self, tasks: dict[SourcePartition, Task], survey: Survey) -> None:
+    async def _copy(
+        self, tasks: dict[SourcePartition, Task], description: ClusterDescription
+    ) -> None:
         """Keys are compared after the records, and before anything counts on these."""
-        await super()._copy(tasks, survey)
+        await super()._copy(tasks, description)
         faulty = {fault.topic for fault in self._faults}
         for topic, partition, cause in await self.target.compare_keys(self.positions, faulty):
             self._report(topic, partition, cause)
@@ -398,10 +407,13 @@ class Mirror(Copier):
         done = await super().cycle()
         for topic_id, fault in list(self.stopped.items()):
             if fault.partition is not None:
-                await self.target.stop(done.survey, topic_id, fault)
+                await self.target.stop(done.description, topic_id, fault)
                 del self.stopped[topic_id]
         self.progress.refused_changes = self.target.state.refusals
-        ids, journal = {topic.name: topic.id for topic in done.survey.topics}, self.target.journal
+        ids, journal = (
+            {topic.name: topic.id for topic in done.description.topics},
+            self.target.journal,
+        )
         for purge, text in zip(done.purges, done.notices, strict=True):
             if purge.topic in ids and ids[purge.topic] not in journal.section(PURGED):
                 await journal.record(PURGED, {ids[purge.topic]: [text]})

@@ -10,12 +10,12 @@ from msgspec.structs import replace
 from partitions.client import Client, ClientError, TopicPartition, imports, results
 from partitions.client.groups import descriptions, resets
 from partitions.client.groups.progress import Position
-from partitions.copy.cluster import survey
+from partitions.copy.cluster import describing
 from partitions.copy.cluster.groups import GroupWriter, Offsets, Positions, commit, positions_of
 from partitions.copy.cluster.journal import OFFSETS, Journal
 from partitions.copy.cluster.state import HAS_MEMBERS, StateWriter
 from partitions.copy.comparison import Finding, Verdict
-from partitions.copy.model import Committed, Group, Subject, Survey, Topic, pages
+from partitions.copy.model import ClusterDescription, Committed, Group, Subject, Topic, pages
 from partitions.errors import ErrorCode
 
 _NOT_THE_MIRRORS: Final = (*HAS_MEMBERS, ErrorCode.GROUP_AUTHORIZATION_FAILED)
@@ -60,7 +60,7 @@ class GroupFollower(GroupWriter):
         ahead = [
             p for p, each in wanted.items() if p in present and present[p].offset > each.offset
         ]
-        # Another copier may have had a later survey, so only the source can confirm a reset.
+        # Another copier may have had a later description, so only the source can confirm a reset.
         latest = await positions_of(self._source, group) if ahead else {}
         changes, claims = {}, {}
         for partition, each in wanted.items():
@@ -88,7 +88,7 @@ class GroupFollower(GroupWriter):
         written = [_key(group, wanted[partition]) for partition in changes]
         await self._journal.record(OFFSETS, {k: [claims[k][0], claims[k][-1]] for k in written})
 
-    async def remove_deleted(self, source: Survey, topics: Mapping[str, Topic]) -> None:
+    async def remove_deleted(self, source: ClusterDescription, topics: Mapping[str, Topic]) -> None:
         """Remove the offsets that the source no longer has in these topics, which are given by
         their ids. Those of a group that has committed in the target stay."""
         live = {_key(group, each) for group in source.groups for each in group.offsets}
@@ -117,7 +117,7 @@ class GroupFollower(GroupWriter):
     async def _remove(self, group: Group, keys: Mapping[TopicPartition, str]) -> None:
         """A listing may be partial, so only the group's coordinator can confirm a deletion."""
         try:
-            in_source = await survey.positions_by_name(self._source, group.name, group.is_share)
+            in_source = await describing.positions_by_name(self._source, group.name, group.is_share)
         except ClientError:  # The offsets stay, and `status` names them.
             return
         filled = await imports.sources(self._client, {partition.topic for partition in keys})
@@ -157,7 +157,9 @@ async def _delete(
         raise ClientError.of(code)
 
 
-def surplus(source: Survey, copy: Survey, journal: Journal) -> Iterator[Finding]:
+def surplus(
+    source: ClusterDescription, copy: ClusterDescription, journal: Journal
+) -> Iterator[Finding]:
     """Name the offsets that only the copies of the source's topics have."""
     by_name = {topic.name: topic for topic in source.topics}
     topics = {each.id: by_name[each.name] for each in copy.topics if each.name in by_name}
@@ -195,7 +197,7 @@ async def renew(client: Client, topics: Collection[str]) -> None:
         present = await positions_of(client, group)
         await commit(client, group, {p: at for p, at in present.items() if p.topic in topics})
 
-    positions = (await survey.group_positions(client)).positions
+    positions = (await describing.group_positions(client)).positions
     for some in pages([name for name, is_share in positions if not is_share]):
         for result in (
             await client.gather({name: of_group(Group(name)) for name in some})

@@ -6,27 +6,29 @@ from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
 
 from partitions.client import Client, ClientError, TopicPartition, delays, offsets, results
-from partitions.copy.cluster import copy_states, delay_topics, survey
+from partitions.copy.cluster import copy_states, delay_topics, describing
 from partitions.copy.cluster.copy_states import CopyState
 from partitions.copy.cluster.journal import DELAY_TOPICS, OPENED, PROMOTED, STATELESS, Journal
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.mirror import groups
 from partitions.copy.mirror.status import Partition
 from partitions.copy.mirror.tombstones import Doubts
-from partitions.copy.model import JOURNAL, CopyError, Survey
+from partitions.copy.model import JOURNAL, ClusterDescription, CopyError
 
 
 async def _delay_topic_targets(target: Client) -> dict[str, str]:
     """Return the target of each delay topic that is being filled, by name."""
     present = await ClusterTarget(target).existing()
     found = {
-        n: survey.delay_target(own) for n, (_, own) in present.items() if copy_states.text_in(own)
+        n: describing.delay_target(own)
+        for n, (_, own) in present.items()
+        if copy_states.text_in(own)
     }
     return {name: topic for name, topic in found.items() if topic}
 
 
 async def split_delay_topics(
-    target: Client, there: Survey, names: Collection[str]
+    target: Client, there: ClusterDescription, names: Collection[str]
 ) -> dict[str, str]:
     """Return the delay topics, with their targets, where only one of the two is among these
     topics."""
@@ -39,7 +41,12 @@ async def split_delay_topics(
 
 
 async def delay_topic_obstacles(
-    source: Client, target: Client, there: Survey, names: Collection[str], *, redelivers: bool
+    source: Client,
+    target: Client,
+    there: ClusterDescription,
+    names: Collection[str],
+    *,
+    redelivers: bool,
 ) -> list[str]:
     """Say why records that wait would be lost if these topics were opened."""
     found = [
@@ -63,7 +70,9 @@ async def delay_topic_obstacles(
 class Opening:
     """Opens the mirrored topics that have these partitions. It can be repeated if it is killed."""
 
-    def __init__(self, target: Client, partitions: list[Partition], source: Survey | None) -> None:
+    def __init__(
+        self, target: Client, partitions: list[Partition], source: ClusterDescription | None
+    ) -> None:
         self.differences: list[str] = []
         """A sentence for each thing that does not go on exactly as in the source."""
         self._target = target
@@ -114,7 +123,7 @@ class Opening:
         """Learn what the journal knows about delay topics and tombstones, and record the
         promotion."""
         journal = Journal(self._target)
-        listed = (await survey.latest_metadata(self._target)).topics
+        listed = (await describing.latest_metadata(self._target)).topics
         ids = {topic.name: topic.topic_id.hex() for topic in listed}
         for cluster_id in sorted({copy_state.cluster_id for copy_state in copies.values()}):
             await journal.load(cluster_id)

@@ -6,12 +6,12 @@ from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
 from partitions.client import Client
-from partitions.copy.cluster import copy_states, survey
+from partitions.copy.cluster import copy_states, describing
 from partitions.copy.cluster.journal import COPIES, INHERITED, OPENED, Journal
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.in_use import InUse
 from partitions.copy.mirror import tails
-from partitions.copy.model import Subject, Survey, Topic
+from partitions.copy.model import ClusterDescription, Subject, Topic
 
 
 class OpenTopics(NamedTuple):
@@ -24,9 +24,9 @@ class OpenTopics(NamedTuple):
     reach it."""
 
 
-async def open_topics(target: Client, journal: Journal, source: Survey) -> OpenTopics:
-    """Ask after the source was surveyed: if no topic is promoted then, the survey has nothing that
-    happened after a promotion. The promoted topics of all sources count."""
+async def open_topics(target: Client, journal: Journal, source: ClusterDescription) -> OpenTopics:
+    """Ask after the source was described: if no topic is promoted then, the cluster description has
+    nothing that happened after a promotion. The promoted topics of all sources count."""
     present = await ClusterTarget(target).existing()
     await journal.catch_up()
     texts = {name: copy_states.text_in(entries) for name, (_, entries) in present.items()}
@@ -42,26 +42,33 @@ async def open_topics(target: Client, journal: Journal, source: Survey) -> OpenT
     promoted = {id: name for id, name in ids.items() if id in copies and not texts[name]}
     # A topic that a rule hides from this login is not deleted.
     unlisted = {name: id for id, own in opened.items() if id not in ids for name in own}
-    promoted |= {unlisted[name]: name for name in await survey.hidden(target, unlisted)}
+    promoted |= {unlisted[name]: name for name in await describing.hidden(target, unlisted)}
     return OpenTopics(promoted, bool(others))
 
 
-async def in_use(target: Client, journal: Journal, source: Survey, subject: Subject) -> InUse:
+async def in_use(
+    target: Client, journal: Journal, source: ClusterDescription, subject: Subject
+) -> InUse:
     """Read as much of the target as is needed to judge the changes of one subject."""
     promoted, has_any = await open_topics(target, journal, source)
     if not promoted or subject is Subject.SETTING:
         return InUse(promoted.values(), has_open_topics=has_any)
     if subject is Subject.GROUP_SETTING:
-        positions = (await survey.group_positions(target)).positions
+        positions = (await describing.group_positions(target)).positions
         groups = {name: [each.topic for each in own] for (name, _), own in positions.items()}
         return InUse(promoted.values(), groups=groups)
-    return InUse(promoted.values(), rules=await survey.rules_if_readable(target))
+    return InUse(promoted.values(), rules=await describing.rules_if_readable(target))
 
 
-async def in_use_as_surveyed(
-    target: Client, journal: Journal, source: Survey, here: Survey, presumed: Collection[str]
+async def in_use_as_described(
+    target: Client,
+    journal: Journal,
+    source: ClusterDescription,
+    here: ClusterDescription,
+    presumed: Collection[str],
 ) -> InUse:
-    """`here` is a survey of the target. The `presumed` topics are promoted, but not recorded."""
+    """`here` is a cluster description of the target. The `presumed` topics are promoted, but not
+    recorded."""
     promoted, has_any = await open_topics(target, journal, source)
     names = {topic.id: topic.name for topic in here.topics}
     groups = {

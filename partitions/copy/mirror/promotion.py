@@ -19,7 +19,7 @@ from partitions.copy.mirror import tails
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.opening import Opening, delay_topic_obstacles, split_delay_topics
 from partitions.copy.mirror.status import Partition, State, Status, status, unmatched_patterns
-from partitions.copy.model import DELIVERY_COUNTS, CopyError, Missing, Survey, pages
+from partitions.copy.model import DELIVERY_COUNTS, ClusterDescription, CopyError, Missing, pages
 
 QUIET_S: Final = 2.0
 """The source counts as stopped when nothing in it has moved for this time."""
@@ -60,7 +60,7 @@ class Promotion:
     ) -> None:
         """`redelivers`: a delay topic whose state could not be copied delivers all its records."""
         self._redelivers = redelivers
-        self._survey: Survey | None = None
+        self._description: ClusterDescription | None = None
         self._source = source
         self._target = target
         self._wanted = wanted
@@ -90,7 +90,7 @@ class Promotion:
             outcome = await self._without_source(names, f"the source cannot be compared: {error}")
         if dry_run or (outcome.obstacles and not force):
             return outcome
-        opening = Opening(self._target, outcome.partitions, self._survey)
+        opening = Opening(self._target, outcome.partitions, self._description)
         await opening.run(redelivers=self._redelivers, is_forced=bool(outcome.obstacles))
         return outcome._replace(is_open=True, obstacles=outcome.obstacles + opening.differences)
 
@@ -102,12 +102,12 @@ class Promotion:
             raise CopyError("its address is not given")
         give_up_s = self._network.now_s() + wait_s
         now = await status(self._target, source, self._wanted)
-        assert now.survey is not None
+        assert now.description is not None
         names = {
             topic.name
-            for topic in now.survey.topics
+            for topic in now.description.topics
             if topic.name in mirrored
-            and mirrored[topic.name][:2] == (now.survey.cluster_id, topic.id)
+            and mirrored[topic.name][:2] == (now.description.cluster_id, topic.id)
         }
         mirror = Mirror(source, self._target, wanted=names.__contains__)
         while True:
@@ -116,7 +116,7 @@ class Promotion:
                 await mirror.cycle()
             await self._network.sleep(QUIET_S)
             before, now = now, await status(self._target, source, self._wanted)
-            self._survey = now.survey
+            self._description = now.description
             obstacles = await self._obstacles(source, before, now) or mirror.target.doubts()
             notices = [
                 *now.comparison.notices,
@@ -139,9 +139,9 @@ class Promotion:
 
     async def _is_split(self, now: Status) -> bool:
         """If both are wanted, a running mirror may be about to create the one that is missing."""
-        assert now.survey is not None
+        assert now.description is not None
         split = await split_delay_topics(
-            self._target, now.survey, {each.topic for each in now.partitions}
+            self._target, now.description, {each.topic for each in now.partitions}
         )
         return not all(map(self._wanted, [*split, *split.values()]))
 
@@ -163,7 +163,7 @@ class Promotion:
     # --- comparing
 
     async def _obstacles(self, source: Client, before: Status, now: Status) -> list[str]:
-        assert before.survey is not None and now.survey is not None
+        assert before.description is not None and now.description is not None
         earlier = {each[:2]: each.source_end for each in before.partitions}
         found = [
             f"{each.topic}-{each.partition}: {text}"
@@ -174,15 +174,15 @@ class Promotion:
         found += now.comparison.differences
         names = {each.topic for each in now.partitions}
         found += await delay_topic_obstacles(
-            source, self._target, now.survey, names, redelivers=self._redelivers
+            source, self._target, now.description, names, redelivers=self._redelivers
         )
-        found += await self._of_groups(source, now.survey)
+        found += await self._of_groups(source, now.description)
         for some in pages(current, _AT_ONCE) if not found else ():
-            works = {each: self._tail(source, now.survey, each) for each in some}
+            works = {each: self._tail(source, now.description, each) for each in some}
             found += filter(None, results(await self._target.gather(works)).values())
         return list(dict.fromkeys(found))
 
-    async def _of_groups(self, source: Client, there: Survey) -> list[str]:
+    async def _of_groups(self, source: Client, there: ClusterDescription) -> list[str]:
         """Members in the source may have read more than they have committed."""
         listed, failures = await descriptions.list_groups(source)
         if failures:
@@ -191,7 +191,9 @@ class Promotion:
         reading = [group.name for group in there.groups if group.offsets and group.name in active]
         return [f"group {name} still has members in the source" for name in reading]
 
-    async def _tail(self, source: Client, there: Survey, partition: Partition) -> str | None:
+    async def _tail(
+        self, source: Client, there: ClusterDescription, partition: Partition
+    ) -> str | None:
         """Equal ends do not show equal records: a source may have lost some, and got others.
 
         The mirror's own check (`continuity`) only runs once for each connection, and not in a dry
@@ -213,19 +215,19 @@ class Promotion:
 
 
 def _of_delay_topics(now: Status) -> list[str]:
-    assert now.survey is not None
+    assert now.description is not None
     return [
         delay_topics.repeats_text(topic.name, topic.delay_target)
-        for topic in now.survey.topics
+        for topic in now.description.topics
         if topic.may_repeat
     ]
 
 
 def _of_queues(now: Status) -> list[str]:
     """Name what share groups lose, because only their start offsets are mirrored."""
-    assert now.survey is not None
-    topics, found = {topic.id: topic for topic in now.survey.topics}, []
-    for group in [each for each in now.survey.groups if each.is_share]:
+    assert now.description is not None
+    topics, found = {topic.id: topic for topic in now.description.topics}, []
+    for group in [each for each in now.description.groups if each.is_share]:
         for each in group.offsets:
             topic = topics[each.topic_id]
             if (span := topic.partitions[each.partition]) and each.offset < span.end:
@@ -239,12 +241,12 @@ def _of_queues(now: Status) -> list[str]:
 def _of_dead_letters(now: Status, opened: Collection[str], closed: Collection[str]) -> list[str]:
     """Name the queues that are opened without their dead-letter topics. One that no worker has
     read yet has no offsets, but its group has the topic's name."""
-    assert now.survey is not None
-    ids = {topic.id for topic in now.survey.topics if topic.name in opened}
+    assert now.description is not None
+    ids = {topic.id for topic in now.description.topics if topic.name in opened}
     return [
         f"group {group.name} can write no dead letters until {dead_letter_topic} is promoted too; "
         "until then they count towards its limit of records in flight"
-        for group in now.survey.groups
+        for group in now.description.groups
         if (dead_letter_topic := group.settings.get(DEAD_LETTERS)) in closed
         and (group.name in opened or any(each.topic_id in ids for each in group.offsets))
     ]

@@ -13,8 +13,8 @@ from msgspec.structs import replace
 from partitions.client import Client, ClientError, TopicPartition, offsets
 from partitions.copy.cluster import copy_states, registry_topic
 from partitions.copy.cluster.copy_states import CopyState
+from partitions.copy.cluster.describing import HIDDEN_GROUPS, describe_cluster, user_names
 from partitions.copy.cluster.journal import COPIES, PROMOTED, PURGED, SELECTIONS, Journal
-from partitions.copy.cluster.survey import HIDDEN_GROUPS, survey, user_names
 from partitions.copy.comparison import (
     Comparison,
     Finding,
@@ -27,7 +27,7 @@ from partitions.copy.comparison import (
 from partitions.copy.mirror import groups, promoted
 from partitions.copy.mirror.tombstones import Doubts
 from partitions.copy.mirror.topic_settings import TopicSettings
-from partitions.copy.model import Selection, Span, Subject, Survey, Topic, offsets_text
+from partitions.copy.model import ClusterDescription, Selection, Span, Subject, Topic, offsets_text
 
 
 class State(StrEnum):
@@ -60,7 +60,7 @@ class Status(NamedTuple):
     """The mirrored topics of a cluster."""
 
     partitions: list[Partition]
-    survey: Survey | None
+    description: ClusterDescription | None
     """Describes the same topics in the source. It is None if the source was not asked."""
     comparison: Comparison
     """Accounts for all that the source has."""
@@ -132,10 +132,10 @@ class _Audit:
         self._journal = Journal(target)
         self._promoted = promoted.PromotedTopics(source, target, self._journal)
 
-    async def run(self) -> tuple[Survey, list[Finding]]:
-        """Return the source's survey, with the topics that are still to be promoted."""
-        here = await survey(self._target, Selection(), with_users=True)
-        there = await survey(self._source, self._wanted, with_users=True)
+    async def run(self) -> tuple[ClusterDescription, list[Finding]]:
+        """Return the source's description, with the topics that are still to be promoted."""
+        here = await describe_cluster(self._target, Selection(), with_users=True)
+        there = await describe_cluster(self._source, self._wanted, with_users=True)
         await self._journal.load(there.cluster_id)
         there = self._as_asked_for(there)
         findings = [*_of_registry(there, here), *await self._of_unexported_users(there)]
@@ -164,10 +164,12 @@ class _Audit:
         findings += await self._compare(going, here, [topic.name for topic in presumed])
         return _with_topics(there, list(topics.values())), findings
 
-    async def _compare(self, there: Survey, here: Survey, presumed: list[str]) -> list[Finding]:
+    async def _compare(
+        self, there: ClusterDescription, here: ClusterDescription, presumed: list[str]
+    ) -> list[Finding]:
         """Compare what the mirror still follows. What it must leave alone is a notice."""
         journal, copies = self._journal, {topic.name: topic for topic in here.topics}
-        in_use = await promoted.in_use_as_surveyed(self._target, journal, there, here, presumed)
+        in_use = await promoted.in_use_as_described(self._target, journal, there, here, presumed)
         findings, topics = list(groups.surplus(there, here, journal)), []
         for topic in there.topics:
             kept: dict[str, str] = {}
@@ -181,7 +183,7 @@ class _Audit:
         made = {subject: journal.section(subject) for subject in Subject}
         return findings + compare(replace(there, topics=topics), here, made, in_use).findings
 
-    def _as_asked_for(self, there: Survey) -> Survey:
+    def _as_asked_for(self, there: ClusterDescription) -> ClusterDescription:
         """What every run of the mirror has left out is not missing, unless it is named now."""
         runs = [
             Selection(json.decode(patterns), excluded)
@@ -204,7 +206,9 @@ class _Audit:
             left_out=[*there.left_out, *sorted(left_out)],
         )
 
-    def _of_deleted_records(self, there: Survey, topic: Topic, copy: Topic) -> Iterator[Finding]:
+    def _of_deleted_records(
+        self, there: ClusterDescription, topic: Topic, copy: Topic
+    ) -> Iterator[Finding]:
         """Name the purges. Other records that went before they were copied stop the topic."""
         for text in self._journal.section(PURGED).get(topic.id, ()):
             yield Finding(Subject.PARTITION, Verdict.NOTICE, text)
@@ -231,17 +235,17 @@ class _Audit:
                 return Finding(Subject.TOPIC, Verdict.DIFFERENT, text)
         return Finding(Subject.TOPIC, Verdict.EQUAL)
 
-    async def _of_unexported_users(self, there: Survey) -> list[Finding]:
+    async def _of_unexported_users(self, there: ClusterDescription) -> list[Finding]:
         """Kafka gives out the names of its users, but not their credentials."""
         lacking: Collection[str] = ()
         if Subject.USER in there.unseen:
-            with suppress(ClientError):  # the survey has said that they are left out
+            with suppress(ClientError):  # the cluster description has said that they are left out
                 lacking = await user_names(self._source) - await user_names(self._target)
         texts = [f"user {name} cannot be copied: create it here" for name in sorted(lacking)]
         return [Finding(Subject.USER, Verdict.NOTICE, text) for text in texts]
 
 
-def is_purged(source: Survey, topic: Topic, partition: int) -> bool:
+def is_purged(source: ClusterDescription, topic: Topic, partition: int) -> bool:
     """Are all groups of a partition past the records that the source has deleted?"""
     span = topic.partitions[partition]
     if span is None or source.denied or HIDDEN_GROUPS in source.omitted:
@@ -251,7 +255,7 @@ def is_purged(source: Survey, topic: Topic, partition: int) -> bool:
     return is_purge(own, span.start)
 
 
-def _with_topics(source: Survey, topics: list[Topic]) -> Survey:
+def _with_topics(source: ClusterDescription, topics: list[Topic]) -> ClusterDescription:
     ids = {topic.id for topic in topics}
     own = [
         replace(group, offsets=[each for each in group.offsets if each.topic_id in ids])
@@ -269,7 +273,7 @@ def _of_promoted_and_made_anew(topic: Topic) -> Finding:
     return Finding(Subject.TOPIC, Verdict.NOTICE, f"{text}, which is not mirrored")
 
 
-def _of_presumed_copies(there: Survey, here: Survey) -> Iterator[Finding]:
+def _of_presumed_copies(there: ClusterDescription, here: ClusterDescription) -> Iterator[Finding]:
     """Equal last records do not show that the groups have moved too."""
     for each in compare(there, here).findings if there.topics else ():
         if each.subject is Subject.GROUP and each.verdict in (Verdict.BEHIND, Verdict.DIFFERENT):
@@ -277,7 +281,7 @@ def _of_presumed_copies(there: Survey, here: Survey) -> Iterator[Finding]:
             yield Finding(Subject.GROUP, Verdict.DIFFERENT, text)
 
 
-def _of_registry(there: Survey, here: Survey) -> Iterator[Finding]:
+def _of_registry(there: ClusterDescription, here: ClusterDescription) -> Iterator[Finding]:
     if there.registry != here.registry and any(t.name == there.registry for t in there.topics):
         has_others = any(topic.name == here.registry for topic in here.topics)
         text = (
@@ -287,7 +291,9 @@ def _of_registry(there: Survey, here: Survey) -> Iterator[Finding]:
         yield Finding(Subject.TOPIC, Verdict.DIFFERENT if has_others else Verdict.NOTICE, text)
 
 
-def _why_stopped(copy_state: CopyState, source: Survey, topic: Topic | None) -> str | None:
+def _why_stopped(
+    copy_state: CopyState, source: ClusterDescription, topic: Topic | None
+) -> str | None:
     if copy_state.stopped:
         return copy_state.stopped
     if source.cluster_id != copy_state.cluster_id:

@@ -7,9 +7,9 @@ from typing import Any
 from partitions.client import ANY, Address, Client, ClientError, Failure
 from partitions.errors import ErrorCode
 from partitions.tools.admin import quorum
+from partitions.tools.admin.broker_views import ASK_S
 from partitions.tools.admin.cluster_description import describe, levels
 from partitions.tools.admin.connecting import ask, ask_each, failure
-from partitions.tools.admin.survey import ASK_S
 from partitions.tools.target import step_s
 
 

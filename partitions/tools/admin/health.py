@@ -12,8 +12,8 @@ from partitions import wire
 from partitions.client import ClientError
 from partitions.client.cluster import QUORUM_TOPIC, STORE_TOPIC
 from partitions.tools.admin import store
+from partitions.tools.admin.broker_views import TELLS_LAG, TELLS_OUTAGES, Found, View
 from partitions.tools.admin.connecting import told
-from partitions.tools.admin.survey import TELLS_LAG, TELLS_OUTAGES, Found, View
 from raftlog.addresses import Address
 
 Partitions = list[tuple[str, wire.metadata.MetadataResponsePartition]]

@@ -9,10 +9,10 @@ from metadata.cluster.decisions.balance import TopicAndPartition
 from partitions import wire
 from partitions.client import Client, ClientError, by_topic
 from partitions.errors import ErrorCode
+from partitions.tools.admin.broker_views import ASK_S
 from partitions.tools.admin.cluster_description import brokers
 from partitions.tools.admin.connecting import ask_each, failure, told
 from partitions.tools.admin.error_codes import code_name, type_of
-from partitions.tools.admin.survey import ASK_S
 from partitions.tools.admin.topic_partitions import why_unlisted
 from partitions.tools.errors import Denied
 from partitions.tools.target import step_s

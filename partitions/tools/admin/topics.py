@@ -15,8 +15,8 @@ from partitions.client.offsets import EARLIEST, LATEST, list_offsets
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import check_registry_can_go
 from partitions.tools.admin import configs, log_dirs
+from partitions.tools.admin.broker_views import ASK_S
 from partitions.tools.admin.connecting import ask, doing, failure
-from partitions.tools.admin.survey import ASK_S
 from partitions.tools.admin.topic_partitions import (
     PartitionSelection,
     existing,

@@ -6,8 +6,8 @@ from metadata.cluster.decisions.balance import has_majority
 from partitions import wire
 from partitions.client import CONTROLLER, Client
 from partitions.tools.admin import health, store
+from partitions.tools.admin.broker_views import ask_brokers, require_view
 from partitions.tools.admin.quorum import describe, voters
-from partitions.tools.admin.survey import require_view, survey
 from partitions.tools.errors import Failed, NotFound, TimedOut, Unavailable
 from partitions.tools.notices import note
 
@@ -67,7 +67,7 @@ async def wait_for_store(client: Client, broker: int, wait_s: float) -> None:
 
 
 async def _store_obstacle(client: Client, broker: int) -> str:
-    found = await survey(client)
+    found = await ask_brokers(client)
     require_view(found)
     present = health.summarize(found)["voters"] or ()
     views, follows = health.store_views(found), health.store_follows(found)

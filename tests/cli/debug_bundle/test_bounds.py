@@ -15,7 +15,7 @@ from cli.debug_bundle.contents import Contents
 from cli.shared_options import Address, Target
 from partitions.client import Client, ClientError, Failure
 from partitions.client.sockets import Sockets, run
-from partitions.tools.admin.survey import View, survey
+from partitions.tools.admin.broker_views import View, ask_brokers
 
 FIRST = Address("10.0.0.1", 9092)
 NAMED = 1_000
@@ -29,7 +29,7 @@ def naming(address: Address) -> View:
 
 @pytest.fixture
 def asked(monkeypatch: pytest.MonkeyPatch) -> list[Address]:
-    """Whom the survey asked, of a cluster without an end."""
+    """Whom `ask_brokers` asked, of a cluster without an end."""
     addresses: list[Address] = []
 
     async def ask(client: Client, address: Address) -> View:
@@ -39,7 +39,7 @@ def asked(monkeypatch: pytest.MonkeyPatch) -> list[Address]:
     async def silent(*_: Any) -> None:
         raise ClientError("gone", Failure.UNREACHABLE)
 
-    monkeypatch.setattr("partitions.tools.admin.survey.view_of", ask)
+    monkeypatch.setattr("partitions.tools.admin.broker_views.view_of", ask)
     monkeypatch.setattr("partitions.client.sockets._Connection.open", silent)
     monkeypatch.setattr(
         "cli.debug_bundle.groups.collect", lambda *_: pytest.fail("asked for groups")
@@ -73,7 +73,7 @@ def test_nobody_is_asked_when_the_time_for_all_is_over(
 ) -> None:
     now = time.monotonic()
     client = Client(Sockets("test"), [FIRST])
-    assert run(survey(client, [FIRST], BROKERS_MAX, now - 1)) == {}
+    assert run(ask_brokers(client, [FIRST], BROKERS_MAX, now - 1)) == {}
     assert asked == []
     (answers,) = run(brokers.ask_all(client, {FIRST: naming(FIRST)}, now - 1))
     assert set(answers.missing.values()) == {"not queried: the time for all brokers is over"}

@@ -20,8 +20,8 @@ from partitions.client import ANY, ClientError
 from partitions.client.groups.descriptions import Listed
 from partitions.client.sockets import run
 from partitions.errors import ErrorCode
+from partitions.tools.admin.broker_views import View
 from partitions.tools.admin.configs import BROKER, TOPIC, given
-from partitions.tools.admin.survey import View
 from partitions.tools.client_settings.security import parse
 from partitions.tools.errors import Failed
 from tests.cli.conftest import answering

@@ -162,7 +162,7 @@ class Run:
             return  # it was written after its writer had given it up
         self.points += 1
         found = {}
-        for topic in point.survey.topics:
+        for topic in point.description.topics:
             for (place, span), copy in zip(topic.spans(), point.copies[topic.id], strict=True):
                 keys = (
                     self.site.keys(layout.folder_of(place, copy.generation) + "/") if copy else []

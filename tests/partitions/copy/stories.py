@@ -24,7 +24,7 @@ from partitions.client.groups.descriptions import Kind as GroupKind
 from partitions.copy.backup import layout, pruning, verification
 from partitions.copy.backup.cycles import BackupCycles
 from partitions.copy.backup.restore import Options
-from partitions.copy.cluster import schemas, survey
+from partitions.copy.cluster import describing, schemas
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.model import Damaged, Exists, Kind, Missing, Refused
 from partitions.records import Codec, Record
@@ -116,7 +116,7 @@ async def all_else_comes_back(site):
     user = credentials.Credential("a", 1, 4096, b"salt" * 4, b"stored.." * 4, b"server.." * 4)
     await credentials.import_credentials(site.old, [user])
 
-    assert "left out" in (await site.backup()).survey.omitted[0]
+    assert "left out" in (await site.backup()).description.omitted[0]
     assert not site.keys(layout.FILES)
     await site.backup(passphrase="right")
     assert not any(
@@ -128,7 +128,7 @@ async def all_else_comes_back(site):
     assert not await names(site.new)
     assert (await site.restore(options=Options(passphrase=secret("right")))).differences == []
 
-    old, new = [await ClusterSource(each, users=True).survey() for each in (site.old, site.new)]
+    old, new = [await ClusterSource(each, users=True).describe() for each in (site.old, site.new)]
     assert [g.offsets[0].metadata for g in new.groups] == ["kept", None]
     assert (await progress.positions(site.new, "q", GroupKind.SHARE))[T0].offset == 2
     assert [g.settings for g in new.groups] == [g.settings for g in old.groups]
@@ -173,7 +173,7 @@ async def a_deleted_topic_comes_back_beside_its_successor(site):
     await site.topic("t")
     await site.write("t", b"old")
     await offsets.commit(site.old, "g", {T0: 1})
-    old_id = (await site.backup()).survey.topics[0].id
+    old_id = (await site.backup()).description.topics[0].id
     await topics.delete(site.old, "t")
     await site.backup()
     await site.restore(topics={"t": None})
@@ -295,7 +295,7 @@ async def inherited_settings_are_kept_and_acting_ones_are_not(site):
     await site.topic("theirs", client=site.new)
     differences = (await site.restore()).differences
     assert ["acts" in each for each in differences] == [True, False]
-    assert await survey.cluster_settings(site.new) == {}
+    assert await describing.cluster_settings(site.new) == {}
     assert await settings_of(site.new, "t") == await settings_of(site.old, "t")
 
 
@@ -551,7 +551,7 @@ async def another_clusters_backup_is_left_alone(site):
 
 
 @story
-async def a_schema_registered_during_a_survey_is_not_missed(site):
+async def a_schema_registered_during_a_description_is_not_missed(site):
     await site.register("t-value", 1, 1, '"int"')
     await site.topic("t")
     process = site.process()

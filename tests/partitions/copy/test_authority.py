@@ -12,7 +12,7 @@ from partitions.client import CONTROLLER, ClientError, configs, offsets, topics
 from partitions.client.configs import ResourceType
 from partitions.client.groups import descriptions, progress, resets
 from partitions.copy import entries
-from partitions.copy.cluster import survey
+from partitions.copy.cluster import describing
 from partitions.copy.cluster.state import StateWriter
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.in_use import InUse
@@ -49,7 +49,7 @@ class Move(Standby):
         self.run(configs.alter(client, ResourceType.BROKER, {"": {DEFAULT: value}}))
 
     def default(self):
-        return self.run(survey.cluster_settings(self.new)).get(DEFAULT)
+        return self.run(describing.cluster_settings(self.new)).get(DEFAULT)
 
     def set(self, client, value, key="retention.ms"):
         self.run(configs.alter(client, ResourceType.TOPIC, {"t": {key: value}}))
@@ -252,7 +252,7 @@ def test_no_default_changes_beside_an_own_topic(name):
     move.run(configs.alter(move.old, ResourceType.BROKER, {"": {"log.retention.bytes": "1"}}))
     move.drop_user("app")
     move.cycle()
-    assert move.run(survey.cluster_settings(move.new)) == {DEFAULT: MONTH}
+    assert move.run(describing.cluster_settings(move.new)) == {DEFAULT: MONTH}
     assert (move.passwords(), move.setting()) == ([], DAY)
     assert move.promote(wanted=Selection(["t"])).is_open
 
@@ -340,7 +340,7 @@ def test_a_partial_listing_deletes_no_offset_and_delays_the_promotion(is_loading
         return await positions(client, *given)
 
     with patch.object(descriptions, "list_groups", partial_listing):
-        assert [group.name for group in pair.run(pair.mirror.cycle()).survey.groups] == ["g"]
+        assert [group.name for group in pair.run(pair.mirror.cycle()).description.groups] == ["g"]
         pair.commit(3)
         with patch.object(progress, "positions", loading):
             assert not pair.promote().is_open and pair.offset() == 2
@@ -370,7 +370,7 @@ MUTANTS = [
         (True,),
     ),
     (groups.surplus, "Verdict.DIFFERENT", "Verdict.NOTICE", "a_partial", (False,)),
-    (survey._group_positions, "**known, ", "", "a_partial", (False,)),
+    (describing._group_positions, "**known, ", "", "a_partial", (False,)),
 ]
 
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 from partitions.client import users
 from partitions.copy.cluster.journal import Journal
 from partitions.copy.cluster.state import StateWriter
-from partitions.copy.model import Survey, User
+from partitions.copy.model import ClusterDescription, User
 from partitions.testing import SimCluster
 from partitions.testing.command import SimCommand
 
 
-def survey_with(*keys):
+def description_with(*keys):
     logins = [User("app", 1, 4096, key * 32, key * 32, key * 32) for key in keys]
-    return Survey(cluster_id="source", taken_ms=0, topics=[], users=logins)
+    return ClusterDescription(cluster_id="source", taken_ms=0, topics=[], users=logins)
 
 
 def test_a_revoked_user_goes_although_another_mirror_has_just_changed_its_password():
@@ -27,11 +27,11 @@ def test_a_revoked_user_goes_although_another_mirror_has_just_changed_its_passwo
         return StateWriter(client, journal, acting=(), differs=differences.append)
 
     behind = mirror()
-    cluster.run(behind.security(survey_with(b"1")))
+    cluster.run(behind.security(description_with(b"1")))
     ahead = mirror()
-    cluster.run(behind.security(survey_with(b"2")))
+    cluster.run(behind.security(description_with(b"2")))
     assert cluster.run(users.export_credentials(client))
     for _ in range(2):
-        cluster.run(ahead.security(survey_with()))
+        cluster.run(ahead.security(description_with()))
     assert not cluster.run(users.export_credentials(client))
     assert not differences

@@ -11,7 +11,7 @@ from partitions.copy.backup.cycles import BackupCycles
 from partitions.copy.backup.files import FileWriter
 from partitions.copy.backup.restore import Restore
 from partitions.copy.backup.target import BackupTarget
-from partitions.copy.cluster import schemas, settings, survey
+from partitions.copy.cluster import describing, schemas, settings
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.copier import Copier, may_lack_tombstones
@@ -43,9 +43,9 @@ def test_everything_fails_at_any_point(seed):
 MUTANTS = [
     (batches.chunk_of, "is_visible and", "not header.control and", "only_committed_records"),
     (batches.chunk_of, "batch if is_inside", "batch if True", "a_time_cuts"),
-    (survey._spans, "committed=True", "committed=False", "only_committed_records"),
+    (describing._spans, "committed=True", "committed=False", "only_committed_records"),
     (
-        survey.survey,
+        describing.describe_cluster,
         "spans |= await _spans(client, schemas)",
         "spans = await _spans(client, schemas) | await _spans(client, listed)",
         "a_schema_registered",

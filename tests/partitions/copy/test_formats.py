@@ -54,7 +54,9 @@ def decoded(point):
 
 def test_version_1_is_read_and_a_later_one_is_refused():
     point = decoded(POINT)
-    assert point.copies["ab" * 16][0].epoch == 7 and point.survey.groups[0].offsets[0].offset == 4
+    assert (
+        point.copies["ab" * 16][0].epoch == 7 and point.description.groups[0].offsets[0].offset == 4
+    )
     assert layout.decode_point(*layout.encode_point(1, point)) == point
     with pytest.raises(Refused, match="version 3"):
         decoded({"version": 3})
@@ -122,7 +124,7 @@ def test_a_point_that_could_not_be_read_back_is_not_written(monkeypatch):
     point = decoded(POINT)
     for change in ({"quotas": [Quota((), "rate", float("inf"))]}, {"taken_ms": -1}):
         with pytest.raises(Refused):
-            layout.encode_point(1, replace(point, survey=replace(point.survey, **change)))
+            layout.encode_point(1, replace(point, description=replace(point.description, **change)))
     monkeypatch.setattr(layout, "POINT_BYTES_MAX", 100)
     with pytest.raises(Refused, match="could not be read back"):
         layout.encode_point(1, point)

@@ -7,7 +7,7 @@ import pytest
 from partitions import wire
 from partitions.client import CONTROLLER, TopicPartition, offsets, topics
 from partitions.copy.backup import pruning
-from partitions.copy.cluster import survey
+from partitions.copy.cluster import describing
 from partitions.copy.comparison import compare
 from partitions.copy.mirror.following import Mirror
 from tests.partitions.copy.kit import SECOND_US, Site, committed, pause, values
@@ -46,17 +46,17 @@ async def show(site, client):
 
 def test_a_user_without_rights_is_told_that_topics_may_be_hidden():
     site = Site(settings=RULES)
-    assert survey.HIDDEN_TOPICS in site.run(site.backup()).survey.omitted
+    assert describing.HIDDEN_TOPICS in site.run(site.backup()).description.omitted
 
 
 def test_a_backup_keeps_a_topic_that_has_become_hidden(site):
-    assert site.run(site.backup()).survey.omitted == []
+    assert site.run(site.backup()).description.omitted == []
     site.run(hide(site))
     site.run(topics.delete(site.old, "seen"))
     for is_full in (False, True):
         done = site.run(site.backup(is_full=is_full))
         assert [(each.topic, each.kind) for each in done.faults] == [("t", "hidden")]
-        assert survey.HIDDEN_TOPICS in done.survey.omitted
+        assert describing.HIDDEN_TOPICS in done.description.omitted
     repository = site.process().repository
     newest = site.run(repository.point(site.run(repository.newest_points(1))[-1]))
     assert [each.name for each in newest.deleted] == ["seen"]
@@ -82,7 +82,7 @@ def test_a_mirror_counts_a_hidden_topic_as_stopped_until_it_is_shown(site):
         done = site.run(mirror.cycle())
         assert [(each.topic, each.kind) for each in done.faults] == [("t", "hidden")]
         assert mirror.progress.stopped_topics == 1
-        assert mirror.progress.current_ms != done.survey.taken_ms
+        assert mirror.progress.current_ms != done.description.taken_ms
     assert site.run(new_mirror(wanted="seen".__eq__).cycle()).faults == []
     site.run(show(site, site.old))
     site.run(show(site, site.new))
@@ -112,5 +112,5 @@ def test_a_missing_right_is_a_named_difference_and_the_rest_is_copied(site, deni
     site.run(site.old.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=rules)))
     site.run(pause(site.old, 1))
     done = site.run(site.backup())
-    (difference,) = compare(done.survey, done.survey).differences
+    (difference,) = compare(done.description, done.description).differences
     assert named in difference and done.bytes

@@ -185,7 +185,7 @@ def test_a_promoted_topic_is_no_fault_and_a_foreign_one_is():
     for mirror in (pair.mirror, pair.new_mirror()):
         done = pair.run(mirror.cycle())
         assert (done.faults, mirror.progress.stopped_topics) == ([], 0)
-        assert mirror.progress.current_ms == done.survey.taken_ms
+        assert mirror.progress.current_ms == done.description.taken_ms
     assert pair.run(Promotion(*pair.clients(), "empty".__eq__).run(0)).is_open
     assert pair.run(pair.mirror.cycle()).faults == []
     pair.run(topics.delete(pair.new, "t"))

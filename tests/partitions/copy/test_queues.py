@@ -9,7 +9,7 @@ from partitions.client import TopicPartition, configs
 from partitions.client.groups import progress, resets
 from partitions.client.groups.descriptions import Kind
 from partitions.client.groups.share_consumer import ShareConsumer
-from partitions.copy.cluster.survey import _done
+from partitions.copy.cluster.describing import _done
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.promotion import Promotion
 from partitions.copy.model import DELIVERY_COUNTS, Span

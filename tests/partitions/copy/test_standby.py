@@ -11,7 +11,7 @@ from partitions import wire
 from partitions.client import CONTROLLER, configs, imports, offsets, topics, users
 from partitions.client.configs import ResourceType
 from partitions.copy import comparison, entries
-from partitions.copy.cluster import journal, survey
+from partitions.copy.cluster import describing, journal
 from partitions.copy.cluster.state import StateWriter
 from partitions.copy.cluster.target import RECHECK_S, ClusterTarget
 from partitions.copy.mirror import groups, tombstones
@@ -81,7 +81,7 @@ class Standby(Pair):
         self.run(self.new.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=rules)))
 
     def allowed(self):
-        return [rule.resource_name for rule in self.run(survey.rules(self.new))]
+        return [rule.resource_name for rule in self.run(describing.rules(self.new))]
 
 
 def test_a_topic_that_is_not_mirrored_blocks_unless_it_is_left_out():
@@ -182,7 +182,7 @@ def test_what_the_mirror_may_no_longer_see_stays():
     pair.run(broker.stop())
     broker.settings = broker.settings | {"super.users": "User:other"}
     broker.start()
-    assert survey.NO_RULES in pair.cycle().survey.omitted
+    assert describing.NO_RULES in pair.cycle().description.omitted
     assert (pair.passwords(), pair.allowed()) == ([("app", b"1")], ["kafka-cluster"])
 
 

@@ -31,9 +31,9 @@ def told(services: FakeServices) -> dict[str, list[Row]]:
         ),
         metadata=SimpleNamespace(image=services.image()),
     )
-    seen, shares = groups.GroupSurvey(), share_groups.ShareSurvey()
-    list(groups.survey_groups(sources, seen))
-    list(share_groups.survey_share_groups(sources, shares))
+    seen, shares = groups.GroupTotals(), share_groups.ShareGroupTotals()
+    list(groups.scan_groups(sources, seen))
+    list(share_groups.scan_share_groups(sources, shares))
     found: list[Rows] = [
         *groups.rows(seen),
         *share_groups.rows(shares, services.share_groups.traffic),

@@ -19,7 +19,7 @@ from partitions.client import (
 from partitions.client.retry import NO_RETRY
 from partitions.records import Record, build_batch
 from partitions.testing import SimCluster
-from partitions.tools.admin import health, survey
+from partitions.tools.admin import broker_views, health
 from raftlog import boundary
 from raftlog.boundary import Boundary, watching
 from tests.partitions.sim.test_operations import told
@@ -166,7 +166,7 @@ def test_metrics_and_health_name_the_place_and_health_forgets_it(monkeypatch):
         wait(cluster, 2)
 
     def summary():
-        return health.summarize(cluster.run(survey.survey(client)))
+        return health.summarize(cluster.run(broker_views.ask_brokers(client)))
 
     assert health.verdict(summary()) == health.DEGRADED
     said = "broker 1: an unexpected Bug was contained in duty slow disk (once): see the log"

@@ -15,7 +15,7 @@ from partitions.testing.consumer import Consumer
 from partitions.testing.logs import quiet_logs
 from partitions.testing.network import US
 from partitions.testing.tiering import folder_of
-from partitions.tools.admin import health, survey
+from partitions.tools.admin import broker_views, health
 
 TOPIC = "t"
 ON = {"remote.storage.enable": "true", "segment.bytes": "1024", "local.retention.bytes": "1"}
@@ -68,7 +68,7 @@ class Rig:
         return [offset for offset, value in enumerate(consumer.values[0]) if value is not None]
 
     async def reasons(self) -> list[str]:
-        return list(health.summarize(await survey.survey(self.client))["reasons"])
+        return list(health.summarize(await broker_views.ask_brokers(self.client))["reasons"])
 
     @property
     def leader(self) -> PartitionReplica:

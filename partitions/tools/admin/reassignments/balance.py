@@ -17,11 +17,11 @@ from metadata.cluster.decisions.balance import (
 )
 from partitions.client import Address, Client, ClientError
 from partitions.tools.admin import log_dirs
+from partitions.tools.admin.broker_views import ASK_S, DRAINING, own_settings
 from partitions.tools.admin.cluster_description import brokers
 from partitions.tools.admin.connecting import ask_each
 from partitions.tools.admin.reassignments import moving
 from partitions.tools.admin.reassignments.moving import Layout
-from partitions.tools.admin.survey import ASK_S, DRAINING, own_settings
 from partitions.tools.errors import Failed
 from partitions.tools.notices import note
 from partitions.tools.target import step_s

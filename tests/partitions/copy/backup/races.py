@@ -23,7 +23,16 @@ from partitions.copy.backup.files import Snapshot
 from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.target import BackupTarget
 from partitions.copy.backup.writer import BackupWriter
-from partitions.copy.model import Cause, Chunk, Kind, Missing, Span, Survey, Topic, Unavailable
+from partitions.copy.model import (
+    Cause,
+    Chunk,
+    ClusterDescription,
+    Kind,
+    Missing,
+    Span,
+    Topic,
+    Unavailable,
+)
 from partitions.object_stores.seam import Listing, ObjectInfo, ObjectMissing, ObjectStoreUnavailable
 
 STEPS, STEP_MS, EPOCH_MS, DAY_MS = 4000, 1000, 1_800_000_000_000, 86_400_000
@@ -119,14 +128,14 @@ class Process:
     async def store(self):
         return Snapshot(b"%d" % (self.world.step // 700), has_failed=self.random.random() < 0.3)
 
-    async def survey(self):
+    async def describe(self):
         topics = [
             Topic(
                 id=id, name=id, replication_factor=1, settings={}, inherited={}, partitions=[span]
             )
             for id, span in self.world.topics.items()
         ]
-        return Survey(cluster_id="model", taken_ms=self.wall_ms(), topics=topics)
+        return ClusterDescription(cluster_id="model", taken_ms=self.wall_ms(), topics=topics)
 
     async def hidden(self, names):
         return []

@@ -14,7 +14,7 @@ from partitions.client import ClientError, TopicPartition, imports, offsets, top
 from partitions.copy.backup import history, layout, pruning, verification
 from partitions.copy.backup.plan import Choice
 from partitions.copy.backup.restore import Options, Restore
-from partitions.copy.cluster import survey
+from partitions.copy.cluster import describing
 from partitions.copy.cluster.groups import GroupWriter
 from partitions.copy.model import Damaged, Exists, Fault, Kind, Refused
 from partitions.errors import ErrorCode
@@ -49,7 +49,7 @@ async def point(site, clock_error_ms=0, **options):
     """Make a recovery point, and return its time."""
     process = site.process()
     process.clock_error_ms = clock_error_ms
-    return (await process.backup(**options).cycle()).survey.taken_ms
+    return (await process.backup(**options).cycle()).description.taken_ms
 
 
 def times(site):
@@ -116,7 +116,7 @@ async def test_a_backup_of_another_topic_in_between_hides_no_missed_tombstone(si
     await writer.cycle()
     cycles = writer.target.cycles
     fault = Fault(kind=Kind.TOMBSTONES, topic="t", partition=0, start=0, end=3, text="too slow")
-    await cycles.announce(cycles.point.survey.cluster_id)
+    await cycles.announce(cycles.point.description.cluster_id)
     await cycles.publish(replace(cycles.point, faults=[fault]))
     await point(site, topics=["other"])
     await point(site)
@@ -174,7 +174,7 @@ async def test_a_partition_that_was_never_copied_is_named_by_all(site, monkeypat
 
     writer = site.process().backup()
     with monkeypatch.context() as patched:
-        patched.setattr(survey, "_spans", without_leaders)
+        patched.setattr(describing, "_spans", without_leaders)
         created = writer.compare(await writer.cycle())
     for found in (
         created,
@@ -213,7 +213,7 @@ async def test_missing_users_are_a_difference_if_they_were_wanted_and_could_be_s
 
     with monkeypatch.context() as patched:
         patched.setattr(users, "export_credentials", export)
-        patched.setattr(survey, "user_names", names)
+        patched.setattr(describing, "user_names", names)
         writer = site.process().backup(passphrase=None if why == "no passphrase" else "secret")
         assert writer.compare(await writer.cycle()).differences == []
     restore = await site.restore(options=Options(without_credentials=why == "as was asked"))

@@ -15,11 +15,11 @@ from cli.shared_options import Address
 from partitions import wire
 from partitions.client import Client, ClientError, Failure
 from partitions.client.sockets import Sockets, run
+from partitions.tools.admin.broker_views import VOTERS, View, ask_brokers, view_of
 from partitions.tools.admin.cluster_description import Levels
 from partitions.tools.admin.draining import set_draining
 from partitions.tools.admin.health import summarize, verdict
 from partitions.tools.admin.redundancy import Lag
-from partitions.tools.admin.survey import VOTERS, View, survey, view_of
 from tests.cli.conftest import Runner, answering
 
 AT = {node: Address("host", 9000 + node) for node in (1, 2, 3)}
@@ -184,12 +184,12 @@ def test_a_broker_that_is_drained_is_shown_and_is_healthy(
 ) -> None:
     answers = asked(replace(WELL, draining=False), replace(WELL, draining=True), REFUSED)
     assert [row["draining"] for row in summarize(answers)["brokers"]] == [False, True, None]
-    finds(monkeypatch, "survey.survey", answers)
+    finds(monkeypatch, "broker_views.ask_brokers", answers)
     shown = quorate("cluster", "status").out
     assert "DRAINING" in shown
     well = asked(WELL, replace(WELL, draining=True), WELL)
     assert summarize(well)["healthy"]
-    finds(monkeypatch, "survey.survey", asked(WELL, WELL, WELL))
+    finds(monkeypatch, "broker_views.ask_brokers", asked(WELL, WELL, WELL))
     assert "DRAINING" not in quorate("cluster", "status").out
 
 
@@ -198,7 +198,7 @@ def test_a_level_that_can_be_raised_is_shown(
 ) -> None:
     for present, shown in ((1, True), (2, False)):
         view = replace(WELL, levels=Levels(present, 2))
-        finds(monkeypatch, "survey.survey", asked(*[view] * 3))
+        finds(monkeypatch, "broker_views.ask_brokers", asked(*[view] * 3))
         assert (
             "`quorate cluster upgrade` raises it to 2" in quorate("cluster", "status").out
         ) is shown
@@ -225,7 +225,7 @@ def test_a_broker_tells_of_itself_though_nobody_lists_it(simulated, monkeypatch,
     async def metadata(*_: object) -> object:
         return _M.MetadataResponse(brokers=[_M.MetadataResponseBroker(node_id=n) for n in listed])
 
-    monkeypatch.setattr("partitions.tools.admin.survey.metadata", metadata)
+    monkeypatch.setattr("partitions.tools.admin.broker_views.metadata", metadata)
     client = Client(simulated.network(), simulated.bootstrap)
     simulated.run(set_draining(client, 3))
     assert simulated.run(view_of(client, simulated.bootstrap[2])).draining
@@ -266,14 +266,14 @@ def mute() -> Iterator[Address]:
 
 
 def test_a_broker_that_does_not_answer_costs_a_bounded_time(mute: Address) -> None:
-    answer = run(survey(Client(Sockets("test"), [mute], timeout_s=0.2)))[mute]
+    answer = run(ask_brokers(Client(Sockets("test"), [mute], timeout_s=0.2)))[mute]
     assert (answer.reason, answer.failure) == ("no response within 0.2 s", Failure.NO_RESPONSE)
 
 
 def test_a_closed_port_is_refused_at_once() -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         address = Address(*listener.getsockname())
-    (answer,) = run(survey(Client(Sockets("test"), [address, address], timeout_s=60))).values()
+    (answer,) = run(ask_brokers(Client(Sockets("test"), [address, address], timeout_s=60))).values()
     assert (answer.reason, answer.failure) == (REFUSED.reason, REFUSED.failure)
 
 
@@ -314,7 +314,7 @@ def test_the_verdict_and_its_exit_code(
     word: str,
     code: ExitCode,
 ) -> None:
-    finds(monkeypatch, "survey.survey", asked(*answers))
+    finds(monkeypatch, "broker_views.ask_brokers", asked(*answers))
     result = quorate("cluster", "health", "-o", "json")
     found = json.loads(result.out)
     assert (found["verdict"], result.code) == (word, code)
@@ -332,7 +332,7 @@ def test_the_verdict_and_its_exit_code(
     ],
 )
 def test_json_says_why_no_broker_could_be_asked(quorate, monkeypatch, answer, word, kind, code):
-    finds(monkeypatch, "survey.survey", asked(answer, answer, answer))
+    finds(monkeypatch, "broker_views.ask_brokers", asked(answer, answer, answer))
     result = quorate("cluster", "health", "-o", "json")
     found = json.loads(result.out)
     assert (found["verdict"], found["error_kind"], result.code) == (word, kind, code)
@@ -349,5 +349,5 @@ def test_a_copy_that_is_missing_makes_it_degraded_only() -> None:
 @pytest.mark.parametrize("highest", [8, 9])
 def test_the_advice_to_raise_the_level_minds_earlier_brokers(monkeypatch, quorate, highest):
     views = [replace(WELL, controller=1, levels=Levels(8, each)) for each in (9, 9, highest)]
-    finds(monkeypatch, "survey.survey", asked(*views))
+    finds(monkeypatch, "broker_views.ask_brokers", asked(*views))
     assert ("once all brokers are upgraded" in quorate("cluster", "status").out) is (highest == 8)

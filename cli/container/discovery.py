@@ -23,11 +23,11 @@ from raftlog.addresses import split
 RESPONSE_S: Final = 30.0
 """Includes the look-up of the name."""
 PAUSE_S: Final = 1.0
-"""Between two surveys."""
+"""The containers are asked again after this time."""
 
 
 class Responses(NamedTuple):
-    """The result of one survey."""
+    """What the containers have answered."""
 
     seats: list[Seat]
     others: list[Membership]
@@ -38,7 +38,7 @@ class Responses(NamedTuple):
         return [*[seat.response for seat in self.seats if seat.response], *self.others]
 
 
-class Survey:
+class Discovery:
     """Knows whom to ask."""
 
     def __init__(self, container: Container) -> None:

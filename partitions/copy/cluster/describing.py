@@ -33,6 +33,7 @@ from partitions.copy.cluster import delay_topics
 from partitions.copy.cluster.registry_topic import RegistryFinder
 from partitions.copy.model import (
     JOURNAL,
+    ClusterDescription,
     Committed,
     Group,
     Quota,
@@ -40,7 +41,6 @@ from partitions.copy.model import (
     Selection,
     Span,
     Subject,
-    Survey,
     Topic,
     User,
     pages,
@@ -60,7 +60,7 @@ HIDDEN_GROUPS: Final = (
 HIDDEN_TOPICS: Final = (
     "topics may be hidden from this user, and those are not copied: a super user sees them all"
 )
-"""As `Survey.omitted` has them."""
+"""As `ClusterDescription.omitted` has them."""
 _ANY_NAME: Final = "quorate-copy-any-name"
 """A name that no rule is meant for."""
 _ANY_VALUE: Final = 1
@@ -82,15 +82,15 @@ def id_of(topic: Listed) -> str:
     return sha256((topic.name or "").encode()).hexdigest()[:32]
 
 
-async def survey(
+async def describe_cluster(
     client: Client,
     wanted: Callable[[str], bool],
     *,
     with_users: bool,
     finder: RegistryFinder | None = None,
     known: Iterable[Group] = (),
-) -> Survey:
-    """The cluster now. The order of the questions is a rule of the package. A caller that surveys
+) -> ClusterDescription:
+    """The cluster now. The order of the questions is a rule of the package. A caller that describes
     again and again keeps one `finder`, and passes the groups that it has `known`."""
     before, positions, denied = await group_positions(client, known)
     registry = await (finder or RegistryFinder(client)).name(before)
@@ -115,7 +115,7 @@ async def survey(
     ids = {id_of(topic) for topic in after.topics}
     listed = schemas | {name: topic for name, topic in listed.items() if id_of(topic) in ids}
     topics = [_topic(listed[n], entries[n], spans, watermarks) for n in listed if entries.get(n)]
-    found = Survey(
+    found = ClusterDescription(
         cluster_id=after.cluster_id or "unknown",
         taken_ms=taken_ms,
         topics=await delay_topics.with_states(client, topics, states, ids),
@@ -130,8 +130,11 @@ async def survey(
     return await _with_doubts(client, found, wanted, sees_groups=bool(positions))
 
 
-async def with_entries(client: Client, found: Survey, *, with_users: bool) -> Survey:
-    """Return the survey with the settings, rules, quotas and users that the cluster has now."""
+async def with_entries(
+    client: Client, found: ClusterDescription, *, with_users: bool
+) -> ClusterDescription:
+    """Return the cluster description with the settings, rules, quotas and users that the cluster
+    has now."""
     omitted, unseen = list(found.omitted), []
 
     async def read(subject: Subject, what: str, work: Awaitable[T]) -> T | None:
@@ -161,8 +164,8 @@ async def with_entries(client: Client, found: Survey, *, with_users: bool) -> Su
 
 
 async def _with_doubts(
-    client: Client, found: Survey, wanted: Callable[[str], bool], *, sees_groups: bool
-) -> Survey:
+    client: Client, found: ClusterDescription, wanted: Callable[[str], bool], *, sees_groups: bool
+) -> ClusterDescription:
     """Say what brokers may have left out of their lists. They list all groups for a user who may
     describe the cluster, which is also the right to read the rules."""
     is_restricted = NO_RULES in found.omitted
@@ -516,7 +519,8 @@ async def user_names(client: Client) -> set[str]:
 
 
 def cannot_be_exported(omission: str) -> bool:
-    """Is this sentence of `Survey.omitted` about something that the source gives to nobody?"""
+    """Is this sentence of `ClusterDescription.omitted` about something that the source gives to
+    nobody?"""
     return omission.startswith(_SECRET) or omission.endswith(_NO_EXPORT)
 
 

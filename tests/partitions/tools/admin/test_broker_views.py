@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from partitions.health_causes import Cause, HealthWarning
-from partitions.tools.admin import survey
+from partitions.tools.admin import broker_views
 from raftlog.boundary import watching
 from tests.partitions.sim.test_imports import started
 
@@ -26,8 +26,8 @@ def test_faults_and_warnings_arrive(monkeypatch, is_typed):
         with watching(expected="duty test"):
             each.broker.engine.boundary.contain("duty test", KeyError())
     if not is_typed:
-        monkeypatch.setattr(survey.health, "describe", lacking)
-    view = cluster.run(survey.view_of(client, client.routes.bootstrap[0]))
+        monkeypatch.setattr(broker_views.health, "describe", lacking)
+    view = cluster.run(broker_views.view_of(client, client.routes.bootstrap[0]))
     assert view.warnings == (("a\nb",) if is_typed else ("a", "b"))
     assert view.tiering_problem == "no bucket"
     (fault,) = view.faults

@@ -82,7 +82,7 @@ class View:
 Found = Mapping[Address, View | ClientError]
 
 
-async def survey(
+async def ask_brokers(
     client: Client,
     addresses: Iterable[Address] | None = None,
     most: int | None = None,
